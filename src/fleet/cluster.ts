@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
+import type { INode } from 'kubernetes-models/v1';
 import { Failure } from '../failure.ts';
 
 /**
@@ -83,13 +84,13 @@ export class Cluster {
     const selector = Object.entries(labels).map((pair) => pair.join('='));
     const path = `/api/v1/nodes?labelSelector=${encodeURIComponent(selector.join(','))}`;
     try {
-      const { items } = await this.#ask<{ readonly items: readonly Machine[] }>('GET', path);
+      const { items } = await this.#ask<{ readonly items: readonly Required<INode>[] }>('GET', path);
       // Machines of the control plane are ready, and have a taint that keeps pods away.
-      const takesPods = ({ spec: { unschedulable, taints = [] }, status }: Machine) =>
+      const takesPods = ({ spec: { unschedulable, taints = [] }, status }: Required<INode>) =>
         !unschedulable &&
         taints.every((t) => t.effect === 'PreferNoSchedule') &&
-        status.conditions.some((c) => c.type === 'Ready' && c.status === 'True');
-      return items.filter(takesPods).map((m) => m.metadata.name);
+        status.conditions?.some((c) => c.type === 'Ready' && c.status === 'True');
+      return items.filter(takesPods).map((m) => m.metadata.name ?? '');
     } catch (error) {
       if (error instanceof Refused && error.status === 403) return undefined;
       throw error;
@@ -169,12 +170,6 @@ export class Cluster {
 const KINDS = { jobs: '/apis/batch/v1', pods: '/api/v1', secrets: '/api/v1' } as const;
 
 type Kind = keyof typeof KINDS;
-
-interface Machine {
-  readonly metadata: { readonly name: string };
-  readonly spec: { readonly unschedulable?: boolean; readonly taints?: readonly { readonly effect: string }[] };
-  readonly status: { readonly conditions: readonly { readonly type: string; readonly status: string }[] };
-}
 
 /** Returns the message of a refusal, which is a Status object or plain text. */
 function messageIn(said: string): string {

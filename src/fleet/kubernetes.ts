@@ -1,3 +1,5 @@
+import type { IJob, IJobSpec } from 'kubernetes-models/batch/v1';
+import type { IContainer, IEnvVar, IPod, IPodSpec, ISecret } from 'kubernetes-models/v1';
 import type { Pushed } from '../engine/registry.ts';
 import { CAPTURES } from '../engine/swarm.ts';
 import type { Captures } from './captures.ts';
@@ -20,25 +22,22 @@ export interface OnKubernetes {
   readonly captures?: Captures;
 }
 
-/** An object of the cluster, as far as this program only passes it on. */
-type Part = Readonly<Record<string, unknown>>;
-
-interface Container extends Part {
-  readonly env: readonly (Part & { readonly name: string; readonly value?: string })[];
+/** The metadata that lvslab sets on every Kubernetes object it creates. */
+export interface ObjectIdentity {
+  readonly name: string;
+  readonly labels: Readonly<Record<string, string>>;
 }
 
-interface PodSpec extends Part {
-  readonly containers: readonly [Container];
-  /** The labels of the machines that may have it. */
-  readonly nodeSelector?: Readonly<Record<string, string>>;
+interface PodSpec extends IPodSpec {
+  readonly containers: [IContainer & { readonly env: IEnvVar[] }];
 }
 
 /** An Indexed Job, each index of which is a task. */
-export interface IndexedJob extends Part {
-  readonly metadata: { readonly name: string; readonly labels: Readonly<Record<string, string>> };
-  readonly spec: Part & {
+export interface IndexedJob extends IJob {
+  readonly metadata: ObjectIdentity;
+  readonly spec: Omit<IJobSpec, 'template'> & {
     readonly parallelism: number;
-    readonly template: { readonly metadata: Part; readonly spec: PodSpec };
+    readonly template: { readonly metadata: Partial<ObjectIdentity>; readonly spec: PodSpec };
   };
 }
 
@@ -73,7 +72,7 @@ export function indexedJob(job: Job, how: OnKubernetes): IndexedJob {
 export function movedJob(first: IndexedJob, { tasks, without }: Moved, number: number): IndexedJob {
   const { spec } = first.spec.template;
   const id = first.metadata.labels[JOB_LABEL] ?? '';
-  const matchFields = without.map((name) => ({ key: 'metadata.name', operator: 'NotIn', values: [name] }));
+  const matchFields = without.map((name) => ({ key: 'metadata.name', operator: 'NotIn' as const, values: [name] }));
   return jobOf(
     `${first.metadata.name}-${number}`,
     id,
@@ -93,7 +92,7 @@ export function storeOf(job: string): string {
 }
 
 /** Returns that Secret. It goes with the Indexed Job, which has this `uid`. */
-export function storeSecret({ metadata }: IndexedJob, uid: string, store: Readonly<Record<string, string>>): Part {
+export function storeSecret({ metadata }: IndexedJob, uid: string, store: Readonly<Record<string, string>>): ISecret {
   const { name, labels } = metadata;
   const ownerReferences = [{ ...{ apiVersion: 'batch/v1', kind: 'Job' }, name, uid }];
   return {
@@ -111,7 +110,7 @@ export function tasksIn({ spec }: IndexedJob, count: number): readonly number[] 
 
 /** Returns whether the labs of an Indexed Job run in the engines of the machines, where they stay if a task is killed. */
 export function usesMachines({ spec }: IndexedJob): boolean {
-  return spec.template.spec['initContainers'] === undefined;
+  return spec.template.spec.initContainers === undefined;
 }
 
 /** Returns a pod that removes from a machine what killed tasks of a job left there. */
@@ -131,7 +130,7 @@ export function firstPod({ metadata, spec }: IndexedJob): IndexedPod {
   return { ...{ apiVersion: 'v1', kind: 'Pod' }, metadata, spec: spec.template.spec };
 }
 
-interface IndexedPod extends Part {
+interface IndexedPod extends IPod {
   readonly metadata: IndexedJob['metadata'];
   readonly spec: PodSpec;
 }
@@ -187,7 +186,7 @@ function podSpec(job: Job, { image: { image, arch }, engine, room, captures = {}
       ...(volume === undefined ? [] : [{ name: 'captures', mountPath: CAPTURES }]),
     ],
   };
-  const own = {
+  const own: IContainer = {
     name: 'engine',
     image: ENGINE_IMAGE,
     // An init container that stays: the pod ends with its task.
@@ -221,7 +220,7 @@ function podSpec(job: Job, { image: { image, arch }, engine, room, captures = {}
             { name: 'engine', emptyDir: {} },
             { name: 'data', emptyDir: {} },
           ]
-        : [{ name: 'engine', hostPath: { path: '/var/run', type: 'Directory' } }]),
+        : [{ name: 'engine', hostPath: { path: '/var/run', type: 'Directory' as const } }]),
       ...(volume === undefined ? [] : [{ name: 'captures', persistentVolumeClaim: { claimName: volume } }]),
     ],
   };

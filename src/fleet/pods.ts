@@ -1,36 +1,11 @@
-import { TASK } from './kubernetes.ts';
+import type { IPod } from 'kubernetes-models/v1';
+import { type ObjectIdentity, TASK } from './kubernetes.ts';
 
 /** A pod, as the cluster describes it. */
 export interface Pod {
-  readonly metadata: {
-    readonly name: string;
-    readonly labels: Readonly<Record<string, string>>;
-    /** When it is gone at the latest, if it is told to end. */
-    readonly deletionTimestamp?: string;
-  };
-  readonly spec: { readonly nodeName?: string };
-  readonly status: {
-    readonly phase: string;
-    readonly reason?: string;
-    readonly message?: string;
-    readonly conditions?: readonly {
-      readonly type: string;
-      readonly status: string;
-      readonly reason?: string;
-      readonly message?: string;
-    }[];
-    readonly containerStatuses?: readonly ContainerStatus[];
-    readonly initContainerStatuses?: readonly ContainerStatus[];
-  };
-}
-
-interface ContainerStatus {
-  readonly name: string;
-  readonly state: {
-    readonly waiting?: { readonly message?: string };
-    readonly running?: object;
-    readonly terminated?: object;
-  };
+  readonly metadata: NonNullable<IPod['metadata']> & ObjectIdentity;
+  readonly spec: Pick<NonNullable<IPod['spec']>, 'nodeName'>;
+  readonly status: NonNullable<IPod['status']>;
 }
 
 /** Returns the machine on which a pod is. */
@@ -70,7 +45,7 @@ export function waitsFor({ status }: Pod): { readonly room: string } | { readonl
   const scheduled = status.conditions?.find((c) => c.type === 'PodScheduled');
   if (scheduled?.status === 'False') return { room: scheduled.message ?? 'no machine takes it' };
   const parts = [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])];
-  const part = parts.map((c) => c.state.waiting?.message).find((message) => message !== undefined);
+  const part = parts.map((c) => c.state?.waiting?.message).find((message) => message !== undefined);
   return part === undefined ? undefined : { part };
 }
 

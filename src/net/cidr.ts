@@ -1,4 +1,5 @@
 import { isIP } from 'node:net';
+import ipaddr from 'ipaddr.js';
 
 /** An IP address in its canonical text form, with its family and number. */
 export interface Address {
@@ -17,43 +18,18 @@ const WIDTH = { 4: 32n, 6: 128n } as const;
 
 /** Formats the number of an address as text; IPv6 is compressed according to RFC 5952. */
 export function formatAddress(value: bigint, family: 4 | 6): string {
-  if (family === 4) return [24n, 16n, 8n, 0n].map((s) => (value >> s) & 255n).join('.');
-  const groups = Array.from({ length: 8 }, (_, i) => ((value >> BigInt(112 - 16 * i)) & 0xffffn).toString(16));
-  let start = -1;
-  let length = 1;
-  for (let i = 0; i < 8; i++) {
-    let n = 0;
-    while (i + n < 8 && groups[i + n] === '0') n++;
-    if (n > length) [start, length] = [i, n];
-  }
-  if (start < 0) return groups.join(':');
-  return `${groups.slice(0, start).join(':')}::${groups.slice(start + length).join(':')}`;
+  const hex = value.toString(16).padStart(Number(WIDTH[family]) / 4, '0');
+  return ipaddr.fromByteArray([...Buffer.from(hex, 'hex')]).toString();
 }
 
 /** Parses an IPv4 or IPv6 address; returns undefined if it is not one. */
 export function parseAddress(text: string): Address | undefined {
+  // isIP is stricter than ipaddr.js, which also accepts inet_aton(3) forms such as 10.1 and 010.0.0.1.
   const family = isIP(text);
-  if (family === 4) {
-    const value = text.split('.').reduce((sum, part) => sum * 256n + BigInt(part), 0n);
-    return { text: formatAddress(value, 4), family, value };
-  }
-  if (family !== 6 || text.includes('%')) return undefined;
-  let source = text;
-  const dotted = source.match(/[\d.]+$/)?.[0];
-  if (dotted?.includes('.')) {
-    const v4 = parseAddress(dotted);
-    if (!v4) return undefined;
-    source = `${source.slice(0, -dotted.length)}${(v4.value >> 16n).toString(16)}:${(v4.value & 0xffffn).toString(16)}`;
-  }
-  const [head = '', tail] = source.split('::');
-  const left = head === '' ? [] : head.split(':');
-  const right = tail === undefined || tail === '' ? [] : tail.split(':');
-  const zeros = tail === undefined ? 0 : 8 - left.length - right.length;
-  const value = [...left, ...Array<string>(zeros).fill('0'), ...right].reduce(
-    (sum, g) => (sum << 16n) + BigInt(`0x${g}`),
-    0n,
-  );
-  return { text: formatAddress(value, 6), family: 6, value };
+  if ((family !== 4 && family !== 6) || text.includes('%')) return undefined;
+  // ipaddr.js 2.5 reads ::a.b.c.d as ::ffff:a.b.c.d, which is a different address (RFC 4291, section 2.5.5).
+  const address = ipaddr.parse(text.replace(/^::(?=\d+\.)/, '::0:'));
+  return { text: address.toString(), family, value: BigInt(`0x${Buffer.from(address.toByteArray()).toString('hex')}`) };
 }
 
 function hostBits(subnet: Subnet): bigint {

@@ -1,3 +1,4 @@
+import { createLogUpdate } from 'log-update';
 import { padded } from '../columns.ts';
 import type { Emit, Event } from '../events.ts';
 import { formatMs } from '../net/duration.ts';
@@ -68,11 +69,13 @@ class LiveDisplay implements Display {
   readonly #rows = new Map<string, Row>();
   readonly #checks: Running[] = [];
   #waiting: { text: string; since: number } | undefined;
-  #drawn = 0;
+  readonly #liveArea: ReturnType<typeof createLogUpdate>;
   #timer: NodeJS.Timeout | undefined;
 
   constructor(stream: NodeJS.WriteStream, style: Style, verbose: boolean) {
     this.#stream = stream;
+    // Hiding the cursor would install signal handlers, and the CLI handles signals itself.
+    this.#liveArea = createLogUpdate(stream, { showCursor: true });
     this.#style = style;
     this.#verbose = verbose;
     this.#format = formatter(style);
@@ -80,7 +83,7 @@ class LiveDisplay implements Display {
 
   readonly emit = (raw: Event): void => {
     const event = shown(raw);
-    this.#erase();
+    this.#liveArea.clear();
     if (event.type === 'plan')
       for (const node of event.nodes)
         this.#rows.set(node, { state: 'planned', since: performance.now(), done: undefined });
@@ -95,17 +98,14 @@ class LiveDisplay implements Display {
     for (const line of this.#lines(event)) this.#stream.write(`${line}\n`);
     this.#draw();
     if ((this.#rows.size > 0 || this.#waiting || this.#checks.length > 0) && !this.#timer) {
-      this.#timer = setInterval(() => {
-        this.#erase();
-        this.#draw();
-      }, REFRESH_MS);
+      this.#timer = setInterval(() => this.#draw(), REFRESH_MS);
       this.#timer.unref();
     }
   };
 
   close(): void {
     clearInterval(this.#timer);
-    this.#erase();
+    this.#liveArea.clear();
   }
 
   /** Keeps the list of checks that run; a step, or the end, leaves none of those before it. */
@@ -160,12 +160,6 @@ class LiveDisplay implements Display {
     const room = Math.max(1, (this.#stream.rows || 24) - 2);
     const block =
       lines.length > room ? [...lines.slice(0, room - 1), `  … and ${lines.length - room + 1} more`] : lines;
-    if (block.length > 0) this.#stream.write(`${block.join('\n')}\n`);
-    this.#drawn = block.length;
-  }
-
-  #erase(): void {
-    if (this.#drawn > 0) this.#stream.write(`\u001b[${this.#drawn}A\u001b[0J`);
-    this.#drawn = 0;
+    if (block.length > 0) this.#liveArea(block.join('\n'));
   }
 }

@@ -1,3 +1,5 @@
+import erfc from '@stdlib/math-base-special-erfc';
+
 /** Greatest number of values of both samples for which the probability is counted out; above, the normal distribution is used. */
 const MOST_COUNTED = 60;
 
@@ -56,14 +58,4 @@ function approximated(ranks: readonly number[], n: number, m: number, sum: numbe
   if (variance === 0) return 1;
   const off = Math.max(0, Math.abs(sum / 2 - (n * (size + 1)) / 2) - 0.5);
   return Math.min(1, erfc(off / Math.sqrt(2 * variance)));
-}
-
-/** The complementary error function, to 1.2e-7 (Numerical Recipes, erfcc). */
-function erfc(x: number): number {
-  const t = 1 / (1 + x / 2);
-  const terms = [
-    -1.26551223, 1.00002368, 0.37409196, 0.09678418, -0.18628806, 0.27886807, -1.13520398, 1.48851587, -0.82215223,
-    0.17087277,
-  ];
-  return t * Math.exp(-x * x + terms.reduceRight((sum, c) => sum * t + c, 0));
 }

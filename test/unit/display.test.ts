@@ -1,3 +1,4 @@
+import xterm from '@xterm/headless';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { CheckResult, Event, Verdict } from '../../src/events.ts';
 import { displayOn, type Shown } from '../../src/output/display.ts';
@@ -12,20 +13,17 @@ afterEach(() => {
   vi.unstubAllEnvs();
 });
 
-/** A terminal that shows what is on it: the display moves up by lines, and clears below. */
+/** Creates a stream backed by a terminal emulator, and a function that returns the lines above its cursor. */
 function terminal(isTTY = true) {
-  let lines = [''];
-  const write = (chunk: string) => {
-    const [up = '', cleared] = chunk.startsWith('\u001b[') ? chunk.slice(2).split('A\u001b[0J') : [];
-    if (cleared !== undefined) lines = [...lines.slice(0, -1 - Number(up)), ''];
-    const rest = cleared ?? chunk;
-    const [first = '', ...more] = rest.split('\n');
-    lines = [...lines.slice(0, -1), `${lines.at(-1)}${first}`, ...more];
-    return true;
-  };
+  const screen = new xterm.Terminal({ cols: 100, rows: 24, convertEol: true, allowProposedApi: true });
+  const write = (chunk: string) => screen.write(chunk);
   return {
-    stream: { isTTY, write, columns: 100, rows: 24 } as unknown as NodeJS.WriteStream,
-    shows: () => lines.slice(0, -1),
+    stream: { isTTY, write, columns: screen.cols, rows: screen.rows } as unknown as NodeJS.WriteStream,
+    shows: async () => {
+      await new Promise<void>((resolve) => screen.write('', resolve));
+      const { active } = screen.buffer;
+      return Array.from({ length: active.cursorY }, (_, row) => active.getLine(row)?.translateToString(true));
+    },
   };
 }
 
@@ -39,21 +37,21 @@ const EVENTS: readonly Event[] = [
 ];
 const FULL = ['       promised  much', '       seen      little'];
 
-function shown(given: Shown, isTTY = true) {
+async function shown(given: Shown, isTTY = true) {
   const { stream, shows } = terminal(isTTY);
   const display = displayOn(stream, given);
   for (const event of EVENTS) display.emit(event);
   vi.advanceTimersByTime(1500);
-  const running = shows();
+  const running = await shows();
   display.emit({ type: 'check', lab: 'x', result: result('dr.source', 'passed') });
-  const first = shows();
+  const first = await shows();
   display.emit({ type: 'check', lab: 'x', result: result('wire.errors', 'failed') });
   display.close();
-  return { running, first, all: shows() };
+  return { running, first, all: await shows() };
 }
 
-it('a terminal shows checks that run, with their time and limit, then a line each, and details of what failed', () => {
-  const { running, first, all } = shown({});
+it('a terminal shows checks that run, with their time and limit, then a line each, and details of what failed', async () => {
+  const { running, first, all } = await shown({});
   expect(running).toEqual(['web works', '  · dr.source web 1.50 s of 3.00 s', '  · wire.errors web 1.50 s']);
   expect(first).toEqual(['web works', '  pass dr.source web  80 ms', '  · wire.errors web 1.50 s']);
   expect(all).toEqual(['web works', '  pass dr.source web  80 ms', '  FAIL wire.errors web  80 ms', ...FULL]);
@@ -62,8 +60,8 @@ it('a terminal shows checks that run, with their time and limit, then a line eac
 it.each([
   [{ verbose: true }, true],
   [{}, false],
-])('with %j, on a terminal: %s, everything is shown in full', (given, isTTY) => {
-  expect(shown(given, isTTY).all).toEqual([
+])('with %j, on a terminal: %s, everything is shown in full', async (given, isTTY) => {
+  expect((await shown(given, isTTY)).all).toEqual([
     'web works',
     '  pass dr.source web  80 ms',
     ...FULL,
@@ -72,11 +70,11 @@ it.each([
   ]);
 });
 
-it.each([true, false])('the reason for which checks are skipped is told once (on a terminal: %s)', (isTTY) => {
+it.each([true, false])('the reason for which checks are skipped is told once (on a terminal: %s)', async (isTTY) => {
   const { stream, shows } = terminal(isTTY);
   const display = displayOn(stream);
   for (const id of ['dr.source', 'wire.errors'])
     display.emit({ type: 'check', lab: 'x', result: result(id, 'skipped') });
   display.close();
-  expect(shows()).toEqual(['  skip dr.source web  80 ms', ...FULL, '  skip wire.errors web  80 ms']);
+  expect(await shows()).toEqual(['  skip dr.source web  80 ms', ...FULL, '  skip wire.errors web  80 ms']);
 });

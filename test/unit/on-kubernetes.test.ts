@@ -13,6 +13,8 @@ import { KubernetesRun } from '../../src/fleet/on-kubernetes.ts';
 import { indexesIn, isStranded, type Pod } from '../../src/fleet/pods.ts';
 import { unreported } from '../../src/report/merge.ts';
 
+const TASK_STATUS = { name: 'task', image: 'lab', imageID: '', ready: false, restartCount: 0 };
+
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-on-kubernetes-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
@@ -49,7 +51,7 @@ function clusterWhere(comes: (machine: string, task: number, tried: number) => C
           'batch.kubernetes.io/job-name': job.metadata.name,
           'batch.kubernetes.io/job-completion-index': `${index}`,
         };
-        const containerStatuses = [{ name: 'task', state: { terminated: {} } }];
+        const containerStatuses = [{ ...TASK_STATUS, state: { terminated: { exitCode: 0 } } }];
         const pod: Pod = {
           metadata: { name, labels },
           spec: { nodeName: machine ?? '' },
@@ -157,7 +159,7 @@ describe('a task on Kubernetes', () => {
     const cluster = clusterWhere((_, task) =>
       task === 0
         ? { says: verdict(0) }
-        : { status: { phase: 'Pending', containerStatuses: [{ name: 'task', state }] } },
+        : { status: { phase: 'Pending', containerStatuses: [{ ...TASK_STATUS, state }] } },
     );
     const { given, said } = await followed(cluster, 'image');
     expect(given).toEqual([[1, 'a: no such image']]);

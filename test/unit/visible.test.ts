@@ -32,7 +32,10 @@ const HOSTILE = [
 ].join(' ');
 const CONTROL = /[\p{Cc}\p{Cs}\u061c\u200b\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff\u{e0000}-\u{e007f}]/u;
 /** What is left of a text once newlines, tabs and our own colours and moves are taken out: no control character. */
-const OURS = new RegExp(`[\\n\\t]|${String.fromCharCode(0x1b)}\\[(?:\\d+A|0J|(?:1|2|22|31|32|33|39)m)`, 'g');
+const OURS = new RegExp(
+  `[\\n\\t]|${String.fromCharCode(0x1b)}\\[(?:\\d+A|2K|G|\\?2026[hl]|(?:1|2|22|31|32|33|39)m)`,
+  'g',
+);
 const clean = (text: string) => expect(text.replaceAll(OURS, '')).not.toMatch(CONTROL);
 
 /** A stream that remembers. */
