@@ -1,7 +1,7 @@
-import { stepOf } from '../src/commands/measure.ts';
 import type { FaultStory } from '../src/faults/fault.ts';
 import { faults } from '../src/faults/index.ts';
 import { formOf, parseFault } from '../src/faults/parse.ts';
+import { stepOf } from '../src/library/measurement.ts';
 import type { Lab } from '../src/model/lab.ts';
 import type { FaultKind } from '../src/model/words.ts';
 import { promisesOf } from '../src/scenario/run.ts';

@@ -1,8 +1,7 @@
-import { type Place, shownPath } from '../import/notes.ts';
+import { type Place, shownPath } from '../import/source-location.ts';
 import type { Diagnostic } from '../lab/diagnostic.ts';
 import type { LabFile } from '../lab/read.ts';
-import type { AdviceId } from '../model/words.ts';
-import { ADVICE } from '../model/words.ts';
+import { ADVICE, type AdviceId } from '../model/words.ts';
 import { type Confs, confsOf } from './confs.ts';
 import { rules } from './index.ts';
 

@@ -1,11 +1,11 @@
+import { silentBudget } from '../faults/health-budget.ts';
 import type { RealServer, Virtual } from '../import/conf.ts';
-import { timeText } from '../import/health.ts';
+import { timeText } from '../import/time-format.ts';
 import { bestOf, modeOf } from '../model/lookup.ts';
 import type { Real, Service } from '../model/service.ts';
 import { modes } from '../modes/index.ts';
 import { endpoint } from '../net/cidr.ts';
 import { formatMs } from '../net/duration.ts';
-import { silentBudget } from '../scenario/budget.ts';
 import { isOf } from './confs.ts';
 import { type Election, electionsOf, fromLab } from './elections.ts';
 import type { Finding, Rule, Subject } from './rule.ts';

@@ -1,5 +1,5 @@
 import type { Director, Instance, Tracked } from '../import/conf.ts';
-import { plainDevice } from '../import/parties.ts';
+import { plainDevice } from '../import/device-name.ts';
 import { familyOf } from '../model/lookup.ts';
 import { OWNER, type VrrpInstance, type VrrpMember, type VrrpTrack } from '../model/vrrp.ts';
 import { type At, keyAt, type Subject, valueAt } from './rule.ts';

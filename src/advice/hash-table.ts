@@ -1,4 +1,4 @@
-import { HASH_ENTRIES, leastShares } from '../checks/hashing.ts';
+import { HASH_ENTRIES, leastShares } from '../model/hash-shares.ts';
 import { realName } from '../model/lookup.ts';
 import { strandsClients, takers } from '../model/turn.ts';
 import { keyAt, type Rule } from './rule.ts';

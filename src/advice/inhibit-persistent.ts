@@ -1,4 +1,4 @@
-import { keepsDeadClients } from '../scenario/budget.ts';
+import { keepsDeadClients } from '../faults/health-budget.ts';
 import { keyAt, type Rule } from './rule.ts';
 
 export const inhibitPersistent: Rule = {

@@ -1,5 +1,5 @@
 import { appOf } from '../apps/index.ts';
-import { isAsMade } from '../checks/nodes.ts';
+import { isAsMade } from '../model/customization.ts';
 import type { Lab } from '../model/lab.ts';
 import { checkedPort, nodeOf, realName, servedPorts } from '../model/lookup.ts';
 import type { Real, Service } from '../model/service.ts';

@@ -1,5 +1,6 @@
 import type { Director } from '../import/conf.ts';
-import type { Notes, Place } from '../import/notes.ts';
+import type { Notes } from '../import/notes.ts';
+import type { Place } from '../import/source-location.ts';
 import type { Path } from '../lab/source.ts';
 import type { Lab } from '../model/lab.ts';
 import type { AdviceId } from '../model/words.ts';

@@ -1,9 +1,9 @@
-import { masterDownInterval, masterDownWords } from '../checks/adverts.ts';
+import { silentBudget } from '../faults/health-budget.ts';
 import type { HealthTimes } from '../model/health.ts';
 import { moverOf } from '../model/lookup.ts';
 import type { Service } from '../model/service.ts';
+import { masterDownInterval, masterDownWords } from '../model/vrrp-timers.ts';
 import { formatMs } from '../net/duration.ts';
-import { silentBudget } from '../scenario/budget.ts';
 import { type At, keyAt, type Rule, type Subject } from './rule.ts';
 
 export const slowHealth: Rule = {

@@ -1,4 +1,4 @@
-import { LABEL } from '../engine/labels.ts';
+import { LABEL } from '../model/docker-labels.ts';
 import { nothing } from '../nodes/part.ts';
 import { script } from '../shell.ts';
 import { type App, listening } from './app.ts';

@@ -1,9 +1,10 @@
 import { failingScripts, faultyInstances, refusedAdvert } from '../drivers/keepalived-words.ts';
 import { eventually } from '../eventually.ts';
+import { isAsMade } from '../model/customization.ts';
 import type { Lab } from '../model/lab.ts';
 import { bestOf, familyOf, found, hasAddress, memberOf, nodeOf, tieWords } from '../model/lookup.ts';
-import type { LabNode } from '../model/node.ts';
 import type { VrrpInstance } from '../model/vrrp.ts';
+import { JITTER_MS, masterDownInterval } from '../model/vrrp-timers.ts';
 import { notAHost, parseAddress } from '../net/cidr.ts';
 import { formatMs } from '../net/duration.ts';
 import type { Packet, VrrpPacket } from '../net/packet.ts';
@@ -11,29 +12,8 @@ import type { Bed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
 import { droppedBy } from './dropped.ts';
 import { framesOf } from './frames.ts';
-import { isAsMade } from './nodes.ts';
-import { isAdvertOf, sends } from './sender.ts';
+import { newestAdverts, type Sender, senders, sends } from './sender.ts';
 import { keepalivedStarts } from './starting.ts';
-
-/** A director that sends adverts on an instance's segment. */
-export interface Sender {
-  readonly node: LabNode;
-  readonly newest: VrrpPacket;
-}
-
-/**
- * Returns the members that sent adverts (not resignations) of an instance among these packets, the newest sender first.
- */
-export function senders(lab: Lab, vrrp: VrrpInstance, packets: readonly Packet[]): readonly Sender[] {
-  const newest = newestAdverts(vrrp, packets);
-  return vrrp.members
-    .flatMap((m): Sender[] => {
-      const node = nodeOf(lab, m.node);
-      const [advert] = newest.filter((p) => sends(vrrp, node, p)).sort((a, b) => b.at - a.at);
-      return advert ? [{ node, newest: advert }] : [];
-    })
-    .sort((a, b) => b.newest.at - a.newest.at);
-}
 
 /**
  * Returns the newest adverts among these packets that carry an instance's id and come from none of its members: another cluster
@@ -41,40 +21,6 @@ export function senders(lab: Lab, vrrp: VrrpInstance, packets: readonly Packet[]
  */
 export function strangers(lab: Lab, vrrp: VrrpInstance, packets: readonly Packet[]): readonly VrrpPacket[] {
   return newestAdverts(vrrp, packets).filter((p) => !vrrp.members.some((m) => sends(vrrp, nodeOf(lab, m.node), p)));
-}
-
-/** Returns the newest advert of each sender: masters with a virtual MAC address differ only in its source address. */
-function newestAdverts(vrrp: VrrpInstance, packets: readonly Packet[]): readonly VrrpPacket[] {
-  const newest = new Map<string, VrrpPacket>();
-  for (const p of packets) if (isAdvertOf(vrrp, p) && p.priority > 0) newest.set(`${p.srcMac} ${p.src}`, p);
-  return [...newest.values()];
-}
-
-/**
- * Returns how long a backup waits before it takes over, in milliseconds: 3 × advert + skew. The skew is (256 −
- * priority) / 256 of a second in version 2 (RFC 3768 §6.1), of an advert interval in version 3 (RFC 5798 §6.1).
- */
-export function masterDownInterval(vrrp: VrrpInstance, priority: number): number {
-  return 3 * vrrp.advert + skew(vrrp, priority);
-}
-
-/** Returns how long a backup waits after the master has resigned, in milliseconds: only the skew. */
-export function skew(vrrp: VrrpInstance, priority: number): number {
-  return ((256 - priority) / 256) * skewUnit(vrrp);
-}
-
-function skewUnit(vrrp: VrrpInstance): number {
-  return vrrp.version === 3 ? vrrp.advert : 1000;
-}
-
-/** Returns the skew as arithmetic, for a report. */
-export function skewWords(vrrp: VrrpInstance, priority: number): string {
-  return `(256 − ${priority})/256 × ${formatMs(skewUnit(vrrp))}`;
-}
-
-/** Returns the master down interval as arithmetic, for a report. */
-export function masterDownWords(vrrp: VrrpInstance, priority: number): string {
-  return `3 × ${formatMs(vrrp.advert)} + ${skewWords(vrrp, priority)}`;
 }
 
 /** How late an advert may be on a busy machine, in milliseconds. */
@@ -103,9 +49,6 @@ function heardIn(bed: Bed, vrrp: VrrpInstance, ms: number): readonly Sender[] {
   return senders(bed.lab, vrrp, bed.wire.since(bed.wire.newest - ms * 1000));
 }
 
-/** How late an advert of one of two masters may be relative to the other's, in milliseconds. */
-const JITTER_MS = 200;
-
 /** Returns how long a master's last advert counts, in milliseconds: until the next one is due, plus the margin. */
 function freshness(vrrp: VrrpInstance): number {
   return 1.5 * vrrp.advert + SCHEDULING_MARGIN_MS;
@@ -119,14 +62,6 @@ function heardLately(bed: Bed, vrrp: VrrpInstance): readonly Sender[] {
   const heard = heardIn(bed, vrrp, freshness(vrrp));
   const turn = (1.5 * vrrp.advert + JITTER_MS) * 1000;
   return heard.filter((s) => s.newest.at >= (heard[0]?.newest.at ?? 0) - turn);
-}
-
-/**
- * Returns how long after a takeover the wires show that there is one master, in milliseconds: the new one's adverts must have
- * left the last one of the old far enough behind.
- */
-export function soleAfter(vrrp: VrrpInstance): number {
-  return 2.5 * vrrp.advert + JITTER_MS;
 }
 
 /** Returns for how many milliseconds the wires have been watched. */

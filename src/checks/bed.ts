@@ -20,13 +20,14 @@ import {
 import type { LabNode } from '../model/node.ts';
 import type { Service } from '../model/service.ts';
 import type { VrrpInstance } from '../model/vrrp.ts';
+import { masterDownInterval } from '../model/vrrp-timers.ts';
 import type { Packet } from '../net/packet.ts';
 import { CannotObserve, Hand, type HandOptions } from '../plan/hand.ts';
-import type { RunningLab } from '../plan/observe.ts';
+import type { RunningLab } from '../plan/lab-state.ts';
 import type { Evidence } from '../report/evidence.ts';
 import { visibleJson } from '../visible.ts';
-import { masterDownInterval, senders } from './adverts.ts';
-import type { Observation } from './check.ts';
+import type { Observation } from './observation.ts';
+import { senders } from './sender.ts';
 import { Stalls } from './stalls.ts';
 
 /** For how many milliseconds a table is reused after it was read. */

@@ -1,36 +1,10 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { CheckResult, FrameRef } from '../events.ts';
+import type { CheckResult } from '../events.ts';
+import type { Promised } from '../model/check-summary.ts';
 import { CannotObserve, Outpaced } from '../plan/hand.ts';
 import type { Bed } from './bed.ts';
+import type { Observation } from './observation.ts';
 import type { Excusable } from './stalls.ts';
-
-/** The result of a look: whether the promise holds, what was seen, and where the evidence is. */
-export interface Observation {
-  readonly ok: boolean;
-  readonly seen: string;
-  readonly evidence?: readonly string[];
-  readonly figures?: Readonly<Record<string, number>>;
-  /** The frames that decide it: see `framesOf`. */
-  readonly frames?: readonly FrameRef[];
-  /** No later look can change the result: do not wait for the deadline. */
-  readonly final?: boolean;
-  /**
-   * The node that was stalled during the look, in words, if the stall alone may explain a failure: the check is then
-   * inconclusive.
-   */
-  readonly stall?: string | undefined;
-}
-
-/** How long something may take, in milliseconds, and how this number is derived. */
-export interface Budget {
-  readonly ms: number;
-  readonly words: string;
-  /** Not one request may be lost: no margin covers a loss. */
-  readonly lossless?: true;
-}
-
-/** The subject and the promise of a result: known before the first look. */
-export type Promised = Pick<CheckResult, 'id' | 'subject' | 'promised'>;
 
 /** Returns the subject and the promise of a check. */
 export function promisedBy({ id, subject, promise }: CheckSpec): Promised {

@@ -1,7 +1,7 @@
+import { isAsMade } from '../model/customization.ts';
 import type { LabNode } from '../model/node.ts';
 import { CannotObserve } from '../plan/hand.ts';
 import type { Bed } from './bed.ts';
-import { isAsMade } from './nodes.ts';
 
 /** The programs that print the rules of a firewall, for each family. */
 const SAVERS = ['iptables-save', 'ip6tables-save'];

@@ -11,10 +11,11 @@ import type { Scheduler } from '../model/words.ts';
 import { CannotObserve } from '../plan/hand.ts';
 import { without } from './aside.ts';
 import type { Bed } from './bed.ts';
-import type { CheckSpec, Observation } from './check.ts';
+import type { CheckSpec } from './check.ts';
 import { hashesTo } from './hashing.ts';
 import { hold, MOST_HELD } from './hold.ts';
 import { askFrom, bySource, clientsOf, eachOf } from './many.ts';
+import type { Observation } from './observation.ts';
 import { tally } from './path.ts';
 import { servers } from './traffic.ts';
 

@@ -1,3 +1,4 @@
+import { leastShares } from '../model/hash-shares.ts';
 import type { Lab } from '../model/lab.ts';
 import { realName } from '../model/lookup.ts';
 import type { Real, Service } from '../model/service.ts';
@@ -19,20 +20,6 @@ export const MH_MOVES = 0.07;
 export const MH_CLIENTS = 128;
 /** Maximum number of clients, or of connections, that are hashed to reach every server. */
 const MOST_HASHED = 200;
-/** Number of entries of the table from which sh and dh choose (CONFIG_IP_VS_SH_TAB_BITS and CONFIG_IP_VS_DH_TAB_BITS). */
-export const HASH_ENTRIES = 256;
-
-/**
- * Returns the least share of clients that each real server gets under sh: the kernel fills its table with as many entries
- * of a server as its weight says, in the order of its list, and begins again until the table is full (ip_vs_sh_reassign in
- * the kernel's ip_vs_sh.c). In which order they are listed is unknown.
- */
-export function leastShares({ reals }: Pick<Service, 'reals'>): readonly number[] {
-  const entries = reals.map((r) => Math.max(1, r.weight));
-  const all = entries.reduce((sum, n) => sum + n, 0);
-  const [rounds, rest] = [Math.floor(HASH_ENTRIES / all), HASH_ENTRIES % all];
-  return entries.map((own) => (rounds * own + Math.max(0, rest - (all - own))) / HASH_ENTRIES);
-}
 
 /** Returns the share of clients that each real server gets under a hash that follows the weights. */
 function fairShares({ reals }: Service): readonly number[] {

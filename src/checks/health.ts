@@ -1,3 +1,4 @@
+import type { Budget } from '../model/check-summary.ts';
 import type { HealthCheck, HealthTimes } from '../model/health.ts';
 import type { Lab } from '../model/lab.ts';
 import { addressesOf, checkedPort, directors, linkOut, macsOf, moverOf } from '../model/lookup.ts';
@@ -8,7 +9,7 @@ import { formatMs } from '../net/duration.ts';
 import type { Packet } from '../net/packet.ts';
 import { mastersOf, SCHEDULING_MARGIN_MS, watched } from './adverts.ts';
 import type { Bed } from './bed.ts';
-import type { Budget, CheckSpec } from './check.ts';
+import type { CheckSpec } from './check.ts';
 import { asksAny, type Sent, sentBy } from './health-packets.ts';
 import { tally } from './path.ts';
 

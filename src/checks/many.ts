@@ -1,17 +1,13 @@
+import { freeAddresses, moreClients, ownAddress } from '../model/client-addresses.ts';
 import type { Lab } from '../model/lab.ts';
-import { addressesOf, clientOf, familyOf, linkOut } from '../model/lookup.ts';
-import type { HostAddress } from '../model/node.ts';
+import { clientOf, familyOf, linkOut } from '../model/lookup.ts';
 import type { Service } from '../model/service.ts';
-import { formatAddress, networkOf, parseSubnet, reservedAs } from '../net/cidr.ts';
 import { byCommand } from '../plan/changes.ts';
 import { CannotObserve, Outpaced } from '../plan/hand.ts';
 import { shell } from '../shell.ts';
 import type { Bed } from './bed.ts';
 import type { Request } from './requests.ts';
 import { ask, REQUEST_TIMEOUT_MS, servers } from './traffic.ts';
-
-/** Number of client addresses that send requests where the client's address decides. */
-export const SOURCES = 32;
 
 /** Shell programs: add addresses to a device, and remove those that it has. */
 const ADD = 'prefix=$1 device=$2 flag=$3; shift 3; for a; do ip addr add $a/$prefix dev $device $flag; done';
@@ -41,24 +37,6 @@ export async function withAddresses<T>(
     (steady) => steady.run(client.name, shell(ADD, ...rest)),
     () => work(sources),
   );
-}
-
-/** What of a lab says which addresses are taken. */
-type Addressed = Pick<Lab, 'nodes' | 'services' | 'vrrp'>;
-
-/** Returns the address from which the client reaches a service, if there is one of the service's family. */
-function ownAddress({ nodes }: Addressed, service: Service): HostAddress | undefined {
-  const client = clientOf({ nodes }, service);
-  return linkOut(client, service.vip).addresses.find((a) => familyOf(a.address) === familyOf(service.vip));
-}
-
-/**
- * Returns how many more addresses the client can have to ask a service, at most `wanted`; undefined if it has no address of
- * the service's family.
- */
-export function moreClients(lab: Addressed, service: Service, wanted: number): number | undefined {
-  const own = ownAddress(lab, service);
-  return own && freeAddresses(lab, own, wanted).length;
 }
 
 /**
@@ -108,25 +86,4 @@ export function bySource(requests: readonly Request[]): ReadonlyMap<string, read
 /** Returns the subject of a promise about clients. */
 export function eachOf(clients: number): string {
   return clients === 1 ? 'the client' : `each of ${clients} clients`;
-}
-
-/** Returns `n` unused addresses after `own` on its subnet; fewer if the subnet has no room. */
-function freeAddresses(lab: Addressed, own: HostAddress, n: number): readonly string[] {
-  const subnet = parseSubnet(`${own.address}/${own.prefix}`);
-  if (!subnet) return [];
-  const { family, value } = subnet.address;
-  const taken = new Set([
-    ...lab.nodes.flatMap((node) => [...addressesOf(node), ...node.lips.map((l) => l.address)]),
-    ...lab.services.map((s) => s.vip),
-    ...lab.vrrp.flatMap((v) => [...v.addresses.map((a) => a.address), ...v.members.flatMap((m) => m.ipvlan ?? [])]),
-  ]);
-  const size = 1n << BigInt((family === 4 ? 32 : 128) - subnet.prefix);
-  const first = networkOf(subnet).address.value;
-  const free: string[] = [];
-  for (let i = 1n; i < size && free.length < n; i++) {
-    const next = first + ((value - first + i) % size);
-    const address = { family, value: next, text: formatAddress(next, family) };
-    if (!taken.has(address.text) && reservedAs(subnet, address) === undefined) free.push(address.text);
-  }
-  return free;
 }

@@ -1,11 +1,12 @@
 import { createHash } from 'node:crypto';
 import { stackOf, sysctlsOf } from '../layout/files.ts';
 import { partOf } from '../layout/part-of.ts';
+import { isAsMade } from '../model/customization.ts';
 import type { Lab } from '../model/lab.ts';
 import { addressesOf, instancesOf, memberOf } from '../model/lookup.ts';
 import { cardMtu } from '../model/mtu.ts';
 import type { Device, Interface, LabNode, Route } from '../model/node.ts';
-import { isCommanded, type Step } from '../model/step.ts';
+import type { Step } from '../model/step.ts';
 import type { NodeFile } from '../nodes/part.ts';
 import { CannotObserve } from '../plan/hand.ts';
 import { script } from '../shell.ts';
@@ -24,14 +25,6 @@ interface LinkState {
   readonly mtu: number;
   readonly flags: readonly string[];
   readonly addr_info: readonly { readonly local?: string; readonly prefixlen?: number }[];
-}
-
-/**
- * Returns whether only the lab itself has configured a node: neither a script nor, in these steps, a command of the
- * user has changed it.
- */
-export function isAsMade(node: LabNode, steps: readonly Step[]): boolean {
-  return !node.manual && node.setup === undefined && !isCommanded(node, steps);
 }
 
 /**

@@ -5,9 +5,10 @@ import type { LabNode } from '../model/node.ts';
 import type { Real, Service } from '../model/service.ts';
 import type { Wire } from '../modes/mode.ts';
 import type { Bed } from './bed.ts';
-import type { CheckSpec, Observation } from './check.ts';
+import type { CheckSpec } from './check.ts';
 import { droppedBy } from './dropped.ts';
 import { framesOf } from './frames.ts';
+import type { Observation } from './observation.ts';
 import { clientEnd, isReached, kept, unreached } from './served.ts';
 import { arrivals, askedWords, REQUESTS, type Segment, type Traffic } from './traffic.ts';
 

@@ -1,4 +1,5 @@
 import { appOf } from '../apps/index.ts';
+import { isAsMade } from '../model/customization.ts';
 import type { Lab } from '../model/lab.ts';
 import { addressesOf, directors, hasAddress, linksOf } from '../model/lookup.ts';
 import { cardMtu } from '../model/mtu.ts';
@@ -8,7 +9,7 @@ import type { Bed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
 import { framesOf } from './frames.ts';
 import { isTooBig } from './mtu.ts';
-import { isAsMade, stepsBefore } from './nodes.ts';
+import { stepsBefore } from './nodes.ts';
 import { tally } from './path.ts';
 import type { Request } from './requests.ts';
 import { connects, type Segment } from './traffic.ts';

@@ -1,5 +1,6 @@
 import { appOf } from '../apps/index.ts';
 import { findEntry, rowOf } from '../drivers/entry.ts';
+import { SOURCES } from '../model/client-addresses.ts';
 import type { Lab } from '../model/lab.ts';
 import { askedPorts, realName } from '../model/lookup.ts';
 import type { Real, Service } from '../model/service.ts';
@@ -7,7 +8,7 @@ import { roundOf, takers } from '../model/turn.ts';
 import { without } from './aside.ts';
 import type { Bed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
-import { SOURCES, withAddresses } from './many.ts';
+import { withAddresses } from './many.ts';
 import { tally } from './path.ts';
 import { isReached, unreached } from './served.ts';
 import { drive, type Stretch, servers, type Traffic, together } from './traffic.ts';

@@ -1,6 +1,8 @@
 import * as z from 'zod';
 import { eventually } from '../eventually.ts';
 import { type Domain, isBgp } from '../model/bgp.ts';
+import type { Budget } from '../model/check-summary.ts';
+import { isAsMade } from '../model/customization.ts';
 import type { Lab } from '../model/lab.ts';
 import { familyOf, nodeAt, nodeOf, serviceOf } from '../model/lookup.ts';
 import type { Bfd } from '../model/ospf.ts';
@@ -12,8 +14,7 @@ import { readSaid } from '../said.ts';
 import { SCHEDULING_MARGIN_MS } from './adverts.ts';
 import type { Bed } from './bed.ts';
 import { enoughFor } from './chance.ts';
-import type { Budget, CheckSpec } from './check.ts';
-import { isAsMade } from './nodes.ts';
+import type { CheckSpec } from './check.ts';
 import { tally } from './path.ts';
 import { kept } from './served.ts';
 import { arrivals, type Traffic } from './traffic.ts';

@@ -1,4 +1,5 @@
-import { familyOf, linksOf, macsOf, virtualMacs } from '../model/lookup.ts';
+import type { Lab } from '../model/lab.ts';
+import { familyOf, linksOf, macsOf, nodeOf, virtualMacs } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { VrrpInstance } from '../model/vrrp.ts';
 import { linkLocalOf } from '../net/cidr.ts';
@@ -34,4 +35,31 @@ export function isFrom(vrrp: VrrpInstance, node: LabNode, p: Packet, packets: re
   const adverts = packets.filter((a): a is VrrpPacket => isAdvertOf(vrrp, a) && a.priority > 0);
   const nearest = adverts.findLast((a) => a.at <= p.at) ?? adverts.find((a) => a.at > p.at);
   return nearest !== undefined && sends(vrrp, node, nearest);
+}
+
+/** A director that sends adverts on an instance's segment. */
+export interface Sender {
+  readonly node: LabNode;
+  readonly newest: VrrpPacket;
+}
+
+/**
+ * Returns the members that sent adverts (not resignations) of an instance among these packets, the newest sender first.
+ */
+export function senders(lab: Lab, vrrp: VrrpInstance, packets: readonly Packet[]): readonly Sender[] {
+  const newest = newestAdverts(vrrp, packets);
+  return vrrp.members
+    .flatMap((m): Sender[] => {
+      const node = nodeOf(lab, m.node);
+      const [advert] = newest.filter((p) => sends(vrrp, node, p)).sort((a, b) => b.at - a.at);
+      return advert ? [{ node, newest: advert }] : [];
+    })
+    .sort((a, b) => b.newest.at - a.newest.at);
+}
+
+/** Returns the newest advert of each sender: masters with a virtual MAC address differ only in its source address. */
+export function newestAdverts(vrrp: VrrpInstance, packets: readonly Packet[]): readonly VrrpPacket[] {
+  const newest = new Map<string, VrrpPacket>();
+  for (const p of packets) if (isAdvertOf(vrrp, p) && p.priority > 0) newest.set(`${p.srcMac} ${p.src}`, p);
+  return [...newest.values()];
 }

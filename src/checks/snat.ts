@@ -7,8 +7,9 @@ import { contains, parseAddress, parseSubnet } from '../net/cidr.ts';
 import type { IcmpPacket, Packet, TcpPacket, UdpPacket } from '../net/packet.ts';
 import { shell } from '../shell.ts';
 import type { Bed } from './bed.ts';
-import type { CheckSpec, Observation } from './check.ts';
+import type { CheckSpec } from './check.ts';
 import { framesOf } from './frames.ts';
+import type { Observation } from './observation.ts';
 import { tally } from './path.ts';
 import { parseRequests, type Request } from './requests.ts';
 

@@ -1,5 +1,5 @@
 import type { ExecStream } from '../engine/engine.ts';
-import { eachLine } from '../engine/streams.ts';
+import { eachLine } from '../engine/line-reader.ts';
 import { eventually } from '../eventually.ts';
 import { formatMs } from '../net/duration.ts';
 import { CannotObserve, type Hand } from '../plan/hand.ts';

@@ -11,8 +11,9 @@ import type { SnatRule } from '../model/snat.ts';
 import { isCommanded } from '../model/step.ts';
 import { endpoint } from '../net/cidr.ts';
 import type { Bed } from './bed.ts';
-import type { CheckSpec, Observation } from './check.ts';
+import type { CheckSpec } from './check.ts';
 import { checkersOf } from './health.ts';
+import type { Observation } from './observation.ts';
 
 /** How many entries of a table are shown in place of one that it lacks. */
 const SHOWN = 5;

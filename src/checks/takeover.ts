@@ -1,16 +1,18 @@
 import { counted } from '../counted.ts';
 import type { Span } from '../faults/fault.ts';
 import { type Move, successorsOf } from '../faults/moves.ts';
+import type { Budget } from '../model/check-summary.ts';
 import type { Lab } from '../model/lab.ts';
 import { familyOf, macsOf, memberOf, nameOfMac, nodeOf, tieWords } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { VrrpInstance } from '../model/vrrp.ts';
+import { masterDownInterval } from '../model/vrrp-timers.ts';
 import { formatMs } from '../net/duration.ts';
 import type { Packet, VrrpPacket } from '../net/packet.ts';
-import { masterDownInterval, SCHEDULING_MARGIN_MS, senders, whyNotMaster } from './adverts.ts';
-import type { Budget, CheckSpec } from './check.ts';
+import { SCHEDULING_MARGIN_MS, whyNotMaster } from './adverts.ts';
+import type { CheckSpec } from './check.ts';
 import { framesOf } from './frames.ts';
-import { isAdvertOf, isFrom, sends } from './sender.ts';
+import { isAdvertOf, isFrom, senders, sends } from './sender.ts';
 
 /** How long two masters may overlap, in microseconds: the time in which an advert is heard. */
 const OVERLAP_MICROS = 100_000;

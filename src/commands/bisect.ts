@@ -3,16 +3,17 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { EXIT, Failure } from '../failure.ts';
+import { type LabOptions, loadLab, useBuild } from '../library/load-lab.ts';
 import type { Lab } from '../model/lab.ts';
 import { nearest } from '../nearest.ts';
 import { print } from '../output/print.ts';
 import { ownImagesOf, runsOwn } from '../plan/choose-kernels.ts';
-import type { Report } from '../report/report.ts';
+import type { Report } from '../report/report-types.ts';
 import { promisesOf } from '../scenario/run.ts';
 import { testUntilJudged } from '../scenario/test-lab.ts';
 import { visibleLine } from '../visible.ts';
 import { endOf, Repository } from './git.ts';
-import { INTERRUPTED, type LabOptions, loadLab, type Session, useBuild, withSession } from './session.ts';
+import { INTERRUPTED, type Session, withSession } from './session.ts';
 import { findLab } from './test-how.ts';
 
 export interface BisectOptions extends LabOptions {

@@ -3,12 +3,12 @@ import { appendFileSync } from 'node:fs';
 import { relative, resolve } from 'node:path';
 import { Failure } from '../failure.ts';
 import { findLabFile } from '../lab/read.ts';
+import { loadLab } from '../library/load-lab.ts';
 import { print } from '../output/print.ts';
 import { annotations, type Where } from '../report/annotations.ts';
-import type { Report } from '../report/report.ts';
+import type { Report } from '../report/report-types.ts';
 import { summaryMarkdown } from '../report/summary.ts';
 import { stepLines } from '../scenario/step-lines.ts';
-import { loadLab } from './session.ts';
 
 /** Tells GitHub what did not pass, in its own form. */
 export interface Annotator {

@@ -12,7 +12,7 @@ import {
   type VerdictChange,
 } from '../report/compare.ts';
 import { readReports } from '../report/read.ts';
-import type { Report } from '../report/report.ts';
+import type { Report } from '../report/report-types.ts';
 import { Probe } from '../scenario/probe.ts';
 
 /**

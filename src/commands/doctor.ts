@@ -4,17 +4,19 @@ import { table } from '../columns.ts';
 import { inForce } from '../config.ts';
 import { availableImages, drivers, STANDARD_DRIVER } from '../drivers/index.ts';
 import type { Engine } from '../engine/engine.ts';
-import { type Image, imageStates, imageTag, NODE } from '../engine/images.ts';
-import { LABEL } from '../engine/labels.ts';
+import { imageStates } from '../engine/image-state.ts';
+import { type Image, imageTag, NODE } from '../engine/images.ts';
 import { ensureImages } from '../engine/ready-images.ts';
 import { isStatus, Refusal } from '../engine/refusal.ts';
 import { EXIT } from '../failure.ts';
 import { kernels, PLAIN } from '../kernels/index.ts';
 import { imageWith, probeKernel } from '../kernels/probe.ts';
+import { type LabOptions, loadLab, useBuild } from '../library/load-lab.ts';
+import { LABEL } from '../model/docker-labels.ts';
 import type { KernelName } from '../model/words.ts';
 import { print, printJson } from '../output/print.ts';
 import { explainKernels, imagesOf } from '../plan/choose-kernels.ts';
-import { type LabOptions, loadLab, useBuild, withSession } from './session.ts';
+import { withSession } from './session.ts';
 
 /**
  * `lab doctor LAB`: reports which kernel each node of a lab gets on this engine, and why. Builds the images that it needs.

@@ -1,10 +1,10 @@
 import { EXIT, Failure } from '../failure.ts';
 import { snatWalk, type Walk, walksOf } from '../graph/walk.ts';
 import { walkText } from '../graph/walk-text.ts';
+import type { LabOptions } from '../library/load-lab.ts';
 import type { Lab } from '../model/lab.ts';
 import { print, printJson } from '../output/print.ts';
 import { findDefined } from './graph.ts';
-import type { LabOptions } from './session.ts';
 
 /** `lab explain`: tells how packets travel in a lab, from its file, or in a running lab if no file has that name. */
 export async function explain(

@@ -4,10 +4,10 @@ import { graphOf } from '../graph/graph.ts';
 import { graphMermaid } from '../graph/mermaid.ts';
 import { graphSvg } from '../graph/svg.ts';
 import { graphText } from '../graph/text.ts';
+import { type LabOptions, loadLab } from '../library/load-lab.ts';
 import type { Lab } from '../model/lab.ts';
 import { print } from '../output/print.ts';
 import { observe } from '../plan/observe.ts';
-import { type LabOptions, loadLab } from './session.ts';
 
 /** `lab graph`: draws a lab from its file, or the running lab if no file has that name. */
 export async function graph(name: string, options: LabOptions & { svg?: boolean; mermaid?: boolean }): Promise<number> {

@@ -1,15 +1,14 @@
-import { senders } from '../checks/adverts.ts';
-import { isAdvertOf } from '../checks/sender.ts';
+import { isAdvertOf, senders } from '../checks/sender.ts';
 import { table } from '../columns.ts';
 import { entryWords } from '../drivers/entry.ts';
 import { driverOf } from '../drivers/index.ts';
 import type { ServiceTable } from '../drivers/service-table.ts';
 import { type Container, type Engine, Overrun } from '../engine/engine.ts';
-import { LABEL } from '../engine/labels.ts';
 import { isStatus, Refusal } from '../engine/refusal.ts';
 import { eventually } from '../eventually.ts';
 import { openWire } from '../fabric/capture.ts';
 import { verifyWiring } from '../fabric/wiring.ts';
+import { LABEL } from '../model/docker-labels.ts';
 import { directors } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { Service } from '../model/service.ts';
@@ -22,7 +21,8 @@ import { type Broken, brokenOf, upCommand } from '../plan/broken.ts';
 import { CannotObserve, Hand } from '../plan/hand.ts';
 import { peek } from '../plan/hold.ts';
 import { noted, wordsOf } from '../plan/journal.ts';
-import { mustRun, observe, type Running, type RunningLab } from '../plan/observe.ts';
+import type { Running, RunningLab } from '../plan/lab-state.ts';
+import { mustRun, observe } from '../plan/observe.ts';
 import { visibleLine } from '../visible.ts';
 import { withSession } from './session.ts';
 

@@ -1,7 +1,7 @@
 import { Failure } from '../failure.ts';
 import { VERSIONED } from '../kernels/index.ts';
+import type { LabOptions } from '../library/load-lab.ts';
 import { DRIVERS, KERNELS, STOCK_KERNELS } from '../model/words.ts';
-import type { LabOptions } from './session.ts';
 
 /** What a value of an axis is, in words, and which texts are one. */
 interface Values {

@@ -1,6 +1,7 @@
 import { statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { Failure } from '../failure.ts';
+import { type LabOptions, loadLab } from '../library/load-lab.ts';
 import { DURATIONS, readDurations } from '../report/durations.ts';
 import { byLab } from '../report/history.ts';
 import { type LastRun, lastRuns, runsIn } from '../report/last-runs.ts';
@@ -8,7 +9,6 @@ import { readReports } from '../report/read.ts';
 import type { Divided } from '../report/shard-file.ts';
 import { divide, type Shard } from '../report/shards.ts';
 import { grepLab } from '../scenario/grep.ts';
-import { type LabOptions, loadLab } from './session.ts';
 
 /** A lab to be tested: what names it, and how it is changed from the command line. */
 export interface Wanted extends LabOptions {

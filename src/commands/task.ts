@@ -10,12 +10,13 @@ import { keepCaptures, type Place, placeIn } from '../fleet/captures.ts';
 import { filesToSend } from '../fleet/evidence.ts';
 import { copyName, isOrphan, type Job, jobOf, parseJob, type Task, tasksOf } from '../fleet/job.ts';
 import { lineWriter, type Message, packFile } from '../fleet/lines.ts';
+import { loadLab, useBuild } from '../library/load-lab.ts';
 import { print } from '../output/print.ts';
 import { CannotRun, imagesBefore } from '../plan/choose-kernels.ts';
 import { takeDown } from '../plan/lifecycle.ts';
 import { observeAll } from '../plan/observe.ts';
 import { type Tested, testUntilJudged } from '../scenario/test-lab.ts';
-import { loadLab, type Session, useBuild, withSession } from './session.ts';
+import { type Session, withSession } from './session.ts';
 import { chosen } from './test-how.ts';
 
 /** What a process of a job can do. */

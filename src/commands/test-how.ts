@@ -1,5 +1,6 @@
 import { Failure } from '../failure.ts';
 import { isPath } from '../lab/read.ts';
+import { type LabOptions, loadLab } from '../library/load-lab.ts';
 import type { Lab } from '../model/lab.ts';
 import type { DriverChoice } from '../model/words.ts';
 import { upCommand } from '../plan/broken.ts';
@@ -9,7 +10,7 @@ import { hasFailed, type Repeats, type Stop } from '../scenario/repeat.ts';
 import type { Axis } from './matrix.ts';
 import type { ENGINES, Place } from './on.places.ts';
 import type { Selection, Wanted } from './select.ts';
-import { type LabOptions, loadLab, type Session } from './session.ts';
+import type { Session } from './session.ts';
 
 export interface TestOptions extends Omit<LabOptions, 'driver'>, Selection {
   readonly driver?: DriverChoice;

@@ -4,6 +4,7 @@ import { counted } from '../counted.ts';
 import { ensureImages } from '../engine/ready-images.ts';
 import { type Emit, type Event, sumCounts } from '../events.ts';
 import { Failure } from '../failure.ts';
+import { loadLab, useBuild } from '../library/load-lab.ts';
 import type { Lab } from '../model/lab.ts';
 import { allText, matrixText } from '../output/lines.ts';
 import { print, printJson } from '../output/print.ts';
@@ -16,7 +17,7 @@ import { type Stop, testRepeatedly } from '../scenario/repeat.ts';
 import type { Tested } from '../scenario/test-lab.ts';
 import { type Axis, cellsOf } from './matrix.ts';
 import type { Wanted } from './select.ts';
-import { loadLab, type Session, useBuild } from './session.ts';
+import type { Session } from './session.ts';
 import { chosen, repeatsOf, stopOf, type TestOptions } from './test-how.ts';
 
 /** Tests several labs, as many at once as CPUs and memory allow; shows only failures and the end of each. */

@@ -1,14 +1,13 @@
 import { writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { STANDARD_DRIVER } from '../drivers/index.ts';
-import type { Emit } from '../events.ts';
 import { EXIT, Failure } from '../failure.ts';
 import { labNames } from '../lab/names.ts';
+import { loadLab, useBuild } from '../library/load-lab.ts';
 import { DRIVERS } from '../model/words.ts';
 import { historyText } from '../output/lines.ts';
 import { print, printJson } from '../output/print.ts';
 import { ownPath } from '../own-file.ts';
-import { writeHtml } from '../page/write.ts';
 import { exitOf } from '../report/exit.ts';
 import { byLab } from '../report/history.ts';
 import { remember, runsIn } from '../report/last-runs.ts';
@@ -18,8 +17,9 @@ import { repeats, testRepeatedly } from '../scenario/repeat.ts';
 import type { Tested } from '../scenario/test-lab.ts';
 import { annotator, summarise } from './ci.ts';
 import { FITS, flagText } from './on.places.ts';
+import { pageOrTrouble } from './report-page.ts';
 import { failedEarlier, select, type Wanted } from './select.ts';
-import { INTERRUPTED, loadLab, type Session, useBuild, withSession } from './session.ts';
+import { INTERRUPTED, type Session, withSession } from './session.ts';
 import { chosen, repeatsOf, stopOf, type TestOptions } from './test-how.ts';
 import { many } from './test-many.ts';
 
@@ -139,17 +139,6 @@ async function one(session: Session, wanted: Wanted, options: TestOptions): Prom
   else if (several) print(historyText(reports));
   else if (!tested[0]?.failure && first?.results.length === 0) print('nothing was tested: the scenario is empty');
   return tested;
-}
-
-/** Writes the page of a report, if one is kept; returns why it could not be written: that hides no failure of a test. */
-export function pageOrTrouble(folder: string | undefined, emit: Emit): string | undefined {
-  if (folder === undefined) return undefined;
-  try {
-    emit({ type: 'note', text: `page: ${writeHtml(folder)}` });
-    return undefined;
-  } catch (error) {
-    return `report.html is not written: ${(error as Error).message}`;
-  }
 }
 
 /** Returns 1 if a check failed, 3 if something could not be observed or done, else 0. */

@@ -2,12 +2,13 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { EXIT } from '../failure.ts';
 import { HOME } from '../home.ts';
+import { loadLab } from '../library/load-lab.ts';
 import { Hub } from '../live/hub.ts';
 import { LabFiles } from '../live/lab-files.ts';
 import { servePage } from '../live/server.ts';
 import { isTerminal, print } from '../output/print.ts';
 import { show } from './browser.ts';
-import { loadLab, withSession } from './session.ts';
+import { withSession } from './session.ts';
 
 export interface UiOptions {
   readonly port?: number;

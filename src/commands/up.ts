@@ -1,9 +1,10 @@
 import { firstAnswers } from '../checks/answer.ts';
 import { startLab } from '../faults/start.ts';
+import { type LabOptions, loadLab } from '../library/load-lab.ts';
 import { print } from '../output/print.ts';
 import { isTaken, planUp, takeDown, takenDown } from '../plan/lifecycle.ts';
 import { formatPlan } from '../plan/reconcile.ts';
-import { type LabOptions, loadLab, withSession } from './session.ts';
+import { withSession } from './session.ts';
 
 export interface UpCommandOptions extends LabOptions {
   readonly recreate?: boolean;

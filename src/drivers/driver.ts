@@ -1,6 +1,7 @@
-import type { ContainerNeeds, Engine } from '../engine/engine.ts';
+import type { Engine } from '../engine/engine.ts';
 import type { Image } from '../engine/images.ts';
 import type { Trial } from '../kernels/kernel.ts';
+import type { ContainerNeeds } from '../model/container.ts';
 import type { Builds, Lab } from '../model/lab.ts';
 import type { LabNode } from '../model/node.ts';
 import type { Real, Service } from '../model/service.ts';

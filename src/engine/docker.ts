@@ -6,28 +6,28 @@ import Docker, { type DockerOptions } from 'dockerode';
 import * as z from 'zod';
 import { Failure } from '../failure.ts';
 import type { Owner } from '../failure-words.ts';
+import type { ContainerNeeds, ImageDetails } from '../model/container.ts';
+import { LABEL } from '../model/docker-labels.ts';
 import { readSaid } from '../said.ts';
 import { createOptions, type Dialect } from './create-options.ts';
 import { DockerStore } from './docker-store.ts';
 import type {
   Container,
   ContainerEvent,
-  ContainerNeeds,
   ContainerSpec,
   Engine,
   EngineInfo,
   ExecOptions,
   ExecResult,
   ExecStream,
-  ImageDetails,
   StreamOptions,
 } from './engine.ts';
 import { Execs } from './execs.ts';
-import { LABEL } from './labels.ts';
+import { eachLine } from './line-reader.ts';
 import { isStatus, refusal } from './refusal.ts';
 import { quickRuntime } from './runtime.ts';
 import { SshTunnel } from './ssh-tunnel.ts';
-import { eachLine, frames } from './streams.ts';
+import { frames } from './streams.ts';
 import { Swarm } from './swarm.ts';
 import { type Where, whereIs } from './where.ts';
 

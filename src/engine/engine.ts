@@ -1,19 +1,8 @@
 import type { Readable, Writable } from 'node:stream';
 import { Failure } from '../failure.ts';
+import type { ContainerNeeds, ImageDetails } from '../model/container.ts';
 import type { ImageStore } from './image-store.ts';
 import type { Swarm } from './swarm.ts';
-
-/** What a container needs, and its limits. */
-export interface ContainerNeeds {
-  /** All its capabilities: without them every capability is dropped. */
-  readonly capabilities: readonly string[];
-  readonly devices: readonly string[];
-  readonly tmpfs: Readonly<Record<string, string>>;
-  /** /proc/sys/net is writable inside: it belongs to the container. The rest of /proc/sys stays read-only. */
-  readonly writableNetSysctls: boolean;
-  /** Maximum memory in megabytes. */
-  readonly memoryMb: number;
-}
 
 export interface ContainerSpec {
   readonly name: string;
@@ -104,18 +93,6 @@ export interface EngineInfo {
   readonly address: string;
   readonly cpus: number;
   readonly memory: number;
-}
-
-/** What an image says of itself. */
-export interface ImageDetails {
-  /** The digest of its configuration: another content has another one. */
-  readonly id: string;
-  readonly bytes: number;
-  /** The processor that it is for, in Go's words: amd64, arm64. */
-  readonly arch: string;
-  readonly labels: Readonly<Record<string, string>>;
-  /** Environment variables of its containers. */
-  readonly env: Readonly<Record<string, string>>;
 }
 
 /** A command printed more, or took longer, than the limit. */

@@ -1,6 +1,7 @@
 import { type IncomingMessage, request } from 'node:http';
+import { LABEL } from '../model/docker-labels.ts';
 import type { Lab } from '../model/lab.ts';
-import { containerName, LABEL, unpackLab } from './labels.ts';
+import { containerName, unpackLab } from './labels.ts';
 import { whereIs } from './where.ts';
 
 /** Milliseconds in which the engine must have answered: a shell waits for it at each key. LAB_COMPLETION_MS changes it. */

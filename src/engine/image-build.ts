@@ -7,9 +7,10 @@ import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { pack } from 'tar-stream';
 import { Failure } from '../failure.ts';
-import type { ContainerNeeds, Engine } from './engine.ts';
+import type { ContainerNeeds } from '../model/container.ts';
+import { LABEL } from '../model/docker-labels.ts';
+import type { Engine } from './engine.ts';
 import { BASE_TAG, filesIn, type Image, imageTag, isOwn } from './images.ts';
-import { LABEL } from './labels.ts';
 import { FULL, Refusal } from './refusal.ts';
 
 type Note = (line: string) => void;

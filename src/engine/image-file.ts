@@ -4,10 +4,10 @@ import { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { extract } from 'tar-stream';
 import { Failure } from '../failure.ts';
+import { LABEL } from '../model/docker-labels.ts';
 import { noAccess } from '../own-file.ts';
 import type { Engine } from './engine.ts';
 import { BASE_TAG } from './images.ts';
-import { LABEL } from './labels.ts';
 
 /** Bytes of the largest description of an image that is read. */
 const MOST_BYTES = 4 * 1024 * 1024;

@@ -2,8 +2,7 @@ import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { HOME } from '../home.ts';
-import type { Engine } from './engine.ts';
-import { LABEL } from './labels.ts';
+import { LABEL } from '../model/docker-labels.ts';
 
 /** The base of the images; pulled if a registry answers, else built from the Debian mirror. */
 export const BASE_TAG = 'lvslab/base:trixie';
@@ -142,13 +141,6 @@ function broughtBy({ name, brings }: Image): readonly { readonly name: string; r
     .filter(({ path }) => statSync(path, { throwIfNoEntry: false })?.isFile());
 }
 
-export interface ImageState {
-  readonly name: string;
-  readonly tag: string;
-  readonly present: boolean;
-  readonly bytes: number;
-}
-
 /** Returns an image after those on which it is built. */
 function withLower(image: Image): readonly Image[] {
   return [...(image.on ? withLower(image.on) : []), image];
@@ -157,18 +149,4 @@ function withLower(image: Image): readonly Image[] {
 /** Returns images after those on which they are built, each once. */
 export function inOrder(images: readonly Image[]): readonly Image[] {
   return [...new Map(images.flatMap(withLower).map((image) => [imageTag(image), image])).values()];
-}
-
-/** Returns the base and these images, and whether the engine has them in the right version. */
-export async function imageStates(engine: Engine, images: readonly Image[]): Promise<readonly ImageState[]> {
-  const wanted = [
-    { name: 'base', tag: BASE_TAG },
-    ...inOrder(images).map((image) => ({ name: image.name, tag: imageTag(image) })),
-  ];
-  return Promise.all(
-    wanted.map(async ({ name, tag }) => {
-      const [image] = await engine.store.list({ reference: tag });
-      return { name, tag, present: image !== undefined, bytes: image?.bytes ?? 0 };
-    }),
-  );
 }

@@ -1,7 +1,7 @@
+import { LABEL } from '../model/docker-labels.ts';
 import type { Engine } from './engine.ts';
 import { removeStages } from './image-build.ts';
 import type { StoredImage } from './image-store.ts';
-import { LABEL } from './labels.ts';
 
 /** What a removal of outdated images did. */
 export interface Pruned {

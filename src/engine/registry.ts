@@ -2,10 +2,10 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Failure } from '../failure.ts';
 import { HOME } from '../home.ts';
+import { LABEL } from '../model/docker-labels.ts';
 import type { Engine } from './engine.ts';
 import type { OnBytes } from './image-store.ts';
 import { BASE_TAG } from './images.ts';
-import { LABEL } from './labels.ts';
 
 type Note = (line: string) => void;
 

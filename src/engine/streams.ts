@@ -1,6 +1,6 @@
 import type { Readable } from 'node:stream';
-import { StringDecoder } from 'node:string_decoder';
 import { type Engine, Overrun } from './engine.ts';
+import { eachLine } from './line-reader.ts';
 
 /**
  * Returns the result of work, or throws the abort's reason as soon as it is aborted: the engine may never answer for a
@@ -26,7 +26,6 @@ export async function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | u
  * and may print without end.
  */
 const MOST_BYTES = 32 * 1024 * 1024;
-const LONGEST_LINE = 1024 * 1024;
 
 /**
  * Reads a stream to its end as text; `onLine` receives whole lines as they arrive. Throws an Overrun at more than 32
@@ -53,24 +52,6 @@ export async function logText(
   let text = '';
   for await (const chunk of await engine.logs(container, { follow: false, timestamps })) text += String(chunk);
   return text;
-}
-
-/**
- * Calls back with each line of a stream as it arrives, including a last line without a newline. A line of more than 1
- * MB ends the stream.
- */
-export function eachLine(stream: Readable, onLine: (line: string) => void): void {
-  const decoder = new StringDecoder('utf8');
-  let open = '';
-  stream.on('data', (chunk: Buffer) => {
-    const lines = (open + decoder.write(chunk)).split('\n');
-    open = lines.pop() ?? '';
-    for (const line of lines) onLine(line);
-    if (open.length > LONGEST_LINE) stream.destroy();
-  });
-  stream.once('end', () => {
-    if (open !== '') onLine(open);
-  });
 }
 
 /** Returns the payloads of the engine's multiplexed log format: an 8-byte head with the length, then the bytes. */

@@ -2,8 +2,8 @@ import { PassThrough, type Readable } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import type Docker from 'dockerode';
 import { Failure } from '../failure.ts';
+import { eachLine } from './line-reader.ts';
 import { isStatus } from './refusal.ts';
-import { eachLine } from './streams.ts';
 
 /** A machine of a swarm. */
 export interface SwarmNode {

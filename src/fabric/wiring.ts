@@ -1,6 +1,7 @@
 import { pack } from 'tar-stream';
 import type { Lab } from '../model/lab.ts';
 import type { LabNode } from '../model/node.ts';
+import { portName } from '../model/port-name.ts';
 import type { NodeFile } from '../nodes/part.ts';
 
 /**
@@ -20,11 +21,6 @@ export interface WireTarget {
   readonly node: LabNode;
   readonly token: string;
   readonly files: Readonly<Record<string, NodeFile>>;
-}
-
-/** Returns the name, in the fabric, of the port for a node's interface: `rs1.0` for eth0 of rs1. */
-export function portName(node: string, index: number): string {
-  return `${node}.${index}`;
 }
 
 /**

@@ -9,7 +9,7 @@ import type { FaultKind } from '../model/words.ts';
 import { didYouMean } from '../nearest.ts';
 import { faults } from './index.ts';
 import { parseFault } from './parse.ts';
-import { KERNEL } from './program.ts';
+import { KERNEL } from './program-effects.ts';
 
 /** Returns the programs that the lab starts on a node. */
 export function programsOn(lab: Lab, node: LabNode): readonly string[] {

@@ -1,7 +1,7 @@
-import { portName } from '../fabric/wiring.ts';
 import { kernels } from '../kernels/index.ts';
 import { segmentMtu } from '../model/mtu.ts';
 import type { Interface, LabNode } from '../model/node.ts';
+import { portName } from '../model/port-name.ts';
 import { CannotObserve, type Hand } from '../plan/hand.ts';
 import { runningKernels } from '../plan/reconcile.ts';
 import { script } from '../shell.ts';

@@ -1,7 +1,7 @@
 import { isStatus } from '../engine/refusal.ts';
 import { eventually } from '../eventually.ts';
-import { portName } from '../fabric/wiring.ts';
 import { nodeOf } from '../model/lookup.ts';
+import { portName } from '../model/port-name.ts';
 import { Executor } from '../plan/execute.ts';
 import { CannotObserve, type Hand } from '../plan/hand.ts';
 import { takeTurn } from '../plan/hold.ts';
@@ -82,10 +82,4 @@ export async function revive(hand: Hand, bootDeadline: number): Promise<Stamp> {
     hold?.release();
   }
   return hand.now();
-}
-
-/** Returns whether a text is a share such as `5%`, above 0 and at most 100. */
-export function isShare(text: string): boolean {
-  const value = /^(\d+(?:\.\d+)?)%$/.exec(text)?.[1];
-  return value !== undefined && Number(value) > 0 && Number(value) <= 100;
 }

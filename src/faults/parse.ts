@@ -3,9 +3,9 @@ import type { Lab } from '../model/lab.ts';
 import type { FaultKind } from '../model/words.ts';
 import { didYouMean } from '../nearest.ts';
 import { fail, ok, type Result } from '../result.ts';
+import { announcedBy } from './announcements.ts';
 import type { Aim, FaultStory } from './fault.ts';
 import { faults } from './index.ts';
-import { announcedBy } from './routing.ts';
 
 /** The syntax of each aim. */
 const FORMS: Readonly<Record<Aim, string>> = {

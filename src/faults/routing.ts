@@ -1,16 +1,10 @@
 import { driverOf } from '../drivers/index.ts';
-import type { Domain } from '../model/bgp.ts';
 import type { Lab } from '../model/lab.ts';
-import { domainsIn, nodeOf } from '../model/lookup.ts';
+import { nodeOf } from '../model/lookup.ts';
 import type { Announcement } from '../nodes/domain.ts';
 import { announcements } from '../nodes/frr-conf.ts';
 import type { Hand } from '../plan/hand.ts';
 import type { Stamp } from './fault.ts';
-
-/** Returns the domains in which a director announces VIPs. */
-export function announcedBy(lab: Pick<Lab, 'ospf' | 'bgp'>, node: string): readonly Domain[] {
-  return domainsIn(lab).filter((o) => o.members.includes(node));
-}
 
 /** Configures the routing program of a node through its own shell (vtysh(1)). */
 export async function configure(hand: Hand, node: string, lines: readonly string[]): Promise<Stamp> {

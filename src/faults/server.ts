@@ -2,33 +2,17 @@ import { appOf } from '../apps/index.ts';
 import type { Control } from '../drivers/driver.ts';
 import { findEntry } from '../drivers/entry.ts';
 import { driverOf } from '../drivers/index.ts';
-import type { Fault } from '../model/fault.ts';
 import type { Lab } from '../model/lab.ts';
 import { directors, realName } from '../model/lookup.ts';
 import type { Real, Service } from '../model/service.ts';
-import { takers } from '../model/turn.ts';
 import type { Hand } from '../plan/hand.ts';
 import type { Stamp } from './fault.ts';
-import { faults } from './index.ts';
-import { KERNEL } from './program.ts';
 
 /** Returns each service in which a node is a real server, with its entry there. */
 export function places(lab: Lab, node: string): readonly { service: Service; real: Real }[] {
   return lab.services.flatMap((service) =>
     service.reals.filter((r) => r.node === node).map((real) => ({ service, real })),
   );
-}
-
-/** Returns whether a fault leaves its node as a real server as it is: it hits a program that does not serve. */
-export function sparesServer(service: Service, { program }: Fault): boolean {
-  return program !== undefined && program !== KERNEL && program !== appOf(service).program;
-}
-
-/** Returns whether a fault takes the only real server of a service that gets connections, and no sorry server answers. */
-export function takesLast(service: Service, fault: Fault): boolean {
-  const servers = takers(service);
-  const isOnly = servers.length > 0 && servers.every((r) => r.node === fault.node);
-  return isOnly && !service.sorry && !sparesServer(service, fault) && faults[fault.kind].serving(fault) !== 'open';
 }
 
 /** Changes a real server in the table of every running director. */

@@ -1,16 +1,13 @@
-import { portName } from '../fabric/wiring.ts';
 import { kernels, PLAIN } from '../kernels/index.ts';
 import { stackOf } from '../layout/files.ts';
-import type { Domain } from '../model/bgp.ts';
 import type { Fault } from '../model/fault.ts';
-import type { Lab } from '../model/lab.ts';
 import { nodeOf } from '../model/lookup.ts';
 import type { Interface } from '../model/node.ts';
-import type { VrrpInstance } from '../model/vrrp.ts';
+import { portName } from '../model/port-name.ts';
 import { CannotObserve, type Hand } from '../plan/hand.ts';
 import { runningKernels } from '../plan/reconcile.ts';
 import { shell } from '../shell.ts';
-import type { Adverts, Routing, Stamp } from './fault.ts';
+import type { Stamp } from './fault.ts';
 
 /** Shell: sets ports up or down. */
 const SET = 'state=$1; shift; for port; do ip link set $port $state; done';
@@ -90,40 +87,4 @@ export async function rules(hand: Hand, fault: Fault, lines: readonly string[]):
 /** Removes the rules of a fault, if the fabric has them; returns when. */
 export async function lift(hand: Hand, fault: Fault): Promise<Stamp> {
   return (await hand.timedInFabric(shell('nft delete table bridge $1 2>/dev/null || true', tableOf(fault)))).at;
-}
-
-/** Returns in words which wires a fault hits. */
-export function where({ node, segments }: Fault): string {
-  return `${node} on ${segments.join(' and ')}`;
-}
-
-/**
- * Returns the effect of a dead wire on an instance's adverts, as its backups see it: they take over only if they hear none of any
- * instance of its sync group.
- */
-export function overWires(fault: Fault, vrrp: VrrpInstance, { vrrp: all }: Pick<Lab, 'vrrp'>): Adverts {
-  const group = all.filter((v) => v === vrrp || (v.sync !== undefined && v.sync === vrrp.sync));
-  return group.every((v) => fault.segments.includes(v.segment)) ? 'stop' : 'go on';
-}
-
-/** Returns the effect of a dead wire on a director in an OSPF domain. */
-export function overWiresTo(fault: Fault, domain: Domain): Routing {
-  return fault.segments.some((s) => domain.segments.includes(s)) ? 'silent' : 'stays';
-}
-
-/**
- * Returns the effect of a dead wire that the node notices: instances that track it, or are in a sync group with such an
- * instance, stop too.
- */
-export function seenDead(fault: Fault, vrrp: VrrpInstance, all: readonly VrrpInstance[]): Adverts {
-  const hit = (v: VrrpInstance) =>
-    fault.segments.includes(v.segment) ||
-    v.track.some((t) => 'segment' in t && t.weight === 0 && fault.segments.includes(t.segment));
-  const group = all.filter((v) => v === vrrp || (v.sync !== undefined && v.sync === vrrp.sync));
-  return group.some(hit) ? 'stop' : 'go on';
-}
-
-/** Returns the fault that cuts one wire of a node. */
-export function cutOf(node: string, segment: string): Fault {
-  return { text: `cut:${node}@${segment}`, kind: 'cut', node, segments: [segment] };
 }

@@ -2,7 +2,8 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Event } from '../events.ts';
 import type { Kept } from '../report/merge.ts';
-import { junit, type Report } from '../report/report.ts';
+import { junit } from '../report/report.ts';
+import type { Report } from '../report/report-types.ts';
 import { visibleJson } from '../visible.ts';
 import { type From, type Heard, LineReader, type Message, unpackFile } from './lines.ts';
 

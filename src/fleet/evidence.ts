@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PcapReader, pcapOf } from '../net/pcap.ts';
-import type { Report } from '../report/report.ts';
+import type { Report } from '../report/report-types.ts';
 
 /** Maximum size of a file that a task sends, in bytes: a capture is reduced before. */
 const MOST_BYTES = 4 * 1024 * 1024;

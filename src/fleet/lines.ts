@@ -2,7 +2,7 @@ import { gunzipSync, gzipSync } from 'node:zlib';
 import * as z from 'zod';
 import type { Event } from '../events.ts';
 import { REPORT } from '../report/read.ts';
-import type { Report } from '../report/report.ts';
+import type { Report } from '../report/report-types.ts';
 import { visibleJson } from '../visible.ts';
 
 /** What a task says on its standard output, for the process that collects the output of all tasks. */

@@ -1,6 +1,6 @@
 import { appOf } from '../apps/index.ts';
-import type { Promised } from '../checks/check.ts';
 import { driverOf } from '../drivers/index.ts';
+import type { Promised } from '../model/check-summary.ts';
 import type { Lab } from '../model/lab.ts';
 import {
   addressesOf,

@@ -1,10 +1,8 @@
-import type { Limit } from '../model/service.ts';
+import type { Limit, Tunnel } from '../model/service.ts';
 import type { Mode } from '../model/words.ts';
 import type { Address } from '../net/cidr.ts';
-import type { Place } from './notes.ts';
-import type { Omission } from './omissions.ts';
-import type { Statement } from './tree.ts';
-import type { Wrapped } from './tunnels.ts';
+import type { Place } from './source-location.ts';
+import type { Omission, Statement } from './syntax-tree.ts';
 
 /** What keepalived.conf says, as far as a lab can say it; times in milliseconds. */
 export interface Director {
@@ -183,3 +181,6 @@ export interface Checker {
   /** Why it fails at the lab's own servers, or cannot be said in a lab file. */
   readonly beyond: string | undefined;
 }
+
+/** How a configuration has packets wrapped: not plainly in IP, or in a way that a lab file cannot say. */
+export type Wrapped = Tunnel | 'unknown' | undefined;

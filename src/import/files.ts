@@ -4,7 +4,7 @@ import { takeFile } from '../lab/take.ts';
 import type { LabNode } from '../model/node.ts';
 import { fail, ok, type Result } from '../result.ts';
 import { IMPORT_LIMITS } from './limits.ts';
-import { shownPath } from './notes.ts';
+import { shownPath } from './source-location.ts';
 
 /** The folder of keepalived's configuration on a real machine, which stands for the folder of the file that is given. */
 export const HOME_OF_CONF = '/etc/keepalived';

@@ -1,7 +1,7 @@
 import type { Virtual } from './conf.ts';
 import type { Machine } from './facts.ts';
-import type { Place } from './notes.ts';
 import type { Party, Shared } from './parties.ts';
+import type { Place } from './source-location.ts';
 
 /** A service with its name in the lab. */
 export interface Named {

@@ -2,8 +2,10 @@ import type { HealthCheck } from '../model/health.ts';
 import type { App } from '../model/words.ts';
 import { isLoopback } from '../net/cidr.ts';
 import type { Checker, Director, Page, Program, RealServer, Virtual } from './conf.ts';
-import type { Notes, Place } from './notes.ts';
+import type { Notes } from './notes.ts';
+import type { Place } from './source-location.ts';
 import { programOf } from './statements.ts';
+import { timeText } from './time-format.ts';
 
 /** Programs of a node's image that a configuration may call (held by test/docker/hand.test.ts). */
 export const IN_NODES =
@@ -188,11 +190,6 @@ export function quotedText(text: string): string {
   return /^[A-Za-z/][A-Za-z0-9/_.-]*$/.test(text) && !/^(true|false|null|yes|no|on|off)$/i.test(text)
     ? text
     : JSON.stringify(text);
-}
-
-/** Returns a time as a lab file has it. */
-export function timeText(ms: number): string {
-  return ms % 1000 === 0 ? `${ms / 1000}s` : `${ms}ms`;
 }
 
 /**

@@ -11,11 +11,12 @@ import { nodeNames } from './hosts.ts';
 import { linesOf } from './lines.ts';
 import type { Marked } from './marks.ts';
 import { type Lost, Notes } from './notes.ts';
-import { type Omission, omissionsIn } from './omissions.ts';
+import { omissionsIn } from './omissions.ts';
 import { isLocalAlone, isUnconfigured, partiesOf, sharedOf } from './parties.ts';
 import { readDirector } from './read-director.ts';
 import { beginningOf, holdsRules, readRules } from './read-rules.ts';
 import { type Conf, readConf } from './reader.ts';
+import type { Omission } from './syntax-tree.ts';
 
 /** What is imported. */
 export interface Request {

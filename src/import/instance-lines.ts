@@ -1,11 +1,12 @@
 import { OWNER } from '../model/vrrp.ts';
 import type { Given, Named, Origin } from './given.ts';
-import { isThere, quotedText, timeText } from './health.ts';
+import { isThere, quotedText } from './health.ts';
 import { type Notes, placeText } from './notes.ts';
 import { bestMember, type Shared } from './parties.ts';
 import type { Sheet } from './sheet.ts';
 import { programOf } from './statements.ts';
 import { addressText, quotedIf6, weightText } from './texts.ts';
+import { timeText } from './time-format.ts';
 import type { Topology } from './topology.ts';
 
 /** The multicast group of VRRP (RFC 3768 §5.2.2). */

@@ -1,6 +1,6 @@
 import { nearest } from '../nearest.ts';
 import type { Notes } from './notes.ts';
-import type { Statement } from './tree.ts';
+import type { Statement } from './syntax-tree.ts';
 
 /**
  * Words of keepalived.conf(5) by the block that holds them: those that the lab says (`carried`), and those that leave

@@ -1,23 +1,11 @@
-import { relative } from 'node:path';
 import { Mistakes } from '../lab/diagnostic.ts';
-import type { Omission } from './omissions.ts';
-
-/** A line of a file that the import has read; the line counts from 1. */
-export interface Place {
-  readonly file: string;
-  readonly line: number;
-}
+import { type Place, shownPath } from './source-location.ts';
+import type { Omission } from './syntax-tree.ts';
 
 /** Something of a configuration that the lab does not say, and why. */
 export interface Lost {
   readonly place: Place | undefined;
   readonly text: string;
-}
-
-/** Returns a file's path as it is shown: relative to the working directory if the file is below it. */
-export function shownPath(file: string): string {
-  const way = relative('', file);
-  return way === '' || way.startsWith('..') ? file : way;
 }
 
 /** Formats `FILE:LINE`. */

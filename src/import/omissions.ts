@@ -1,20 +1,8 @@
 import { modes, modesThat } from '../modes/index.ts';
-import { ok } from '../result.ts';
 import type { Checker, RealServer, Virtual } from './conf.ts';
-import type { Files } from './files.ts';
 import type { Given } from './given.ts';
 import { missing, unmet } from './health.ts';
-import type { Notes } from './notes.ts';
-import type { Statement } from './tree.ts';
-import { tokensOf, withoutComment } from './words.ts';
-
-/** A statement that becomes a comment in the lab's copy of a configuration, and why. */
-export interface Omission {
-  readonly at: Statement;
-  /** Statements that are comments with it, or neither is. */
-  readonly with?: readonly Statement[];
-  readonly text: string;
-}
+import type { Omission } from './syntax-tree.ts';
 
 /**
  * Returns the statements without which the services of a configuration can be in the lab: checks that the lab's own servers
@@ -68,69 +56,4 @@ function checks(service: Virtual, programs: ReadonlySet<string>): readonly Omiss
       return text === undefined ? check.wants : [{ at: check.at, text }];
     }),
   );
-}
-
-/** Returns the files of a configuration in which these statements are comments, and reports them. */
-export function omitting(files: Files, omissions: readonly Omission[], notes: Notes): Files {
-  if (omissions.length === 0) return files;
-  return {
-    ...files,
-    take: (file) => {
-      const own = omissions.filter(({ at }) => at.place.file === file.local);
-      const taken = files.take(file);
-      return taken.ok && own.length > 0 ? ok(commented(taken.value, own, notes)) : taken;
-    },
-  };
-}
-
-function commented(bytes: Buffer, omissions: readonly Omission[], notes: Notes): Buffer {
-  // Each byte becomes a character, and is itself again afterwards.
-  const lines = bytes.toString('latin1').split('\n');
-  const given = [...lines];
-  /** By their reasons, and by their lines. */
-  const done = new Map<string, Map<number, Statement>>();
-  for (const omission of omissions) {
-    const { at, text } = omission;
-    const all = [at, ...(omission.with ?? []).filter(({ place }) => place.file === at.place.file)];
-    const tail = all.length === 1 ? tailOf(given[at.place.line - 1] ?? '', at) : undefined;
-    if (tail !== undefined) lines[at.place.line - 1] = tail;
-    else if (!all.every((each) => isAlone(given.slice(each.place.line - 1, each.until), each))) continue;
-    else for (const { place, until } of all) for (let i = place.line - 1; i < until; i++) lines[i] = `#${given[i]}`;
-    const same = done.get(text) ?? new Map<number, Statement>();
-    done.set(text, same.set(at.place.line, at));
-  }
-  for (const [text, same] of done) {
-    const [first] = same.values();
-    const more = same.size === 1 ? '' : ` (and ${same.size - 1} more in this file)`;
-    notes.lose(first?.place, `"${first?.words.join(' ')}"${more} is a comment in the lab’s copy: ${text}`);
-  }
-  return Buffer.from(lines.join('\n'), 'latin1');
-}
-
-/**
- * Returns a line, whose characters are bytes, with a comment in place of a statement that stands behind the brace of its block, as in
- * `authentication { // a comment of another language`; undefined if the statement is not all that stands there.
- */
-function tailOf(line: string, { words, place, until, block }: Statement): string | undefined {
-  const plain = withoutComment(line);
-  const at = plain.lastIndexOf('{') + 1;
-  if (at === 0 || block || until !== place.line || /["']/.test(plain.slice(at))) return undefined;
-  const behind = tokensOf(plain.slice(at)).tokens.map((t) =>
-    'word' in t ? Buffer.from(t.word, 'latin1').toString() : t.brace,
-  );
-  return behind.join(' ') === words.join(' ') ? `${line.slice(0, at)}#${line.slice(at)}` : undefined;
-}
-
-/** Returns whether lines, whose characters are bytes, have a statement with its whole block, and nothing else. */
-function isAlone(lines: readonly string[], { words }: Statement): boolean {
-  const tokens = lines.flatMap((line) => tokensOf(withoutComment(line)).tokens);
-  const [first] = tokens;
-  if (words[0] === '}') return tokens.length === 1;
-  let depth = 0;
-  const closings = tokens.filter((token, i) => {
-    if ('brace' in token) depth += token.brace === '{' ? 1 : -1;
-    return 'brace' in token && depth === 0 && i < tokens.length - 1;
-  });
-  const begins = first !== undefined && 'word' in first && Buffer.from(first.word, 'latin1').toString() === words[0];
-  return begins && depth === 0 && closings.length === 0;
 }

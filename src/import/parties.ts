@@ -1,5 +1,6 @@
 import { type Address, isLinkLocal, isLoopback } from '../net/cidr.ts';
 import type { Director, Instance, Virtual } from './conf.ts';
+import { plainDevice } from './device-name.ts';
 import type { Machine } from './facts.ts';
 import { freeNode } from './hosts.ts';
 import type { Notes } from './notes.ts';
@@ -59,11 +60,6 @@ export function isLocalAlone(directors: readonly Director[], { vip, port, protoc
 /** The device of an instance; an alias (eth0:1) is its device. */
 export function deviceOf({ device }: Pick<Instance, 'device'>): string {
   return plainDevice(device ?? 'eth0');
-}
-
-/** Returns a device's name without the number of an alias. */
-export function plainDevice(name: string): string {
-  return name.replace(/:.*$/, '');
 }
 
 /** Returns whether two instances of different directors are the same one. */

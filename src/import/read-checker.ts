@@ -1,9 +1,8 @@
 import type { Checker, CheckerKind, Page } from './conf.ts';
 import { reportWords } from './keywords.ts';
 import type { Notes } from './notes.ts';
-import type { Omission } from './omissions.ts';
 import { all, isSet, last, numberOf, timeOf, wordOf } from './statements.ts';
-import type { Statement } from './tree.ts';
+import type { Omission, Statement } from './syntax-tree.ts';
 
 const KINDS: Readonly<Record<string, CheckerKind>> = {
   TCP_CHECK: 'tcp',

@@ -9,7 +9,8 @@ import { marksNamed, readServices } from './read-service.ts';
 import { readInstance, readLips, readScripts, readSyncGroups, readVrrpGlobals } from './read-vrrp.ts';
 import type { Conf } from './reader.ts';
 import { all, heldIn, last, programOf, wordOf } from './statements.ts';
-import { type Statement, treeOf } from './tree.ts';
+import type { Statement } from './syntax-tree.ts';
+import { treeOf } from './tree.ts';
 
 /** Words before a program that keepalived runs; `misc_path` belongs to a health check. */
 const RUNS =

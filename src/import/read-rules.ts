@@ -7,10 +7,11 @@ import type { Director, RealServer, Virtual } from './conf.ts';
 import { realFolder } from './files.ts';
 import { IMPORT_LIMITS } from './limits.ts';
 import { MARK_UNKNOWN, MARKS_ALL, type Marked, portsMarked } from './marks.ts';
-import type { Notes, Place } from './notes.ts';
+import type { Notes } from './notes.ts';
 import { DUPLICATES, isDuplicate } from './omissions.ts';
 import { limitOf, TOO_FEW } from './read-service.ts';
 import { ruleLines } from './rule-lines.ts';
+import type { Place } from './source-location.ts';
 import { tunnelBy } from './tunnels.ts';
 import { tokensOf, withoutComment } from './words.ts';
 

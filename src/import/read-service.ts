@@ -5,16 +5,16 @@ import { type Mode, SCHEDULERS, type Scheduler } from '../model/words.ts';
 import { modes } from '../modes/index.ts';
 import { nearest } from '../nearest.ts';
 import { type Address, formatAddress, isLoopback, networkOf, parseAddress, parseSubnet } from '../net/cidr.ts';
-import type { RealServer, Virtual } from './conf.ts';
+import type { RealServer, Virtual, Wrapped } from './conf.ts';
 import { reportWords } from './keywords.ts';
 import { beyond, IMPORT_LIMITS } from './limits.ts';
 import { MARK_UNKNOWN, MARKS_ALL, type Marked, type MarkedPort, portsMarked } from './marks.ts';
-import type { Notes, Place } from './notes.ts';
-import type { Omission } from './omissions.ts';
+import type { Notes } from './notes.ts';
 import { type CheckDefaults, readCheckers } from './read-checker.ts';
+import type { Place } from './source-location.ts';
 import { addressIn, all, isSet, last, numberOf, timeOf, wordOf } from './statements.ts';
-import type { Statement } from './tree.ts';
-import { tunnelBy, type Wrapped } from './tunnels.ts';
+import type { Omission, Statement } from './syntax-tree.ts';
+import { tunnelBy } from './tunnels.ts';
 
 /** Milliseconds between two checks, and for a connection of one, where the configuration gives none. */
 const DELAY_LOOP = 60_000;

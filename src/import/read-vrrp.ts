@@ -2,9 +2,10 @@ import { PASSWORD } from '../model/vrrp.ts';
 import { type Address, isLinkLocal, parseAddress, parseSubnet } from '../net/cidr.ts';
 import type { Held, Instance, Tracked, TrackScript } from './conf.ts';
 import { reportWords } from './keywords.ts';
-import type { Notes, Place } from './notes.ts';
+import type { Notes } from './notes.ts';
+import type { Place } from './source-location.ts';
 import { addressIn, all, heldIn, isSet, last, numberOf, timeOf, wordOf } from './statements.ts';
-import type { Statement } from './tree.ts';
+import type { Statement } from './syntax-tree.ts';
 
 /** Words of lvs_sync_daemon that a value follows (keepalived.conf(5)). */
 const OF_DAEMON = ['inst', 'id', 'maxlen', 'port', 'ttl', 'group'];

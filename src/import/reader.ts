@@ -1,9 +1,11 @@
 import { dirname, isAbsolute, join } from 'node:path';
+import { omitting } from './comment-out.ts';
 import { type FileAt, type Files, filesBeside, HOME_OF_CONF } from './files.ts';
 import { calling } from './hosts.ts';
 import { beyond, IMPORT_LIMITS } from './limits.ts';
-import { type Notes, type Place, shownPath } from './notes.ts';
-import { type Omission, omitting } from './omissions.ts';
+import type { Notes } from './notes.ts';
+import { type Place, shownPath } from './source-location.ts';
+import type { Omission } from './syntax-tree.ts';
 import { definitionIn, loneUse, repetitionIn, substituted, type Variables } from './variables.ts';
 import { trimmed, withoutComment } from './words.ts';
 

@@ -1,7 +1,7 @@
 import { type Address, parseAddress, parseSubnet } from '../net/cidr.ts';
 import type { Held } from './conf.ts';
 import type { Notes } from './notes.ts';
-import type { Statement } from './tree.ts';
+import type { Statement } from './syntax-tree.ts';
 
 /** Returns the last statement of a block that begins with one of these words: the one that counts. */
 export function last(block: readonly Statement[], ...names: readonly string[]): Statement | undefined {

@@ -3,8 +3,9 @@ import { modes, routesBack } from '../modes/index.ts';
 import { type Address, contains, isLoopback, networkOf, parseAddress, type Subnet } from '../net/cidr.ts';
 import { Addresses } from './addresses.ts';
 import type { Virtual } from './conf.ts';
+import { plainDevice } from './device-name.ts';
 import type { Given, Named } from './given.ts';
-import { isUnconfigured, type Party, plainDevice } from './parties.ts';
+import { isUnconfigured, type Party } from './parties.ts';
 import { isOn, subnetText, unusedSubnet, usualSubnet, type Wire, wireOf, wiresOf } from './wires.ts';
 
 /** An address of a node on a wire. */

@@ -1,16 +1,8 @@
 import { beyond, IMPORT_LIMITS } from './limits.ts';
-import type { Notes, Place } from './notes.ts';
+import type { Notes } from './notes.ts';
 import type { Line } from './reader.ts';
+import type { Statement } from './syntax-tree.ts';
 import { type Token, tokensOf } from './words.ts';
-
-/** A statement of a configuration: its words, and what its block contains if it has one. */
-export interface Statement {
-  readonly words: readonly string[];
-  readonly place: Place;
-  /** The line on which it ends: that of its block's closing brace, if it has one. */
-  readonly until: number;
-  readonly block?: readonly Statement[] | undefined;
-}
 
 interface Open extends Statement {
   until: number;

@@ -1,10 +1,6 @@
-import type { Tunnel } from '../model/service.ts';
 import { modes } from '../modes/index.ts';
 import { GUE_PORT, TUNNELS } from '../net/packet.ts';
-import type { Virtual } from './conf.ts';
-
-/** How a configuration has packets wrapped: not plainly in IP, or in a way that a lab file cannot say. */
-export type Wrapped = Tunnel | 'unknown' | undefined;
+import type { Virtual, Wrapped } from './conf.ts';
 
 /** Returns the tunnel of a real server by its type, its port, and the word for its checksum: csum, nocsum or remcsum. */
 export function tunnelBy(type = 'ipip', port: string | undefined, checksum: string | undefined): Wrapped {

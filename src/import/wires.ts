@@ -1,6 +1,7 @@
 import { type Address, contains, isLinkLocal, networkOf, overlaps, parseSubnet, type Subnet } from '../net/cidr.ts';
 import type { Held } from './conf.ts';
-import { deviceOf, type Party, plainDevice, type Shared } from './parties.ts';
+import { plainDevice } from './device-name.ts';
+import { deviceOf, type Party, type Shared } from './parties.ts';
 
 /** A segment of the lab, with the devices that are on it. */
 export interface Wire {

@@ -1,5 +1,5 @@
-import type { ContainerNeeds } from '../engine/engine.ts';
 import type { Image } from '../engine/images.ts';
+import type { ContainerNeeds } from '../model/container.ts';
 import type { Builds } from '../model/lab.ts';
 import type { Interface, LabNode } from '../model/node.ts';
 import type { KernelName } from '../model/words.ts';

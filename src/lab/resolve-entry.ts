@@ -4,8 +4,8 @@ import type { LabNode } from '../model/node.ts';
 import type { Entry, Real, Service } from '../model/service.ts';
 import { modes, modesThat } from '../modes/index.ts';
 import { parseAddress } from '../net/cidr.ts';
+import type { RawReal, RawService } from './raw-service.ts';
 import { isAmong, partsOf } from './real-key.ts';
-import type { RawReal, RawService } from './resolve-service.ts';
 import type { Resolver } from './resolver.ts';
 import type { Path } from './source.ts';
 

@@ -1,7 +1,7 @@
 import { drivers, STANDARD_DRIVER } from '../drivers/index.ts';
-import { portName } from '../fabric/wiring.ts';
 import { linkTo } from '../model/lookup.ts';
 import type { KniAddress, LabNode, Lip, ServedPort } from '../model/node.ts';
+import { portName } from '../model/port-name.ts';
 import { type DriverName, PORTS } from '../model/words.ts';
 import { contains, parseAddress, parseSubnet } from '../net/cidr.ts';
 import { reportUnusable } from './resolve-address.ts';

@@ -6,18 +6,15 @@ import type { Entry, Persistence, Real, Service } from '../model/service.ts';
 import type { Protocol, ServedProtocol } from '../model/words.ts';
 import { modes, modesThat } from '../modes/index.ts';
 import { type Address, endpoint, isLinkLocal, parseAddress } from '../net/cidr.ts';
+import type { RawReal, RawService } from './raw-service.ts';
 import { partsOf } from './real-key.ts';
 import { reportUnusable } from './resolve-address.ts';
 import { appFor, reportApp, servedAs } from './resolve-app.ts';
 import { entryOf, listedPort, reportOps } from './resolve-entry.ts';
 import { reportIdle, supervisionOf } from './resolve-health.ts';
 import { ms, type Resolver } from './resolver.ts';
-import type { RawLab } from './schema.ts';
 import { SELF } from './schema-words.ts';
 import type { Path } from './source.ts';
-
-export type RawService = NonNullable<RawLab['services']>[string];
-export type RawReal = RawService['reals'][string];
 
 /** Resolves a service of the file; returns undefined if its VIP cannot be read. */
 export function resolveService(r: Resolver, name: string, nodes: readonly LabNode[]): Service | undefined {

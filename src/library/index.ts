@@ -2,6 +2,6 @@
 export type { CheckResult, Counts, Event, Verdict } from '../events.ts';
 export { Failure } from '../failure.ts';
 export type { Distribution } from '../report/distribution.ts';
-export type { Report } from '../report/report.ts';
+export type { Report } from '../report/report-types.ts';
 export { Lab } from './lab.ts';
 export type { Asked, Capture, CaptureOptions, Outages, Ran, TestOptions, UpOptions } from './options.ts';

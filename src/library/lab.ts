@@ -2,9 +2,6 @@ import { randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import { constants } from 'node:os';
 import { firstAnswers } from '../checks/answer.ts';
-import { captureCommand } from '../commands/capture.ts';
-import { mustBeMeasurable, stepOf } from '../commands/measure.ts';
-import { loadLab, useBuild } from '../commands/session.ts';
 import { drivers } from '../drivers/index.ts';
 import { dockerEngine } from '../engine/docker.ts';
 import type { Engine } from '../engine/engine.ts';
@@ -19,13 +16,17 @@ import { withContainers } from '../lab/containers.ts';
 import type { Lab as LabModel } from '../model/lab.ts';
 import { upCommand } from '../plan/broken.ts';
 import { Hand } from '../plan/hand.ts';
+import type { RunningLab } from '../plan/lab-state.ts';
 import { takeDown } from '../plan/lifecycle.ts';
-import { mustHaveNode, mustRun, type RunningLab } from '../plan/observe.ts';
-import type { Report } from '../report/report.ts';
+import { mustHaveNode, mustRun } from '../plan/observe.ts';
+import type { Report } from '../report/report-types.ts';
 import { outagesIn } from '../scenario/measured.ts';
 import { testLab } from '../scenario/test-lab.ts';
 import { capturing } from './capture.ts';
+import { captureCommand } from './capture-command.ts';
 import { Channel } from './channel.ts';
+import { loadLab, useBuild } from './load-lab.ts';
+import { mustBeMeasurable, stepOf } from './measurement.ts';
 import {
   type Asked,
   type Capture,

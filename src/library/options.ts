@@ -1,9 +1,9 @@
 import type { Readable } from 'node:stream';
-import type { LabOptions } from '../commands/session.ts';
 import type { Event } from '../events.ts';
 import type { DriverName, KernelChoice, Ports } from '../model/words.ts';
 import type { Distribution } from '../report/distribution.ts';
-import type { Report } from '../report/report.ts';
+import type { Report } from '../report/report-types.ts';
+import type { LabOptions } from './load-lab.ts';
 
 /** How a lab is started; what is absent is as on the command line. */
 export interface UpOptions {

@@ -1,9 +1,10 @@
 /** Containers of a suite that uses testcontainers, behind a VIP: `import { TestLab } from 'lvslab/testcontainers'`. */
-import { loadLab } from '../commands/session.ts';
+
 import { Failure } from '../failure.ts';
 import type { Lab as LabModel } from '../model/lab.ts';
 import { servedPorts } from '../model/lookup.ts';
 import { Lab } from './lab.ts';
+import { loadLab } from './load-lab.ts';
 import { labOptions, type UpOptions } from './options.ts';
 
 /** A started container, as testcontainers returns it (`StartedTestContainer`). */

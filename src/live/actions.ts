@@ -1,7 +1,7 @@
 import { firstAnswers } from '../checks/answer.ts';
 import { driverOf } from '../drivers/index.ts';
 import type { Engine } from '../engine/engine.ts';
-import { eachLine } from '../engine/streams.ts';
+import { eachLine } from '../engine/line-reader.ts';
 import type { Emit, Event } from '../events.ts';
 import { faultIn } from '../faults/every.ts';
 import { healAll } from '../faults/heal.ts';

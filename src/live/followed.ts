@@ -1,7 +1,7 @@
 import type { Followed } from '../drivers/driver.ts';
 import type { ServiceTable } from '../drivers/service-table.ts';
 import type { ExecStream } from '../engine/engine.ts';
-import { eachLine } from '../engine/streams.ts';
+import { eachLine } from '../engine/line-reader.ts';
 import { CannotObserve, type Hand } from '../plan/hand.ts';
 
 /** Milliseconds without a table after which a director is silent: it prints one each second. */

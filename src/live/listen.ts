@@ -1,6 +1,6 @@
 import { changesTable } from '../drivers/keepalived-words.ts';
 import { type Engine, LOOK } from '../engine/engine.ts';
-import { eachLine } from '../engine/streams.ts';
+import { eachLine } from '../engine/line-reader.ts';
 import { changeIn, FOLLOW_JOURNAL, wordsOf } from '../plan/journal.ts';
 
 /** What a listener calls. */

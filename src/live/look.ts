@@ -11,7 +11,7 @@ import { endpoint } from '../net/cidr.ts';
 import { brokenOf } from '../plan/broken.ts';
 import { CannotObserve, type Hand } from '../plan/hand.ts';
 import { noted, wordsOf } from '../plan/journal.ts';
-import type { Running } from '../plan/observe.ts';
+import type { Running } from '../plan/lab-state.ts';
 import type { LiveNode, LiveService, LiveState, LiveTable } from './data.ts';
 import type { FollowedTables } from './followed.ts';
 

@@ -1,5 +1,5 @@
 import { appOf } from '../apps/index.ts';
-import { eachLine } from '../engine/streams.ts';
+import { eachLine } from '../engine/line-reader.ts';
 import { capturesAll } from '../fabric/capture.ts';
 import { clientsOf } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';

@@ -1,4 +1,5 @@
-import { SCHEDULING_MARGIN_MS, senders } from '../checks/adverts.ts';
+import { SCHEDULING_MARGIN_MS } from '../checks/adverts.ts';
+import { senders } from '../checks/sender.ts';
 import { openWire, type Wire } from '../fabric/capture.ts';
 import type { Lab } from '../model/lab.ts';
 import type { VrrpInstance } from '../model/vrrp.ts';

@@ -2,16 +2,8 @@ import { table } from '../columns.ts';
 import { counted } from '../counted.ts';
 import { type CheckResult, type Counts, type Event, sumCounts, type Verdict } from '../events.ts';
 import { formatMs } from '../net/duration.ts';
-import {
-  byLab,
-  type History,
-  historyIn,
-  historyOf,
-  historyWords,
-  type RunVerdict,
-  worstOf,
-} from '../report/history.ts';
-import type { Report } from '../report/report.ts';
+import { byLab, historyIn, historyOf, historyWords, worstOf } from '../report/history.ts';
+import type { History, Report, RunVerdict } from '../report/report-types.ts';
 import { unreachable } from '../result.ts';
 import { type Outages, outagesIn } from '../scenario/measured.ts';
 import { mapStrings, visible, visibleLine } from '../visible.ts';

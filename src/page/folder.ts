@@ -3,7 +3,7 @@ import { dirname, join, relative, sep } from 'node:path';
 import { Failure } from '../failure.ts';
 import { folderOf, oddNames } from '../report/merge.ts';
 import { reportsIn, resultsBelow } from '../report/read.ts';
-import type { Report } from '../report/report.ts';
+import type { Report } from '../report/report-types.ts';
 import { mapStrings, visible } from '../visible.ts';
 import type { PageData } from './data.ts';
 import { type Limits, labPage } from './lab-page.ts';

@@ -1,5 +1,4 @@
-import type { Unfinished } from './hold.ts';
-import type { Running } from './observe.ts';
+import type { Running, Unfinished } from './lab-state.ts';
 
 /** A broken part of a lab, and how to repair it. */
 export interface Broken {

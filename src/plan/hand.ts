@@ -6,7 +6,7 @@ import { eventually } from '../eventually.ts';
 import type { Lab } from '../model/lab.ts';
 import { shell } from '../shell.ts';
 import { Changes, UNDO_MS } from './changes.ts';
-import type { RunningLab } from './observe.ts';
+import type { RunningLab } from './lab-state.ts';
 
 export { CannotObserve, Outpaced };
 

@@ -7,7 +7,8 @@ import { unlessAborted } from '../engine/streams.ts';
 import type { Emit } from '../events.ts';
 import { Failure } from '../failure.ts';
 import { script } from '../shell.ts';
-import { observe, type Running } from './observe.ts';
+import type { Running, Unfinished } from './lab-state.ts';
+import { observe } from './observe.ts';
 
 /**
  * After how many milliseconds without a change of its containers a lab that is not held yet counts as abandoned, by what is
@@ -38,9 +39,6 @@ export function fateOf(who: string): keyof typeof LEFT_MS {
     return (error as NodeJS.ErrnoException).code === 'EPERM' ? 'runs' : 'ended';
   }
 }
-
-/** Nodes whose creation or start was begun and never finished; `all` if this applies to the lab itself. */
-export type Unfinished = 'all' | readonly string[];
 
 /**
  * The right to change a lab, which one process has at a time (images/node/lib/hold-lab.sh). It ends with this process,

@@ -6,16 +6,17 @@ import { ensureImages } from '../engine/ready-images.ts';
 import { Refusal } from '../engine/refusal.ts';
 import type { Emit } from '../events.ts';
 import { eventually } from '../eventually.ts';
-import { portName } from '../fabric/wiring.ts';
 import { Failure } from '../failure.ts';
 import type { Lab } from '../model/lab.ts';
 import type { LabNode } from '../model/node.ts';
+import { portName } from '../model/port-name.ts';
 import type { KernelName } from '../model/words.ts';
 import { upCommand } from './broken.ts';
 import { chooseKernels, imagesOf } from './choose-kernels.ts';
 import { Executor, SomebodyElse } from './execute.ts';
 import { type Turn, takeTurn } from './hold.ts';
-import { mustRun, observe, type Running, type RunningLab } from './observe.ts';
+import type { Running, RunningLab } from './lab-state.ts';
+import { mustRun, observe } from './observe.ts';
 import { differences, type Plan, reconcile, removal, startedBy } from './reconcile.ts';
 
 export interface UpOptions {

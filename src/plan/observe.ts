@@ -1,29 +1,11 @@
 import { counted } from '../counted.ts';
 import type { Container, Engine } from '../engine/engine.ts';
-import { fabricOf, isFabric, LABEL, unpackLab } from '../engine/labels.ts';
+import { fabricOf, isFabric, unpackLab } from '../engine/labels.ts';
 import { Failure } from '../failure.ts';
+import { LABEL } from '../model/docker-labels.ts';
 import type { Lab } from '../model/lab.ts';
 import { brokenOf } from './broken.ts';
-
-/** A lab as the engine has it. */
-export interface Running {
-  readonly name: string;
-  /** Absent if its fabric is gone, or was created by a version whose definition this one cannot read. */
-  readonly lab?: Lab;
-  readonly fabric?: Container;
-  /** The creator of the fabric, in words. */
-  readonly by?: string;
-  /** The nodes that belong to the fabric, by name. */
-  readonly nodes: ReadonlyMap<string, Container>;
-  /** All its containers, including the fabric. */
-  readonly containers: readonly Container[];
-}
-
-/** A running lab that can be examined: its definition and its fabric exist. */
-export interface RunningLab extends Running {
-  readonly lab: Lab;
-  readonly fabric: Container;
-}
+import type { Running, RunningLab } from './lab-state.ts';
 
 function toRunning(name: string, containers: readonly Container[]): Running {
   const fabric = containers.find(isFabric);

@@ -1,10 +1,10 @@
 import type { Container } from '../engine/engine.ts';
-import { containerName, isFabric, LABEL } from '../engine/labels.ts';
+import { containerName, isFabric } from '../engine/labels.ts';
+import { LABEL } from '../model/docker-labels.ts';
 import type { Lab } from '../model/lab.ts';
 import { found } from '../model/lookup.ts';
 import type { KernelName } from '../model/words.ts';
-import type { Unfinished } from './hold.ts';
-import type { Running } from './observe.ts';
+import type { Running, Unfinished } from './lab-state.ts';
 
 /**
  * One operation on the engine, and its reason. `target` is a node's name, or the container's for a removal. `hold`

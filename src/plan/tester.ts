@@ -4,7 +4,7 @@ import { Refusal } from '../engine/refusal.ts';
 import { unlessAborted } from '../engine/streams.ts';
 import type { Emit } from '../events.ts';
 import { whoWeAre } from './hold.ts';
-import type { RunningLab } from './observe.ts';
+import type { RunningLab } from './lab-state.ts';
 
 /** In a lab's fabric: the file whose lock is the right to test, and the one that says who has it. */
 const [LOCK, TESTER] = ['/lab/testing', '/lab/tester'];

@@ -1,5 +1,5 @@
 import { byLab, historyIn, verdictsOf } from './history.ts';
-import type { Report } from './report.ts';
+import type { Report } from './report-types.ts';
 
 /** Where something is: a file, relative to the repository, and a line of it, from 1. */
 export interface Where {

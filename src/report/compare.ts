@@ -2,7 +2,7 @@ import type { CheckResult, Verdict } from '../events.ts';
 import { visibleLine } from '../visible.ts';
 import { distribution } from './distribution.ts';
 import { leastRankSum, rankSum } from './rank-sum.ts';
-import type { Report } from './report.ts';
+import type { Report } from './report-types.ts';
 
 /** A figure that is compared, of which less is better. */
 interface Compared {

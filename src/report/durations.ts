@@ -2,7 +2,7 @@ import { readFileSync, statSync } from 'node:fs';
 import * as z from 'zod';
 import { Failure } from '../failure.ts';
 import { readReports } from './read.ts';
-import type { Report } from './report.ts';
+import type { Report } from './report-types.ts';
 
 /** The file of durations in a merged report, and in labs/: seconds by the name of the lab. */
 export const DURATIONS = 'durations.json';

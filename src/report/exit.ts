@@ -1,5 +1,5 @@
 import { EXIT } from '../failure.ts';
-import type { Report } from './report.ts';
+import type { Report } from './report-types.ts';
 
 /**
  * Returns the exit code that reports stand for: 1 if a check failed or a lab did not come up, 130 if the user interrupted,

@@ -1,26 +1,5 @@
 import type { Verdict } from '../events.ts';
-import type { Report } from './report.ts';
-
-/** How one run of a lab ended: the worst of its checks, or `error` if it ended early. */
-export type RunVerdict = 'passed' | 'failed' | 'inconclusive' | 'error';
-
-/** A check whose verdict was not the same in every run. */
-export interface Unsteady {
-  /** Its ID and subject, and the step that reports it. */
-  readonly check: string;
-  readonly step: string;
-  /** One for each run; null in a run that ended before the check. */
-  readonly verdicts: readonly (Verdict | null)[];
-}
-
-/** What became of a lab that was tested several times. */
-export interface History {
-  /** How each run ended, the first one first. */
-  readonly runs: readonly RunVerdict[];
-  /** Whether the lab passed in one run and failed in another. */
-  readonly flaky: boolean;
-  readonly unsteady: readonly Unsteady[];
-}
+import type { History, Report, RunVerdict, Unsteady } from './report-types.ts';
 
 /** Returns how a run of a lab ended. */
 export function runVerdict({ error, interrupted, counts }: Report): RunVerdict {

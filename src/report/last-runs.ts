@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import * as z from 'zod';
 import { makeFolder } from '../own-file.ts';
 import { historyOf } from './history.ts';
-import type { Report } from './report.ts';
+import type { Report } from './report-types.ts';
 
 const shape = z.record(
   z.string(),

@@ -6,7 +6,8 @@ import { visibleJson } from '../visible.ts';
 import { DURATIONS, durationsOf, formatDurations } from './durations.ts';
 import { folderOf, type Kept, type Merged, merge, mismatch, oddNames } from './merge.ts';
 import { DEEP, reportsIn } from './read.ts';
-import { junit, type Report } from './report.ts';
+import { junit } from './report.ts';
+import type { Report } from './report-types.ts';
 import { type Divided, readShard } from './shard-file.ts';
 
 /** Reads report folders and merges what they say. Throws a Failure if one has no report, or if they do not belong together. */

@@ -1,5 +1,5 @@
 import { byLab, historyOf } from './history.ts';
-import type { Report } from './report.ts';
+import type { Report } from './report-types.ts';
 import type { Divided } from './shard-file.ts';
 
 /** A report, and the folder with its evidence. */

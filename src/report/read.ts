@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import * as z from 'zod';
 import { countResults } from '../events.ts';
 import { Failure } from '../failure.ts';
-import type { Report } from './report.ts';
+import type { Report } from './report-types.ts';
 
 /** Folders in one another in which reports are looked for. */
 export const DEEP = 4;

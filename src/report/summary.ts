@@ -3,7 +3,7 @@ import { sumCounts } from '../events.ts';
 import { formatMs } from '../net/duration.ts';
 import { visibleLine } from '../visible.ts';
 import { byLab, historyIn, historyWords, worstOf } from './history.ts';
-import type { Report } from './report.ts';
+import type { Report } from './report-types.ts';
 
 /** Characters of one text of a check, and checks, at most: GitHub takes 1 MiB for a step. */
 const MOST_TEXT = 400;

@@ -1,21 +1,21 @@
 import { otherAsked } from '../apps/asked.ts';
 import { appOf } from '../apps/index.ts';
-import { masterDownInterval, masterDownWords, skew, skewWords } from '../checks/adverts.ts';
-import type { Budget } from '../checks/check.ts';
-import { removalBudget, returnBudget, reunionBudget, warmingUp } from '../checks/health.ts';
+import { returnBudget, reunionBudget, warmingUp } from '../checks/health.ts';
 import { joining, silence, spreading } from '../checks/routes.ts';
-import { counted } from '../counted.ts';
 import { driverOf } from '../drivers/index.ts';
+import { keepsDeadClients, refusedBudget, silentBudget } from '../faults/health-budget.ts';
 import { faults } from '../faults/index.ts';
 import { type Move, orphanedBy, startsAnew, type Withdrawal, withdrawalsOf } from '../faults/moves.ts';
-import { sparesServer } from '../faults/server.ts';
+import { sparesServer } from '../faults/server-effects.ts';
+import type { Budget } from '../model/check-summary.ts';
 import type { Fault } from '../model/fault.ts';
-import type { HealthCheck, HealthTimes } from '../model/health.ts';
+import type { HealthCheck } from '../model/health.ts';
 import type { Lab } from '../model/lab.ts';
 import { bestOf, directors, domainOf, instancesUnder, memberOf } from '../model/lookup.ts';
 import type { Service } from '../model/service.ts';
 import { strandsClients } from '../model/turn.ts';
 import type { VrrpInstance } from '../model/vrrp.ts';
+import { masterDownInterval, masterDownWords, skew, skewWords } from '../model/vrrp-timers.ts';
 import { formatMs } from '../net/duration.ts';
 
 /** Returns how long a director has no real server after it begins to check them; undefined if it has them from the start. */
@@ -248,32 +248,6 @@ function serverBudget(lab: Lab, service: Service, fault: Fault): Budget | undefi
   const unseen = serving === 'accepts' && ['tcp', 'own'].includes(health.probe.kind);
   if (serving === 'open' || unseen) return undefined;
   return silentBudget(health);
-}
-
-/**
- * Returns whether clients stay with a real server that a health check has found dead: it keeps a place with weight 0
- * (inhibit), and persistence goes on leading there. Whether the client is one of them is chance.
- */
-export function keepsDeadClients(lab: Lab, { health, persistence }: Service): boolean {
-  return (
-    health?.inhibit === true && persistence !== undefined && directors(lab).some((d) => driverOf(d).keepsDrained(d))
-  );
-}
-
-/** Returns how long a health check may take to remove a server that refuses connections. */
-function refusedBudget(health: HealthTimes): Budget {
-  const words = `every ${formatMs(health.every)} + ${counted(health.retry, 'retry')} × ${formatMs(health.pause)}`;
-  return { ms: removalBudget(health), words };
-}
-
-/** Returns how long a health check may take to remove a server that does not answer. */
-export function silentBudget(health: HealthTimes): Budget {
-  const { ms, words } = refusedBudget(health);
-  const waits = health.retry + 1;
-  return {
-    ms: ms + waits * health.timeout,
-    words: `${words} + ${counted(waits, 'timeout')} × ${formatMs(health.timeout)}`,
-  };
 }
 
 /**

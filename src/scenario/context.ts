@@ -1,11 +1,13 @@
-import { lookBack, senders } from '../checks/adverts.ts';
+import { lookBack } from '../checks/adverts.ts';
 import type { Bed } from '../checks/bed.ts';
-import { type CheckSpec, type Promised, runCheck } from '../checks/check.ts';
+import { type CheckSpec, runCheck } from '../checks/check.ts';
 import { lateKeepalived } from '../checks/lateness.ts';
+import { senders } from '../checks/sender.ts';
 import { type Excusable, STALL_MS } from '../checks/stalls.ts';
 import { REQUEST_TIMEOUT_MS } from '../checks/traffic.ts';
 import { removalWords, slowScriptWords } from '../drivers/keepalived-words.ts';
 import type { CheckResult, Emit, Verdict } from '../events.ts';
+import type { Promised } from '../model/check-summary.ts';
 import { directors, domainOf, instancesUnder } from '../model/lookup.ts';
 import type { Service } from '../model/service.ts';
 import { lostWords } from '../nodes/frr-words.ts';

@@ -1,9 +1,10 @@
 import { masterSettles } from '../checks/adverts.ts';
-import { type Promised, promisedBy } from '../checks/check.ts';
+import { promisedBy } from '../checks/check.ts';
 import { neighbourChecks, type Send, standingChecks, trafficChecks, trials } from '../checks/contract.ts';
 import { toEveryServer } from '../checks/reach.ts';
 import { routesSettle } from '../checks/routes.ts';
 import { drive } from '../checks/traffic.ts';
+import type { Promised } from '../model/check-summary.ts';
 import type { Lab } from '../model/lab.ts';
 import { domainOf, instancesUnder, serviceOf } from '../model/lookup.ts';
 import type { StepContext } from './context.ts';

@@ -1,11 +1,12 @@
 import type { Bed } from '../checks/bed.ts';
-import { type CheckSpec, type Promised, promisedBy } from '../checks/check.ts';
+import { type CheckSpec, promisedBy } from '../checks/check.ts';
 import { tally } from '../checks/path.ts';
 import { ask } from '../checks/traffic.ts';
 import { driverOf } from '../drivers/index.ts';
+import { cutOf } from '../faults/link-effects.ts';
 import { movesOf, withdrawalsOf } from '../faults/moves.ts';
 import { heal, inject } from '../faults/standing.ts';
-import { cutOf } from '../faults/wires.ts';
+import type { Promised } from '../model/check-summary.ts';
 import type { Lab } from '../model/lab.ts';
 import { nodeOf, serviceOf } from '../model/lookup.ts';
 import type { Device, LabNode } from '../model/node.ts';

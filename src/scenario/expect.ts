@@ -1,9 +1,10 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { mastersCheck, namesIn, whyNotMaster } from '../checks/adverts.ts';
 import type { Bed } from '../checks/bed.ts';
-import type { CheckSpec, Observation } from '../checks/check.ts';
+import type { CheckSpec } from '../checks/check.ts';
 import { checkersOf } from '../checks/health.ts';
 import { withAddresses } from '../checks/many.ts';
+import type { Observation } from '../checks/observation.ts';
 import { tally } from '../checks/path.ts';
 import { differenceOf, printedLines } from '../checks/printed.ts';
 import type { Request } from '../checks/requests.ts';

@@ -1,7 +1,7 @@
 import { SCHEDULING_MARGIN_MS } from '../checks/adverts.ts';
-import type { Budget } from '../checks/check.ts';
 import { reunionBudget, warmingUp } from '../checks/health.ts';
 import { type Move, movesOf } from '../faults/moves.ts';
+import type { Budget } from '../model/check-summary.ts';
 import type { Lab } from '../model/lab.ts';
 import { serviceOf } from '../model/lookup.ts';
 import type { Service } from '../model/service.ts';

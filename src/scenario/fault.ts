@@ -1,7 +1,7 @@
 import { appOf } from '../apps/index.ts';
 import { masterSettles, SCHEDULING_MARGIN_MS } from '../checks/adverts.ts';
 import type { Bed } from '../checks/bed.ts';
-import { type Budget, type CheckSpec, type Promised, promisedBy } from '../checks/check.ts';
+import { type CheckSpec, promisedBy } from '../checks/check.ts';
 import { answeredWords } from '../checks/clients.ts';
 import { askFrom, clientsOf, eachOf } from '../checks/many.ts';
 import { clientDecides, clients } from '../checks/reach.ts';
@@ -15,6 +15,7 @@ import type { Span } from '../faults/fault.ts';
 import { faults } from '../faults/index.ts';
 import { type Move, movesOf, splitBy, successorsOf, type Withdrawal, withdrawalsOf } from '../faults/moves.ts';
 import { heal, inject, spanOf, standing } from '../faults/standing.ts';
+import type { Budget, Promised } from '../model/check-summary.ts';
 import type { Lab } from '../model/lab.ts';
 import { familyOf, instancesUnder, memberOf } from '../model/lookup.ts';
 import type { FaultStep } from '../model/step.ts';

@@ -1,11 +1,11 @@
 import type { Bed } from '../checks/bed.ts';
-import type { Promised } from '../checks/check.ts';
 import { KEEPALIVED_CONF } from '../drivers/keepalived-conf.ts';
 import type { ExecStream } from '../engine/engine.ts';
-import { eachLine } from '../engine/streams.ts';
+import { eachLine } from '../engine/line-reader.ts';
 import { eventually } from '../eventually.ts';
 import { faults } from '../faults/index.ts';
 import { sparedBy } from '../import/spared.ts';
+import type { Promised } from '../model/check-summary.ts';
 import { nodeOf } from '../model/lookup.ts';
 import { formatMs } from '../net/duration.ts';
 import { script } from '../shell.ts';

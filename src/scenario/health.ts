@@ -1,11 +1,12 @@
 import { appOf } from '../apps/index.ts';
 import { SCHEDULING_MARGIN_MS } from '../checks/adverts.ts';
-import { type CheckSpec, type Promised, promisedBy, runCheck } from '../checks/check.ts';
+import { type CheckSpec, promisedBy, runCheck } from '../checks/check.ts';
 import { checkersOf, removalBudget, returning } from '../checks/health.ts';
 import { weightsOf } from '../checks/table.ts';
 import { counted } from '../counted.ts';
-import { stopOf } from '../faults/program.ts';
+import { stopOf } from '../faults/program-effects.ts';
 import { heal, inject } from '../faults/standing.ts';
+import type { Promised } from '../model/check-summary.ts';
 import type { Lab } from '../model/lab.ts';
 import { found, serviceOf } from '../model/lookup.ts';
 import type { Real, Service } from '../model/service.ts';

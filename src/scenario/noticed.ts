@@ -1,5 +1,5 @@
 import type { Bed } from '../checks/bed.ts';
-import type { Budget } from '../checks/check.ts';
+import type { Budget } from '../model/check-summary.ts';
 import type { StepContext } from './context.ts';
 import { longest } from './fault-run.ts';
 import { flowsOf, measure, type Outage } from './outage.ts';

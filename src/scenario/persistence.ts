@@ -1,11 +1,12 @@
 import type { Bed } from '../checks/bed.ts';
-import { type CheckSpec, type Promised, promisedBy } from '../checks/check.ts';
+import { type CheckSpec, promisedBy } from '../checks/check.ts';
 import { tally } from '../checks/path.ts';
 import { ask } from '../checks/traffic.ts';
 import { belongs, findEntry } from '../drivers/entry.ts';
 import { driversOf } from '../drivers/index.ts';
 import type { TableConnection } from '../drivers/service-table.ts';
 import { eventually } from '../eventually.ts';
+import type { Promised } from '../model/check-summary.ts';
 import type { Lab } from '../model/lab.ts';
 import { addressesOf, clientOf, familyOf, found, serviceOf } from '../model/lookup.ts';
 import type { Service } from '../model/service.ts';

@@ -2,7 +2,7 @@ import { isMasterAlone, masterSettles, mastersOf } from '../checks/adverts.ts';
 import { routesSettle } from '../checks/routes.ts';
 import { KEEPALIVED } from '../drivers/keepalived-conf.ts';
 import { faults } from '../faults/index.ts';
-import { stopOf } from '../faults/program.ts';
+import { stopOf } from '../faults/program-effects.ts';
 import { heal, inject } from '../faults/standing.ts';
 import type { Fault } from '../model/fault.ts';
 import { bestOf, domainsIn, instancesUnder } from '../model/lookup.ts';

@@ -1,7 +1,7 @@
 import { appOf } from '../apps/index.ts';
 import type { Bed } from '../checks/bed.ts';
 import type { ExecStream } from '../engine/engine.ts';
-import { eachLine } from '../engine/streams.ts';
+import { eachLine } from '../engine/line-reader.ts';
 import { eventually } from '../eventually.ts';
 import type { Service } from '../model/service.ts';
 import { CannotObserve } from '../plan/hand.ts';

@@ -6,7 +6,7 @@ import type { Emit } from '../events.ts';
 import { Failure } from '../failure.ts';
 import { ownPath } from '../own-file.ts';
 import { runVerdict } from '../report/history.ts';
-import type { Report } from '../report/report.ts';
+import type { Report } from '../report/report-types.ts';
 import { type Tested, type TestRun, testUntilJudged } from './test-lab.ts';
 
 /** How often a lab is tested. */

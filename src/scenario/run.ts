@@ -1,7 +1,7 @@
 import { masterSettles } from '../checks/adverts.ts';
 import type { Bed } from '../checks/bed.ts';
-import type { Promised } from '../checks/check.ts';
 import type { CheckResult, Emit } from '../events.ts';
+import type { Promised } from '../model/check-summary.ts';
 import type { Lab } from '../model/lab.ts';
 import type { Step } from '../model/step.ts';
 import { StepContext } from './context.ts';

@@ -1,11 +1,12 @@
 import { masterSettles } from '../checks/adverts.ts';
 import type { Bed } from '../checks/bed.ts';
-import { type CheckSpec, type Promised, promisedBy } from '../checks/check.ts';
+import { type CheckSpec, promisedBy } from '../checks/check.ts';
 import { settleBudget } from '../checks/health.ts';
 import { nodesCheck } from '../checks/nodes.ts';
 import { quietChecks } from '../checks/quiet.ts';
 import { type Exchange, exchange, snatChecks } from '../checks/snat.ts';
 import { snatTableChecks } from '../checks/table.ts';
+import type { Promised } from '../model/check-summary.ts';
 import type { Lab } from '../model/lab.ts';
 import { found } from '../model/lookup.ts';
 import { type SnatRule, snatOn } from '../model/snat.ts';

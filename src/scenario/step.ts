@@ -1,4 +1,4 @@
-import type { Promised } from '../checks/check.ts';
+import type { Promised } from '../model/check-summary.ts';
 import type { Lab } from '../model/lab.ts';
 import type { Step } from '../model/step.ts';
 import type { StepContext } from './context.ts';

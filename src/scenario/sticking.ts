@@ -1,6 +1,7 @@
-import type { Promised } from '../checks/check.ts';
-import { clientsOf, eachOf, fromMany, SOURCES } from '../checks/many.ts';
+import { clientsOf, eachOf, fromMany } from '../checks/many.ts';
 import { faults } from '../faults/index.ts';
+import type { Promised } from '../model/check-summary.ts';
+import { SOURCES } from '../model/client-addresses.ts';
 import { formatMs } from '../net/duration.ts';
 import { Outpaced } from '../plan/hand.ts';
 import type { Case, Run } from './fault-run.ts';

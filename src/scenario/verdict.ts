@@ -1,7 +1,7 @@
 import { reigns, SCHEDULING_MARGIN_MS, twoMasters } from '../checks/adverts.ts';
-import type { Budget, Promised } from '../checks/check.ts';
 import type { Excusable } from '../checks/stalls.ts';
 import { misled } from '../checks/takeover.ts';
+import type { Budget, Promised } from '../model/check-summary.ts';
 import type { FaultStep } from '../model/step.ts';
 import { formatMs } from '../net/duration.ts';
 import { flowBudget, unnoticed } from './budget.ts';

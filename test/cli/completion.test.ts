@@ -5,7 +5,8 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { LABEL, packLab } from '../../src/engine/labels.ts';
+import { packLab } from '../../src/engine/labels.ts';
+import { LABEL } from '../../src/model/docker-labels.ts';
 import { fnatLab } from '../unit/lab.ts';
 import { lab, labOk } from '../warm-lab.ts';
 

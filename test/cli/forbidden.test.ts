@@ -1,7 +1,8 @@
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { containerName, LABEL } from '../../src/engine/labels.ts';
+import { containerName } from '../../src/engine/labels.ts';
+import { LABEL } from '../../src/model/docker-labels.ts';
 import { lab } from '../warm-lab.ts';
 
 /** The containers of a running lab: its fabric, and a node. */

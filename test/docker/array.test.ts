@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { eventually } from '../../src/eventually.ts';
 import { parseJob } from '../../src/fleet/job.ts';
-import type { Report } from '../../src/report/report.ts';
+import type { Report } from '../../src/report/report-types.ts';
 import { lab, labOk, startLab } from '../lab.ts';
 import { freePort } from '../port.ts';
 import { containersOf, leavesNothing } from './state.ts';

@@ -5,7 +5,8 @@ import { pack } from 'tar-stream';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { buildNamed, PROGRAMS, whyNoBuild } from '../../src/drivers/dpvs/build.ts';
 import { dockerEngine } from '../../src/engine/docker.ts';
-import { imageStates, NODE } from '../../src/engine/images.ts';
+import { imageStates } from '../../src/engine/image-state.ts';
+import { NODE } from '../../src/engine/images.ts';
 import { lab, labOk } from '../lab.ts';
 import { docker, leavesNothing } from './state.ts';
 

@@ -13,7 +13,7 @@ import { BASE_TAG, imageTag, LAB, NODE } from '../../src/engine/images.ts';
 import { ensureImages } from '../../src/engine/ready-images.ts';
 import { pushImage } from '../../src/engine/registry.ts';
 import { eventually } from '../../src/eventually.ts';
-import type { Report } from '../../src/report/report.ts';
+import type { Report } from '../../src/report/report-types.ts';
 import { fromConda } from '../conda.ts';
 import { lab, startLab } from '../lab.ts';
 import { noRegistry, startRegistry } from './registry.ts';

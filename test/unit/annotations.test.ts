@@ -1,8 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import type { CheckResult, Verdict } from '../../src/events.ts';
-import { countResults } from '../../src/events.ts';
+import { type CheckResult, countResults, type Verdict } from '../../src/events.ts';
 import { annotations } from '../../src/report/annotations.ts';
-import type { Report } from '../../src/report/report.ts';
+import type { Report } from '../../src/report/report-types.ts';
 import { summaryMarkdown } from '../../src/report/summary.ts';
 
 function result(verdict: Verdict, seen: string, subject = 'web'): CheckResult {

@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import type { Container } from '../../src/engine/engine.ts';
-import { containerName, LABEL } from '../../src/engine/labels.ts';
+import { containerName } from '../../src/engine/labels.ts';
+import { LABEL } from '../../src/model/docker-labels.ts';
 import { brokenOf } from '../../src/plan/broken.ts';
-import type { Running } from '../../src/plan/observe.ts';
+import type { Running } from '../../src/plan/lab-state.ts';
 import { fnatLab } from './lab.ts';
 
 const lab = fnatLab();

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { CHANCE, enoughFor, mostOf, tail } from '../../src/checks/chance.ts';
-import { HASH_ENTRIES, hashesTo, leastShares, MH_CLIENTS, MH_MOVES } from '../../src/checks/hashing.ts';
+import { hashesTo, MH_CLIENTS, MH_MOVES } from '../../src/checks/hashing.ts';
+import { HASH_ENTRIES, leastShares } from '../../src/model/hash-shares.ts';
 
 describe('chance', () => {
   it('leaves nobody out of enough connections, and would of one less', () => {

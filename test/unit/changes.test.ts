@@ -4,7 +4,7 @@ import { Failure } from '../../src/failure.ts';
 import { byCommand, notPutBack } from '../../src/plan/changes.ts';
 import { Hand, type HandOptions } from '../../src/plan/hand.ts';
 import { lineOf, noted } from '../../src/plan/journal.ts';
-import type { RunningLab } from '../../src/plan/observe.ts';
+import type { RunningLab } from '../../src/plan/lab-state.ts';
 
 /** A lab of one node whose journal is kept here, and a record of what was done in it, in order. */
 function bench(options: HandOptions = {}) {

@@ -1,7 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import type { Bed } from '../../src/checks/bed.ts';
-import { type Observation, runCheck } from '../../src/checks/check.ts';
+import { runCheck } from '../../src/checks/check.ts';
+import type { Observation } from '../../src/checks/observation.ts';
 import { CannotObserve, Outpaced } from '../../src/plan/hand.ts';
 
 /** The number of packets that the captures have shown: some come late, and are read before a check is decided. */

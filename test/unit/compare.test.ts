@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { CheckResult, Verdict } from '../../src/events.ts';
 import { compare } from '../../src/report/compare.ts';
 import { leastRankSum, rankSum } from '../../src/report/rank-sum.ts';
-import type { Report } from '../../src/report/report.ts';
+import type { Report } from '../../src/report/report-types.ts';
 
 const upTo = (n: number, from = 1) => Array.from({ length: n }, (_, i) => from + i);
 

@@ -16,7 +16,7 @@ import { roomFor, SwarmRun } from '../../src/fleet/on-swarm.ts';
 import { readOutputs } from '../../src/fleet/outputs.ts';
 import { PcapReader } from '../../src/net/pcap.ts';
 import { unreported } from '../../src/report/merge.ts';
-import type { Report } from '../../src/report/report.ts';
+import type { Report } from '../../src/report/report-types.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-fleet-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));

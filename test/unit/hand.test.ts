@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import type { Engine } from '../../src/engine/engine.ts';
 import { Hand } from '../../src/plan/hand.ts';
-import type { RunningLab } from '../../src/plan/observe.ts';
+import type { RunningLab } from '../../src/plan/lab-state.ts';
 
 /** An engine that takes its time until it starts a command, which it runs here. */
 function slowEngine(ms: number): Engine {

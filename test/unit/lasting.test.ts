@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Bed } from '../../src/checks/bed.ts';
-import type { Observation } from '../../src/checks/check.ts';
+import type { Observation } from '../../src/checks/observation.ts';
 import type { StallsAsked } from '../../src/checks/stalls.ts';
 import type { CheckResult } from '../../src/events.ts';
 import type { Service } from '../../src/model/service.ts';

@@ -1,8 +1,8 @@
 import { expect, it, vi } from 'vitest';
 import type { ContainerEvent, Engine } from '../../src/engine/engine.ts';
-import { LABEL } from '../../src/engine/labels.ts';
 import type { PageMessage } from '../../src/live/data.ts';
 import { Hub, type HubOptions } from '../../src/live/hub.ts';
+import { LABEL } from '../../src/model/docker-labels.ts';
 
 it('a lab that another process starts is in the list as the engine tells of it, not at the next look', async () => {
   const names: string[] = [];

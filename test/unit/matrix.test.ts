@@ -1,8 +1,8 @@
 import { describe, expect, it, vi } from 'vitest';
 import { cellsOf, parseAxis } from '../../src/commands/matrix.ts';
-import { loadLab } from '../../src/commands/session.ts';
+import { loadLab } from '../../src/library/load-lab.ts';
 import { matrixText } from '../../src/output/lines.ts';
-import type { Report } from '../../src/report/report.ts';
+import type { Report } from '../../src/report/report-types.ts';
 
 const axes = (...written: string[]) =>
   written.map((w) => {

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { masterDownInterval } from '../../src/checks/adverts.ts';
-import { junit, type Report } from '../../src/report/report.ts';
+import { masterDownInterval } from '../../src/model/vrrp-timers.ts';
+import { junit } from '../../src/report/report.ts';
+import type { Report } from '../../src/report/report-types.ts';
 import { endsIn, measure, parseSample, type Sample } from '../../src/scenario/outage.ts';
 import { fnatLab } from './lab.ts';
 

@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import type { Container } from '../../src/engine/engine.ts';
-import { containerName, LABEL } from '../../src/engine/labels.ts';
+import { containerName } from '../../src/engine/labels.ts';
 import { linkBatch, verifyWiring } from '../../src/fabric/wiring.ts';
-import type { Running } from '../../src/plan/observe.ts';
+import { LABEL } from '../../src/model/docker-labels.ts';
+import type { Running } from '../../src/plan/lab-state.ts';
 import { differences, formatPlan, reconcile, removal } from '../../src/plan/reconcile.ts';
 import { fnatLab } from './lab.ts';
 

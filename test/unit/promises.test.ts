@@ -1,9 +1,9 @@
 import { readdirSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import type { Bed } from '../../src/checks/bed.ts';
-import type { Promised } from '../../src/checks/check.ts';
 import type { CheckResult } from '../../src/events.ts';
 import { readLab } from '../../src/lab/read.ts';
+import type { Promised } from '../../src/model/check-summary.ts';
 import type { Lab } from '../../src/model/lab.ts';
 import { CannotObserve, Outpaced } from '../../src/plan/hand.ts';
 import { StepContext } from '../../src/scenario/context.ts';

@@ -3,8 +3,8 @@ import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { dockerEngine } from '../../src/engine/docker.ts';
 import type { Engine } from '../../src/engine/engine.ts';
-import { LABEL } from '../../src/engine/labels.ts';
 import { refusal } from '../../src/engine/refusal.ts';
+import { LABEL } from '../../src/model/docker-labels.ts';
 
 const ID = 'abcdef0123456789';
 const rs1 = { lab: 'mine', node: 'rs1' };

@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Engine } from '../../src/engine/engine.ts';
 import { BASE_TAG, type Image, imageTag, NODE } from '../../src/engine/images.ts';
-import { LABEL } from '../../src/engine/labels.ts';
 import { isCurrent } from '../../src/engine/outdated-images.ts';
 import { ensureImages } from '../../src/engine/ready-images.ts';
 import { pullImage, registryNamed } from '../../src/engine/registry.ts';
 import { credentialsFor } from '../../src/engine/registry-login.ts';
+import { LABEL } from '../../src/model/docker-labels.ts';
 
 const TAG = imageTag(NODE);
 const [DIGEST, OTHER] = ['a', 'b'].map((c) => `sha256:${c.repeat(64)}`) as [string, string];

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { advertsCheck, reigns, senders, strangers, twoMasters } from '../../src/checks/adverts.ts';
+import { advertsCheck, reigns, strangers, twoMasters } from '../../src/checks/adverts.ts';
 import type { Bed } from '../../src/checks/bed.ts';
-import { isFrom, sends } from '../../src/checks/sender.ts';
+import { isFrom, senders, sends } from '../../src/checks/sender.ts';
 import { announcements, misled } from '../../src/checks/takeover.ts';
 import { DIALECT } from '../../src/drivers/ipvs/dialect.ts';
 import { ipvs } from '../../src/drivers/ipvs/driver.ts';

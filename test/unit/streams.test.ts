@@ -1,7 +1,8 @@
 import { PassThrough, Readable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
 import { Overrun } from '../../src/engine/engine.ts';
-import { collect, eachLine } from '../../src/engine/streams.ts';
+import { eachLine } from '../../src/engine/line-reader.ts';
+import { collect } from '../../src/engine/streams.ts';
 
 describe('what a command prints', () => {
   it('is told whole, and by lines as they come, however they are cut', async () => {

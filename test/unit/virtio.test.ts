@@ -1,11 +1,12 @@
 import { describe, expect, it } from 'vitest';
-import type { ContainerNeeds, Engine } from '../../src/engine/engine.ts';
+import type { Engine } from '../../src/engine/engine.ts';
 import { movesOf } from '../../src/faults/moves.ts';
 import { parseFault } from '../../src/faults/parse.ts';
 import { kernels } from '../../src/kernels/index.ts';
 import { formatDiagnostic } from '../../src/lab/diagnostic.ts';
 import { readLab } from '../../src/lab/read.ts';
 import { nodeFiles } from '../../src/layout/files.ts';
+import type { ContainerNeeds } from '../../src/model/container.ts';
 import type { Lab } from '../../src/model/lab.ts';
 import { nodeOf } from '../../src/model/lookup.ts';
 import type { Ports } from '../../src/model/words.ts';

@@ -12,7 +12,7 @@ import { displayOn } from '../../src/output/display.ts';
 import { allText } from '../../src/output/lines.ts';
 import { complain, print, printJson } from '../../src/output/print.ts';
 import { Evidence } from '../../src/report/evidence.ts';
-import type { Report } from '../../src/report/report.ts';
+import type { Report } from '../../src/report/report-types.ts';
 import { mapStrings, visible, visibleJson, visibleLine } from '../../src/visible.ts';
 import { fnatLab } from './lab.ts';
 

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { clientsChecks } from '../../src/checks/clients.ts';
-import { stepOf } from '../../src/commands/measure.ts';
 import { graphOf } from '../../src/graph/graph.ts';
 import { checkLab } from '../../src/lab/resolve.ts';
 import { readSource } from '../../src/lab/source.ts';
+import { stepOf } from '../../src/library/measurement.ts';
 import type { Lab } from '../../src/model/lab.ts';
 import { clientsOf, linkOut, nodeOf, serviceOf } from '../../src/model/lookup.ts';
 import { askingAddress, gatewaysOf } from '../../src/model/way.ts';

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { LABEL } from '../../src/engine/labels.ts';
 import { spanOf } from '../../src/faults/standing.ts';
 import { wires } from '../../src/faults/wires.ts';
 import { readLab } from '../../src/lab/read.ts';
+import { LABEL } from '../../src/model/docker-labels.ts';
 import type { Hand } from '../../src/plan/hand.ts';
 
 const made = readLab('labs/dr-keepalived/lab.yaml');

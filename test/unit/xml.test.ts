@@ -4,7 +4,8 @@ import { describe, expect, it } from 'vitest';
 import type { CheckResult } from '../../src/events.ts';
 import type { Graph } from '../../src/graph/graph.ts';
 import { graphSvg } from '../../src/graph/svg.ts';
-import { junit, type Report } from '../../src/report/report.ts';
+import { junit } from '../../src/report/report.ts';
+import type { Report } from '../../src/report/report-types.ts';
 import { hostile } from './hostile.ts';
 
 interface Parsed {

@@ -6,7 +6,8 @@ import { Dock } from './Dock.tsx';
 import { download } from './download.ts';
 import { learn } from './known.ts';
 import { LabList } from './LabList.tsx';
-import { LiveLab, type Page } from './LiveLab.tsx';
+import { LiveLab } from './LiveLab.tsx';
+import type { Page } from './page-props.ts';
 import { type OpenShell, Terminals } from './shells.ts';
 
 /** Returns the token and the lab that the address names: `#TOKEN/LAB`. */

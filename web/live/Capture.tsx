@@ -1,7 +1,7 @@
 import { useState } from 'preact/hooks';
 import { Frames } from '../components/Frames.tsx';
 import type { KnownLab } from './known.ts';
-import type { Page } from './LiveLab.tsx';
+import type { Page } from './page-props.ts';
 
 export interface CaptureProps {
   readonly lab: string;

@@ -2,21 +2,14 @@ import { flowsOf, signsOf } from '../../src/live/signs.ts';
 import { TimelineView } from '../components/TimelineView.tsx';
 import { Topology } from '../components/Topology.tsx';
 import { Capture } from './Capture.tsx';
-import type { Connection } from './connection.ts';
 import { Editor } from './Editor.tsx';
 import { Faults } from './Faults.tsx';
 import type { KnownLab } from './known.ts';
 import { Log } from './Log.tsx';
 import { Nodes } from './Nodes.tsx';
+import type { Page } from './page-props.ts';
 import { Tables } from './Tables.tsx';
 import { TestPanel } from './TestPanel.tsx';
-
-/** What a lab's view can have done by the page around it. */
-export interface Page extends Pick<Connection, 'ask'> {
-  readonly download: (path: string, name: string) => void;
-  readonly openShell: (node: string) => void;
-  readonly closeFile: () => void;
-}
 
 export interface LiveLabProps {
   readonly lab: KnownLab;

@@ -1,7 +1,7 @@
 import type { LiveNode } from '../../src/live/data.ts';
 import { Scroll } from '../components/Scroll.tsx';
 import type { Connection } from './connection.ts';
-import type { Page } from './LiveLab.tsx';
+import type { Page } from './page-props.ts';
 
 export interface NodesProps {
   readonly lab: string;

@@ -1,6 +1,6 @@
 import type { TestView } from '../../src/live/data.ts';
 import { CheckRow } from '../components/CheckRow.tsx';
-import type { Page } from './LiveLab.tsx';
+import type { Page } from './page-props.ts';
 
 export interface TestPanelProps {
   readonly lab: string;

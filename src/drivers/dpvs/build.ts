@@ -1,7 +1,8 @@
 import { accessSync, constants, existsSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import type { Engine, ImageDetails } from '../../engine/engine.ts';
+import type { Engine } from '../../engine/engine.ts';
 import { type Image, NODE } from '../../engine/images.ts';
+import type { ImageDetails } from '../../model/container.ts';
 
 /** The folder of a user's build of DPVS, if LAB_DPVS names none. */
 const STANDARD_FOLDER = '/opt/dpvs/bin';

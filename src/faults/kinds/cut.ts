@@ -1,6 +1,7 @@
 import { nodeOf } from '../../model/lookup.ts';
 import type { FaultStory } from '../fault.ts';
-import { overWiresTo, seenDead, where, wires } from '../wires.ts';
+import { overWiresTo, seenDead, where } from '../link-effects.ts';
+import { wires } from '../wires.ts';
 
 /** The wire is dead in both directions. */
 export const cut: FaultStory = {

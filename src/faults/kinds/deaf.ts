@@ -1,5 +1,6 @@
 import type { FaultStory } from '../fault.ts';
-import { lift, overWiresTo, portsOf, rules, where } from '../wires.ts';
+import { overWiresTo, where } from '../link-effects.ts';
+import { lift, portsOf, rules } from '../wires.ts';
 
 /** The node receives nothing. */
 export const deaf: FaultStory = {

@@ -1,5 +1,6 @@
+import { announcedBy } from '../announcements.ts';
 import type { FaultStory } from '../fault.ts';
-import { announcedBy, configure, preference } from '../routing.ts';
+import { configure, preference } from '../routing.ts';
 import { weigh } from '../server.ts';
 
 /**

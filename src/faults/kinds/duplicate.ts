@@ -1,4 +1,4 @@
-import { isShare } from '../node.ts';
+import { isShare } from '../percentage.ts';
 import { shaping } from '../shape.ts';
 
 /** Some frames from the node arrive twice. */

@@ -2,7 +2,8 @@ import type { Fault } from '../../model/fault.ts';
 import { parseDuration } from '../../net/duration.ts';
 import { script } from '../../shell.ts';
 import type { FaultStory } from '../fault.ts';
-import { portsOf, tableOf, where } from '../wires.ts';
+import { where } from '../link-effects.ts';
+import { portsOf, tableOf } from '../wires.ts';
 
 /** The wire goes down and comes back, repeatedly. */
 export const flap: FaultStory = {

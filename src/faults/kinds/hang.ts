@@ -1,5 +1,6 @@
 import type { FaultStory } from '../fault.ts';
-import { advertsOf, goOn, KERNEL, routingOf, signalTo, target } from '../program.ts';
+import { goOn, signalTo } from '../program.ts';
+import { advertsOf, KERNEL, routingOf, target } from '../program-effects.ts';
 
 /** A program is stopped (SIGSTOP); its sockets stay open. */
 export const hang: FaultStory = {

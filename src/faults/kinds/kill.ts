@@ -1,6 +1,7 @@
 import type { FaultStory } from '../fault.ts';
 import { killNode } from '../node.ts';
-import { advertsOf, again, isWholeNode, KERNEL, routingOf, signalTo, target } from '../program.ts';
+import { again, signalTo } from '../program.ts';
+import { advertsOf, isWholeNode, KERNEL, routingOf, target } from '../program-effects.ts';
 
 /** Ends a node as a power cut would, or kills a program. */
 export const kill: FaultStory = {

@@ -1,5 +1,6 @@
 import type { FaultStory } from '../fault.ts';
-import { lift, portsOf, rules, where } from '../wires.ts';
+import { where } from '../link-effects.ts';
+import { lift, portsOf, rules } from '../wires.ts';
 
 /** A share of the frames to and from the node is lost. */
 export const loss: FaultStory = {

@@ -1,5 +1,6 @@
 import type { FaultStory } from '../fault.ts';
-import { lift, overWires, overWiresTo, portsOf, rules, where } from '../wires.ts';
+import { overWires, overWiresTo, where } from '../link-effects.ts';
+import { lift, portsOf, rules } from '../wires.ts';
 
 /** Nothing that the node sends arrives. */
 export const mute: FaultStory = {

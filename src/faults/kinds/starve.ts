@@ -1,6 +1,7 @@
 import { CannotObserve } from '../../plan/hand.ts';
 import type { FaultStory } from '../fault.ts';
-import { byEngine, isShare } from '../node.ts';
+import { byEngine } from '../node.ts';
+import { isShare } from '../percentage.ts';
 
 /** The node gets a small share of one processor. */
 export const starve: FaultStory = {

@@ -1,6 +1,7 @@
 import type { FaultStory } from '../fault.ts';
 import { stopNode } from '../node.ts';
-import { advertsOf, again, isWholeNode, routingOf, target } from '../program.ts';
+import { again } from '../program.ts';
+import { advertsOf, isWholeNode, routingOf, target } from '../program-effects.ts';
 
 /** Shuts down a node or a program; a program may say goodbye. */
 export const stop: FaultStory = {

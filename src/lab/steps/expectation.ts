@@ -1,9 +1,9 @@
 import * as z from 'zod';
-import { masterDownInterval, soleAfter } from '../../checks/adverts.ts';
-import { SOURCES } from '../../checks/many.ts';
+import { SOURCES } from '../../model/client-addresses.ts';
 import { realName } from '../../model/lookup.ts';
 import type { Expectation } from '../../model/step.ts';
 import type { VrrpInstance } from '../../model/vrrp.ts';
+import { masterDownInterval, soleAfter } from '../../model/vrrp-timers.ts';
 import { EXPECTATIONS } from '../../model/words.ts';
 import { didYouMean } from '../../nearest.ts';
 import { ms, type Resolver } from '../resolver.ts';

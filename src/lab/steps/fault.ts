@@ -1,6 +1,6 @@
 import * as z from 'zod';
 import { parseFault } from '../../faults/parse.ts';
-import { takesLast } from '../../faults/server.ts';
+import { takesLast } from '../../faults/server-effects.ts';
 import { clientsOf, found, moverOf } from '../../model/lookup.ts';
 import type { Service } from '../../model/service.ts';
 import { type Allowed, MOST_FLOWS, type Step } from '../../model/step.ts';

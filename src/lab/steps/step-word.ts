@@ -1,6 +1,6 @@
 import type { z } from 'zod';
-import { moreClients } from '../../checks/many.ts';
 import type { BgpDomain } from '../../model/bgp.ts';
+import { moreClients } from '../../model/client-addresses.ts';
 import type { LabNode } from '../../model/node.ts';
 import type { OspfDomain } from '../../model/ospf.ts';
 import type { Service } from '../../model/service.ts';

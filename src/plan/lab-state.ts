@@ -1,0 +1,25 @@
+import type { Container } from '../engine/engine.ts';
+import type { Lab } from '../model/lab.ts';
+
+/** Nodes whose creation or start was begun and never finished; `all` if this applies to the lab itself. */
+export type Unfinished = 'all' | readonly string[];
+
+/** A lab as the engine has it. */
+export interface Running {
+  readonly name: string;
+  /** Absent if its fabric is gone, or was created by a version whose definition this one cannot read. */
+  readonly lab?: Lab;
+  readonly fabric?: Container;
+  /** The creator of the fabric, in words. */
+  readonly by?: string;
+  /** The nodes that belong to the fabric, by name. */
+  readonly nodes: ReadonlyMap<string, Container>;
+  /** All its containers, including the fabric. */
+  readonly containers: readonly Container[];
+}
+
+/** A running lab that can be examined: its definition and its fabric exist. */
+export interface RunningLab extends Running {
+  readonly lab: Lab;
+  readonly fabric: Container;
+}

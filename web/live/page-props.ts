@@ -1,0 +1,8 @@
+import type { Connection } from './connection.ts';
+
+/** What a lab's view can have done by the page around it. */
+export interface Page extends Pick<Connection, 'ask'> {
+  readonly download: (path: string, name: string) => void;
+  readonly openShell: (node: string) => void;
+  readonly closeFile: () => void;
+}
