@@ -2,7 +2,6 @@ import type { Domain } from '../model/bgp.ts';
 import type { Fault } from '../model/fault.ts';
 import type { Lab } from '../model/lab.ts';
 import type { VrrpInstance } from '../model/vrrp.ts';
-import type { Hand } from '../plan/hand.ts';
 
 /**
  * The target of a fault: `NODE`, `NODE/PROGRAM`, `NODE@SEGMENT`, or `NODE+NODE`; an announcer is a director that
@@ -75,13 +74,6 @@ export interface FaultStory {
   readonly words: (fault: Fault) => readonly [made: string, healed: string];
   /** Returns the netem arguments for its node's wires, if it shapes what the node sends. */
   readonly netem?: (amount: string) => string;
-  /** Injects the fault beside the active ones, and verifies its effect. Throws CannotObserve if there is none. */
-  inject(hand: Hand, fault: Fault, beside: readonly Standing[]): Promise<Stamp>;
-  /**
-   * Heals the fault and keeps the active ones beside it; does no harm if it is not active. `bootDeadline` in
-   * milliseconds.
-   */
-  heal(hand: Hand, fault: Fault, beside: readonly Standing[], bootDeadline: number): Promise<Stamp>;
   /** Returns its effect on the adverts that its node sends. */
   readonly adverts: (fault: Fault, vrrp: VrrpInstance, lab: Lab) => Adverts;
   /** Whether cards at the other end of its node's wires lose their carrier too, where a wire has two ends. */

@@ -4,8 +4,10 @@ import type { Interface } from '../model/node.ts';
 import { FAULTS } from '../model/words.ts';
 import { CannotObserve, type Hand } from '../plan/hand.ts';
 import { shell } from '../shell.ts';
-import type { Amount, FaultStory, Stamp, Standing } from './fault.ts';
+import type { Stamp, Standing } from './fault.ts';
 import { putHop, takeHop } from './hop.ts';
+import { faults } from './index.ts';
+import type { FaultInjector } from './injector.ts';
 
 /**
  * Returns the netem arguments for a wire that several faults shape: the newest of each kind counts. Empty if there is
@@ -47,36 +49,8 @@ async function shapeInside(hand: Hand, node: string, { name }: Interface, netem:
   return true;
 }
 
-/** The definition of a kind of fault that shapes what a node sends. */
-interface Shaping {
-  readonly summary: string;
-  readonly amount: Amount;
-  /** The effect in words, with `%` in place of the amount. */
-  readonly word: string;
-  /** Returns the arguments for netem (tc-netem(8)). */
-  readonly netem: (amount: string) => string;
-}
-
-/** Returns a kind of fault that shapes what a node sends. */
-export function shaping({ summary, amount, word, netem }: Shaping): FaultStory {
-  const story: FaultStory = {
-    aim: 'wires',
-    amount,
-    summary,
-    words: (f) => [
-      `what ${f.node} sends on ${f.segments.join(' and ')} ${word.replace('%', f.amount ?? '')}`,
-      `what ${f.node} sends on ${f.segments.join(' and ')} is no longer shaped`,
-    ],
-    adverts: () => 'go on',
-    routing: () => 'stays',
-    serving: () => 'open',
-    sparesBackup: false,
-    returnsUnaware: () => false,
-    staysMaster: () => true,
-    node: () => 'runs',
-    netem,
-    inject: (hand, fault, beside) => shape(hand, fault, [...beside, { fault, story }]),
-    heal: shape,
-  };
-  return story;
-}
+/** Injects and heals the faults that are implemented with netem. */
+export const netemInjector: FaultInjector = {
+  inject: (hand, fault, active) => shape(hand, fault, [...active, { fault, story: faults[fault.kind] }]),
+  heal: shape,
+};

@@ -4,12 +4,13 @@ import { CannotObserve, type Hand } from '../plan/hand.ts';
 import { type Change, noted } from '../plan/journal.ts';
 import type { Span, Stamp, Standing } from './fault.ts';
 import { faults } from './index.ts';
+import { faultInjectors } from './injectors/index.ts';
 import { parseFault } from './parse.ts';
 
 /** Injects a fault, which stays in the lab's journal until it is healed. Throws CannotObserve if it has no effect. */
 export async function inject(hand: Hand, fault: Fault): Promise<Stamp> {
   return hand.changes.make([healing(fault, UNDO_MS)], (steady, others) =>
-    faults[fault.kind].inject(steady, fault, withStories(faultsOf(hand, others))),
+    faultInjectors[fault.kind].inject(steady, fault, withStories(faultsOf(hand, others))),
   );
 }
 
@@ -55,7 +56,7 @@ function healing(fault: Fault, bootDeadline: number) {
     change: { fault: fault.text },
     undo: async (late: Hand): Promise<Stamp> => {
       const beside = (await standing(late)).filter((other) => other.text !== fault.text);
-      return faults[fault.kind].heal(late, fault, withStories(beside), bootDeadline);
+      return faultInjectors[fault.kind].heal(late, fault, withStories(beside), bootDeadline);
     },
   };
 }

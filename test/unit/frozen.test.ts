@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { refusal } from '../../src/engine/refusal.ts';
-import { faults } from '../../src/faults/index.ts';
+import { faultInjectors } from '../../src/faults/injectors/index.ts';
 import type { Fault } from '../../src/model/fault.ts';
 import { CannotObserve, type Hand } from '../../src/plan/hand.ts';
 
@@ -22,17 +22,17 @@ describe('an engine that has no means to stop a container', () => {
 
   it.each(['pause', 'starve'] as const)('leaves the effect of %s unjudged, and says why', async (kind) => {
     const fault = { kind, node: 'c2', segments: [], text: `${kind}:c2`, amount: '5%' } as unknown as Fault;
-    const injected = faults[kind].inject(handOf(500, said), fault, []);
+    const injected = faultInjectors[kind].inject(handOf(500, said), fault, []);
     await expect(injected).rejects.toThrow(CannotObserve);
     await expect(injected).rejects.toThrow(said);
   });
   it('has nothing to heal', async () => {
     const fault = { kind: 'starve', node: 'c2', segments: [], text: 'starve:c2' } as unknown as Fault;
-    expect(await faults.starve.heal(handOf(500, said), fault, [], 0)).toBe(1);
+    expect(await faultInjectors.starve.heal(handOf(500, said), fault, [], 0)).toBe(1);
   });
   it('is no engine that does not know the container', async () => {
     const fault = { kind: 'pause', node: 'c2', segments: [], text: 'pause:c2' } as unknown as Fault;
-    const injected = faults.pause.inject(handOf(404, 'no such container: c2'), fault, []);
+    const injected = faultInjectors.pause.inject(handOf(404, 'no such container: c2'), fault, []);
     await expect(injected).rejects.not.toThrow(CannotObserve);
   });
 });

@@ -1,7 +1,6 @@
 import { nodeOf } from '../../model/lookup.ts';
 import type { FaultStory } from '../fault.ts';
 import { overWiresTo, seenDead, where } from '../link-effects.ts';
-import { wires } from '../wires.ts';
 
 /** The wire is dead in both directions. */
 export const cut: FaultStory = {
@@ -16,6 +15,4 @@ export const cut: FaultStory = {
   returnsUnaware: (f, lab) => !nodeOf(lab, f.node).carrier,
   staysMaster: (f, lab) => !nodeOf(lab, f.node).carrier,
   node: () => 'runs',
-  inject: (hand, f) => wires(hand, f.node, f.segments, 'cut'),
-  heal: (hand, f) => wires(hand, f.node, f.segments, 'mended'),
 };

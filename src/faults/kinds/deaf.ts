@@ -1,6 +1,5 @@
 import type { FaultStory } from '../fault.ts';
 import { overWiresTo, where } from '../link-effects.ts';
-import { lift, portsOf, rules } from '../wires.ts';
 
 /** The node receives nothing. */
 export const deaf: FaultStory = {
@@ -14,11 +13,4 @@ export const deaf: FaultStory = {
   returnsUnaware: () => true,
   staysMaster: () => true,
   node: () => 'runs',
-  inject: (hand, f) =>
-    rules(
-      hand,
-      f,
-      portsOf(hand, f.node, f.segments).map((p) => `oifname "${p}" counter drop`),
-    ),
-  heal: lift,
 };

@@ -1,5 +1,5 @@
 import { parseDuration } from '../../net/duration.ts';
-import { shaping } from '../shape.ts';
+import { shaping } from '../netem-definition.ts';
 
 /** Frames from the node arrive late. */
 export const delay = shaping({

@@ -1,7 +1,4 @@
-import { announcedBy } from '../announcements.ts';
 import type { FaultStory } from '../fault.ts';
-import { configure, preference } from '../routing.ts';
-import { weigh } from '../server.ts';
 
 /**
  * A real server gets no new connection, and keeps its open ones; a director that announces by OSPF becomes the last
@@ -19,12 +16,4 @@ export const drain: FaultStory = {
   returnsUnaware: () => false,
   staysMaster: () => true,
   node: () => 'runs',
-  inject: (hand, { node }) =>
-    announcedBy(hand.lab, node).length > 0
-      ? configure(hand, node, preference(hand.lab, node, 'last'))
-      : weigh(hand, node, (control, service, real) => control.setWeight(service, real, 0)),
-  heal: (hand, { node }) =>
-    announcedBy(hand.lab, node).length > 0
-      ? configure(hand, node, preference(hand.lab, node, 'usual'))
-      : weigh(hand, node, (control, service, real) => control.restoreWeight(service, real, real.weight)),
 };

@@ -1,5 +1,5 @@
+import { shaping } from '../netem-definition.ts';
 import { isShare } from '../percentage.ts';
-import { shaping } from '../shape.ts';
 
 /** Some frames from the node arrive twice. */
 export const duplicate = shaping({

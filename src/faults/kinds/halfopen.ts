@@ -1,5 +1,4 @@
 import type { FaultStory } from '../fault.ts';
-import { filter, unfilter } from '../filter.ts';
 
 /** Connections to the real server open, but their payload does not arrive. */
 export const halfopen: FaultStory = {
@@ -13,6 +12,4 @@ export const halfopen: FaultStory = {
   returnsUnaware: () => false,
   staysMaster: () => true,
   node: () => 'runs',
-  inject: (hand, f) => filter(hand, f, 'silence'),
-  heal: unfilter,
 };

@@ -1,5 +1,4 @@
 import type { FaultStory } from '../fault.ts';
-import { goOn, signalTo } from '../program.ts';
 import { advertsOf, KERNEL, routingOf, target } from '../program-effects.ts';
 
 /** A program is stopped (SIGSTOP); its sockets stay open. */
@@ -15,6 +14,4 @@ export const hang: FaultStory = {
   returnsUnaware: () => false,
   staysMaster: () => true,
   node: (f) => (f.program === KERNEL ? 'stalls' : 'runs'),
-  inject: (hand, f) => signalTo(hand, f, 'STOP', 'T'),
-  heal: goOn,
 };

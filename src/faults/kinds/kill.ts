@@ -1,7 +1,5 @@
 import type { FaultStory } from '../fault.ts';
-import { killNode } from '../node.ts';
-import { again, signalTo } from '../program.ts';
-import { advertsOf, isWholeNode, KERNEL, routingOf, target } from '../program-effects.ts';
+import { advertsOf, isWholeNode, routingOf, target } from '../program-effects.ts';
 
 /** Ends a node as a power cut would, or kills a program. */
 export const kill: FaultStory = {
@@ -15,7 +13,4 @@ export const kill: FaultStory = {
   returnsUnaware: () => false,
   staysMaster: () => false,
   node: (f) => (isWholeNode(f) ? 'ends' : 'runs'),
-  inject: (hand, f) =>
-    f.program === undefined || f.program === KERNEL ? killNode(hand, f.node) : signalTo(hand, f, 'KILL', ''),
-  heal: again,
 };

@@ -1,6 +1,5 @@
 import type { FaultStory } from '../fault.ts';
 import { where } from '../link-effects.ts';
-import { lift, portsOf, rules } from '../wires.ts';
 
 /** A share of the frames to and from the node is lost. */
 export const loss: FaultStory = {
@@ -19,15 +18,4 @@ export const loss: FaultStory = {
   returnsUnaware: () => false,
   staysMaster: () => true,
   node: () => 'runs',
-  inject(hand, f) {
-    const share = Math.round(Number.parseFloat(f.amount ?? '') * 100);
-    const dice = `numgen random mod 10000 < ${share} counter drop`;
-    const ports = portsOf(hand, f.node, f.segments);
-    return rules(
-      hand,
-      f,
-      ports.flatMap((p) => [`iifname "${p}" ${dice}`, `oifname "${p}" ${dice}`]),
-    );
-  },
-  heal: lift,
 };

@@ -1,6 +1,5 @@
 import type { FaultStory } from '../fault.ts';
 import { overWires, overWiresTo, where } from '../link-effects.ts';
-import { lift, portsOf, rules } from '../wires.ts';
 
 /** Nothing that the node sends arrives. */
 export const mute: FaultStory = {
@@ -14,11 +13,4 @@ export const mute: FaultStory = {
   returnsUnaware: () => true,
   staysMaster: () => true,
   node: () => 'runs',
-  inject: (hand, f) =>
-    rules(
-      hand,
-      f,
-      portsOf(hand, f.node, f.segments).map((p) => `iifname "${p}" counter drop`),
-    ),
-  heal: lift,
 };

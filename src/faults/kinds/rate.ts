@@ -1,4 +1,4 @@
-import { shaping } from '../shape.ts';
+import { shaping } from '../netem-definition.ts';
 
 /** Frames from the node are limited to a rate. */
 export const rate = shaping({

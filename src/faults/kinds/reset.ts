@@ -1,5 +1,4 @@
 import type { FaultStory } from '../fault.ts';
-import { filter, unfilter } from '../filter.ts';
 
 /** Connections to the real server are refused, and open ones are reset. */
 export const reset: FaultStory = {
@@ -13,6 +12,4 @@ export const reset: FaultStory = {
   returnsUnaware: () => false,
   staysMaster: () => true,
   node: () => 'runs',
-  inject: (hand, f) => filter(hand, f, 'reset'),
-  heal: unfilter,
 };

@@ -1,7 +1,5 @@
 import { parseDuration } from '../../net/duration.ts';
-import { script } from '../../shell.ts';
 import type { FaultStory } from '../fault.ts';
-import { programsOf } from '../server.ts';
 
 /** The real server's programs are stopped most of the time. */
 export const slow: FaultStory = {
@@ -16,12 +14,4 @@ export const slow: FaultStory = {
   returnsUnaware: () => false,
   staysMaster: () => true,
   node: () => 'runs',
-  async inject(hand, { node, amount = '' }) {
-    const pause = String((parseDuration(amount) ?? 0) / 1000);
-    return (await hand.timed(node, script('slow', 'on', pause, ...programsOf(hand.lab, node)))).at;
-  },
-  async heal(hand, { node }) {
-    await hand.run(node, script('slow', 'off', ...programsOf(hand.lab, node)));
-    return hand.now();
-  },
 };

@@ -1,6 +1,4 @@
-import { CannotObserve } from '../../plan/hand.ts';
 import type { FaultStory } from '../fault.ts';
-import { byEngine } from '../node.ts';
 import { isShare } from '../percentage.ts';
 
 /** The node gets a small share of one processor. */
@@ -16,17 +14,4 @@ export const starve: FaultStory = {
   returnsUnaware: () => false,
   staysMaster: () => true,
   node: () => 'stalls',
-  async inject(hand, { node, amount = '' }) {
-    const at = await hand.now();
-    await byEngine(node, () => hand.engine.limitCpu(hand.containerOf(node), Number.parseFloat(amount) / 100));
-    return at;
-  },
-  async heal(hand, { node }) {
-    const at = await hand.now();
-    // An engine that cannot slow a container has not slowed it.
-    await byEngine(node, () => hand.engine.limitCpu(hand.containerOf(node), 0)).catch((error: unknown) => {
-      if (!(error instanceof CannotObserve)) throw error;
-    });
-    return at;
-  },
 };

@@ -1,6 +1,4 @@
 import type { FaultStory } from '../fault.ts';
-import { stopNode } from '../node.ts';
-import { again } from '../program.ts';
 import { advertsOf, isWholeNode, routingOf, target } from '../program-effects.ts';
 
 /** Shuts down a node or a program; a program may say goodbye. */
@@ -15,7 +13,4 @@ export const stop: FaultStory = {
   returnsUnaware: () => false,
   staysMaster: () => false,
   node: (f) => (isWholeNode(f) ? 'ends' : 'runs'),
-  inject: async (hand, f) =>
-    f.program === undefined ? stopNode(hand, f.node) : (await hand.timed(f.node, ['svc', 'stop', f.program])).at,
-  heal: again,
 };

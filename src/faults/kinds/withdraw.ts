@@ -1,5 +1,4 @@
 import type { FaultStory } from '../fault.ts';
-import { configure, vips } from '../routing.ts';
 
 /** A director stops announcing its VIPs, and continues to work. */
 export const withdraw: FaultStory = {
@@ -13,6 +12,4 @@ export const withdraw: FaultStory = {
   returnsUnaware: () => false,
   staysMaster: () => true,
   node: () => 'runs',
-  inject: (hand, { node }) => configure(hand, node, vips(hand.lab, node, 'no ')),
-  heal: (hand, { node }) => configure(hand, node, vips(hand.lab, node, '')),
 };

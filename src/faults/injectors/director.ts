@@ -1,0 +1,57 @@
+import { KEEPALIVED, KEEPALIVED_CONF } from '../../drivers/keepalived-conf.ts';
+import { eventually } from '../../eventually.ts';
+import { broughtPath } from '../../layout/files.ts';
+import { CannotObserve, type Hand } from '../../plan/hand.ts';
+import { script } from '../../shell.ts';
+import { announcedBy } from '../announcements.ts';
+import type { FaultInjector } from '../injector.ts';
+import { configure, preference, vips } from '../routing.ts';
+import { weigh } from '../server.ts';
+
+export const drainInjector: FaultInjector = {
+  inject: (hand, { node }) =>
+    announcedBy(hand.lab, node).length > 0
+      ? configure(hand, node, preference(hand.lab, node, 'last'))
+      : weigh(hand, node, (control, service, real) => control.setWeight(service, real, 0)),
+  heal: (hand, { node }) =>
+    announcedBy(hand.lab, node).length > 0
+      ? configure(hand, node, preference(hand.lab, node, 'usual'))
+      : weigh(hand, node, (control, service, real) => control.restoreWeight(service, real, real.weight)),
+};
+
+export const withdrawInjector: FaultInjector = {
+  inject: (hand, { node }) => configure(hand, node, vips(hand.lab, node, 'no ')),
+  heal: (hand, { node }) => configure(hand, node, vips(hand.lab, node, '')),
+};
+
+/** keepalived's PID file. */
+const PID_FILE = '/run/keepalived.pid';
+/** Milliseconds in which keepalived must say that it reads its configuration again. */
+const HEARD_MS = 10_000;
+
+/** Returns how often keepalived has said so far that it reloads. */
+async function reloads(hand: Hand, node: string): Promise<number> {
+  const stream = await hand.engine.logs(hand.containerOf(node), {
+    follow: false,
+    timestamps: false,
+    signal: hand.signal,
+  });
+  let text = '';
+  for await (const chunk of stream) text += String(chunk);
+  return text.split('\n').filter((line) => line.startsWith(`${KEEPALIVED}: `) && /\breload/i.test(line)).length;
+}
+
+export const reloadInjector: FaultInjector = {
+  async inject(hand, { node, brings }) {
+    const before = await reloads(hand, node);
+    const { at } = await hand.timed(
+      node,
+      script('reload', 'put', KEEPALIVED_CONF, PID_FILE, ...(brings ? [broughtPath(brings)] : [])),
+    );
+    const heard = async () => ((await reloads(hand, node)) > before ? true : undefined);
+    if (!(await eventually(heard, { within: HEARD_MS, every: 50, signal: hand.signal })))
+      throw new CannotObserve(`keepalived on ${node} does not react to SIGHUP`);
+    return at;
+  },
+  heal: async (hand, { node }) => (await hand.timed(node, script('reload', 'back', KEEPALIVED_CONF, PID_FILE))).at,
+};
