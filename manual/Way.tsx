@@ -1,5 +1,6 @@
 import { render } from 'preact-render-to-string';
-import { snatWalk, type Walk, walksOf } from '../src/graph/walk.ts';
+import type { Walk } from '../src/graph/packet-path.ts';
+import { snatWalk, walksOf } from '../src/graph/walk.ts';
 import type { Lab } from '../src/model/lab.ts';
 import type { Picture } from '../src/page/data.ts';
 import { pictureOf } from '../src/page/picture.ts';

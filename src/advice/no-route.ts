@@ -1,4 +1,4 @@
-import { walksByMode } from '../graph/walk.ts';
+import { walksByMode } from '../graph/packet-path.ts';
 import type { Lab } from '../model/lab.ts';
 import { addressesOf, domainsIn, familyOf, idleClients, nodeOf } from '../model/lookup.ts';
 import { keyAt, type Rule } from './rule.ts';

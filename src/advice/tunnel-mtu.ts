@@ -1,4 +1,4 @@
-import { type Leg, walksByMode } from '../graph/walk.ts';
+import { type Leg, walksByMode } from '../graph/packet-path.ts';
 import type { Lab } from '../model/lab.ts';
 import { byMode, familyOf } from '../model/lookup.ts';
 import { segmentMtu } from '../model/mtu.ts';

@@ -1,5 +1,6 @@
 import { EXIT, Failure } from '../failure.ts';
-import { snatWalk, type Walk, walksOf } from '../graph/walk.ts';
+import type { Walk } from '../graph/packet-path.ts';
+import { snatWalk, walksOf } from '../graph/walk.ts';
 import { walkText } from '../graph/walk-text.ts';
 import type { LabOptions } from '../library/load-lab.ts';
 import type { Lab } from '../model/lab.ts';

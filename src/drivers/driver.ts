@@ -1,7 +1,6 @@
-import type { Engine } from '../engine/engine.ts';
 import type { Image } from '../engine/images.ts';
 import type { Trial } from '../kernels/kernel.ts';
-import type { ContainerNeeds } from '../model/container.ts';
+import type { ContainerNeeds, ImageInspector } from '../model/container.ts';
 import type { Builds, Lab } from '../model/lab.ts';
 import type { LabNode } from '../model/node.ts';
 import type { Real, Service } from '../model/service.ts';
@@ -165,7 +164,7 @@ export interface Driver {
    */
   missing(builds?: Builds): string | undefined;
   /** Looks on the engine for a program that users supply there, before `missing` and `image` are asked. */
-  look?(engine: Engine): Promise<void>;
+  look?(engine: ImageInspector): Promise<void>;
   /** Returns where the program that users supply comes from, in words for a person. */
   broughtFrom?(): string;
   /**

@@ -1,6 +1,6 @@
 import type { Readable, Writable } from 'node:stream';
 import { Failure } from '../failure.ts';
-import type { ContainerNeeds, ImageDetails } from '../model/container.ts';
+import type { ContainerNeeds, ImageInspector } from '../model/container.ts';
 import type { ImageStore } from './image-store.ts';
 import type { Swarm } from './swarm.ts';
 
@@ -107,7 +107,7 @@ export class Overrun extends Failure<'overrun'> {
 }
 
 /** The container engine, as far as lvslab uses it. One file implements it: docker.ts. */
-export interface Engine {
+export interface Engine extends ImageInspector {
   readonly address: string;
   /** How its images come and go. */
   readonly store: ImageStore;
@@ -153,7 +153,5 @@ export interface Engine {
     labels: Readonly<Record<string, string>>,
   ): Promise<ExecResult>;
   hasImage(tag: string): Promise<boolean>;
-  /** Returns an image by its name or ID; undefined if the engine does not have it. */
-  image(reference: string): Promise<ImageDetails | undefined>;
   close(): void;
 }

@@ -1,8 +1,8 @@
 import stringWidth from 'fast-string-width';
 import { padded } from '../columns.ts';
 import { mapStrings, visibleLine } from '../visible.ts';
+import type { Walk } from './packet-path.ts';
 import type { End, Hop, PacketWords } from './route.ts';
-import type { Walk } from './walk.ts';
 
 /** Returns a packet's way for a terminal: a picture with an arrow for each hop, and below it each hop in words. */
 export function walkText(raw: Walk): string {

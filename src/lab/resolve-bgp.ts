@@ -2,8 +2,9 @@ import type { BgpDomain } from '../model/bgp.ts';
 import { familyOf } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { Service } from '../model/service.ts';
+import { ms } from '../net/duration.ts';
 import { announced, before, bfdOf, endsOf, familyOfDomain, reportNames, reportShared } from './resolve-domain.ts';
-import { ms, type Resolver } from './resolver.ts';
+import type { Resolver } from './resolver.ts';
 import type { RawLab } from './schema.ts';
 import type { Path } from './source.ts';
 

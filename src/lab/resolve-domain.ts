@@ -3,7 +3,8 @@ import type { LabNode } from '../model/node.ts';
 import type { Bfd } from '../model/ospf.ts';
 import type { Service } from '../model/service.ts';
 import { didYouMean } from '../nearest.ts';
-import { ms, type Resolver } from './resolver.ts';
+import { ms } from '../net/duration.ts';
+import type { Resolver } from './resolver.ts';
 import type { RawLab } from './schema.ts';
 import type { Path } from './source.ts';
 

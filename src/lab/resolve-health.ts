@@ -1,5 +1,6 @@
 import type { HealthCheck, HealthProbe, Page, Quorum, Supervision } from '../model/health.ts';
-import { ms, type Resolver } from './resolver.ts';
+import { ms } from '../net/duration.ts';
+import type { Resolver } from './resolver.ts';
 import type { RawLab } from './schema.ts';
 import type { Path } from './source.ts';
 

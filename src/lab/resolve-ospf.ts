@@ -1,6 +1,7 @@
 import type { LabNode } from '../model/node.ts';
 import type { OspfDomain } from '../model/ospf.ts';
 import type { Service } from '../model/service.ts';
+import { ms } from '../net/duration.ts';
 import {
   announced,
   before,
@@ -11,7 +12,7 @@ import {
   reportNames,
   reportShared,
 } from './resolve-domain.ts';
-import { ms, type Resolver } from './resolver.ts';
+import type { Resolver } from './resolver.ts';
 import type { RawLab } from './schema.ts';
 import type { Path } from './source.ts';
 

@@ -6,13 +6,14 @@ import type { Entry, Persistence, Real, Service } from '../model/service.ts';
 import type { Protocol, ServedProtocol } from '../model/words.ts';
 import { modes, modesThat } from '../modes/index.ts';
 import { type Address, endpoint, isLinkLocal, parseAddress } from '../net/cidr.ts';
+import { ms } from '../net/duration.ts';
 import type { RawReal, RawService } from './raw-service.ts';
 import { partsOf } from './real-key.ts';
 import { reportUnusable } from './resolve-address.ts';
 import { appFor, reportApp, servedAs } from './resolve-app.ts';
 import { entryOf, listedPort, reportOps } from './resolve-entry.ts';
 import { reportIdle, supervisionOf } from './resolve-health.ts';
-import { ms, type Resolver } from './resolver.ts';
+import type { Resolver } from './resolver.ts';
 import { SELF } from './schema-words.ts';
 import type { Path } from './source.ts';
 

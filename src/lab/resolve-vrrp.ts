@@ -1,13 +1,13 @@
-import type { Link } from '../model/lookup.ts';
-import { bestOf, familyOf, holdingDevice, linksOf } from '../model/lookup.ts';
+import { bestOf, familyOf, holdingDevice, type Link, linksOf } from '../model/lookup.ts';
 import type { HostAddress, LabNode } from '../model/node.ts';
 import type { Service } from '../model/service.ts';
 import { OWNER, type VrrpInstance, type VrrpMember, type VrrpTrack } from '../model/vrrp.ts';
 import { didYouMean } from '../nearest.ts';
 import { contains, isLinkLocal, linkLocalOf, parseAddress, parseSubnet } from '../net/cidr.ts';
+import { ms } from '../net/duration.ts';
 import { reportUnusable } from './resolve-address.ts';
 import { resolveIpvlan } from './resolve-ipvlan.ts';
-import { ms, type Resolver } from './resolver.ts';
+import type { Resolver } from './resolver.ts';
 import type { RawLab } from './schema.ts';
 import type { Path } from './source.ts';
 

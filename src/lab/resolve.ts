@@ -3,6 +3,7 @@ import { missesProgram } from '../faults/every.ts';
 import type { Lab } from '../model/lab.ts';
 import type { Service } from '../model/service.ts';
 import type { DriverName, Ports } from '../model/words.ts';
+import { ms } from '../net/duration.ts';
 import { fail, ok, type Result } from '../result.ts';
 import { crossCheck, reportUnused } from './cross-check.ts';
 import { type Diagnostic, Mistakes } from './diagnostic.ts';
@@ -18,7 +19,7 @@ import { resolveService } from './resolve-service.ts';
 import { resolveSnat } from './resolve-snat.ts';
 import { resolveSteps } from './resolve-step.ts';
 import { resolveVrrp, withRivals } from './resolve-vrrp.ts';
-import { ms, type ReadBeside, Resolver } from './resolver.ts';
+import { type ReadBeside, Resolver } from './resolver.ts';
 import type { RawLab } from './schema.ts';
 import type { Source } from './source.ts';
 

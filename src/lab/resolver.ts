@@ -3,12 +3,12 @@ import type { LabNode, UserFile } from '../model/node.ts';
 import type { DriverName, Ports } from '../model/words.ts';
 import { didYouMean } from '../nearest.ts';
 import { type Address, contains, networkOf, notAHost, overlaps, parseSubnet, type Subnet } from '../net/cidr.ts';
-import { parseDuration } from '../net/duration.ts';
 import type { Result } from '../result.ts';
 import type { Mistakes } from './diagnostic.ts';
 import { Macs } from './mac.ts';
 import type { RawLab } from './schema.ts';
 import type { Path, Source } from './source.ts';
+import type { StepResolver } from './steps/step-resolver.ts';
 import type { Taken } from './take.ts';
 
 /**
@@ -17,16 +17,11 @@ import type { Taken } from './take.ts';
  */
 export type ReadBeside = (path: string) => Result<Taken, string>;
 
-/** Returns the milliseconds of a time that the schema has accepted. */
-export function ms(text: string): number {
-  return parseDuration(text) ?? 0;
-}
-
 /**
  * The state that all parts of resolving share: the file, its segments, the owner of each address, and the mistakes
  * found so far.
  */
-export class Resolver {
+export class Resolver implements StepResolver {
   readonly segments = new Map<string, readonly Subnet[]>();
   /** The MTU of each segment for which the file gives one. */
   readonly mtus = new Map<string, number>();

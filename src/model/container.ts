@@ -21,3 +21,9 @@ export interface ImageDetails {
   /** Environment variables of its containers. */
   readonly env: Readonly<Record<string, string>>;
 }
+
+/** The part of a container engine that a driver needs to find a custom image. */
+export interface ImageInspector {
+  /** Returns an image by name or ID, or undefined if the engine does not have it. */
+  image(reference: string): Promise<ImageDetails | undefined>;
+}

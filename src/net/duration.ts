@@ -19,3 +19,8 @@ export function formatClock(at: number): string {
   const day = [date.getHours(), date.getMinutes(), date.getSeconds()].map(two).join(':');
   return `${day}.${String(date.getMilliseconds()).padStart(3, '0')}`;
 }
+
+/** Returns the milliseconds of a time that the schema has accepted. */
+export function ms(text: string): number {
+  return parseDuration(text) ?? 0;
+}

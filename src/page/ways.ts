@@ -1,5 +1,6 @@
+import type { Leg } from '../graph/packet-path.ts';
 import type { Hop as Walked } from '../graph/route.ts';
-import { type Leg, snatWalk, walksByMode } from '../graph/walk.ts';
+import { snatWalk, traceServicePaths } from '../graph/walk.ts';
 import type { Lab } from '../model/lab.ts';
 import { linksOf, nodeOf, segmentOf } from '../model/lookup.ts';
 
@@ -18,7 +19,7 @@ export interface Ways {
 
 /** Returns the ways of a lab's services, once for each mode, and of its SNAT rules, in the order of `graphOf`. */
 export function waysOf(lab: Lab): readonly Ways[] {
-  const services = lab.services.flatMap((s) => walksByMode(lab, s)).map((walks) => walks.flatMap((w) => w.legs));
+  const services = lab.services.flatMap((s) => traceServicePaths(lab, s)).map((walks) => walks.flatMap((w) => w.legs));
   const rules = lab.snat.map((rule) => snatWalk(lab, rule).legs);
   return [...services, ...rules].map((legs) => ({
     requests: hopsOf(lab, legs, 'there'),

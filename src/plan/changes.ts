@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import { CannotObserve } from '../cannot-observe.ts';
 import { Failure } from '../failure.ts';
-import type { Hand } from './hand.ts';
+import type { AbortableRunner, CommandRunner } from './command-runner.ts';
 import { type Change, lineOf, note, noted, strike, wordsOf } from './journal.ts';
 
 /** Milliseconds for a change in progress to end after the run is aborted. */
@@ -10,9 +10,9 @@ export const SETTLE_MS = 15_000;
 export const UNDO_MS = 60_000;
 
 /** A change, and how this process undoes it. An abort does not end the hand that it receives. */
-export interface Undoable {
+export interface Undoable<Runner> {
   readonly change: Change;
-  readonly undo: (hand: Hand) => Promise<unknown>;
+  readonly undo: (hand: Runner) => Promise<unknown>;
 }
 
 /**
@@ -30,7 +30,7 @@ export function notPutBack(lab: string, left: readonly string[], why?: unknown):
 }
 
 /** Returns a change that a command in a node undoes; see Change. */
-export function byCommand(what: string, node: string, command: readonly string[]): Undoable {
+export function byCommand(what: string, node: string, command: readonly string[]): Undoable<CommandRunner> {
   return { change: { what, node, command: [...command] }, undo: (hand) => hand.run(node, command) };
 }
 
@@ -39,17 +39,17 @@ export function byCommand(what: string, node: string, command: readonly string[]
  * undone. An abort of the run stops neither making nor undoing, but limits both: 15 s for changes in progress to end,
  * then `within` milliseconds to undo all changes.
  */
-export class Changes {
-  readonly #hand: Hand;
+export class Changes<Runner extends AbortableRunner<Runner>> {
+  readonly #hand: Runner;
   readonly #within: number;
   readonly #gone: AbortSignal | undefined;
   /** Changes made by this process and not yet undone, the oldest first. */
-  readonly #own = new Map<string, Undoable>();
+  readonly #own = new Map<string, Undoable<Runner>>();
   readonly #settle = new AbortController();
   readonly #late = new AbortController();
 
   /** `gone`: aborted when the lab is removed; after that, there is nothing to undo. */
-  constructor(hand: Hand, within: number, gone?: AbortSignal) {
+  constructor(hand: Runner, within: number, gone?: AbortSignal) {
     this.#hand = hand;
     this.#within = within;
     this.#gone = gone;
@@ -72,7 +72,10 @@ export class Changes {
    * Makes changes after recording them in the journal; `work` receives the other active changes. If it fails, its
    * effects are undone at once; if that fails too, the changes stay in the journal. A change that was active before stays.
    */
-  async make<R>(changes: readonly Undoable[], work: (hand: Hand, beside: readonly Change[]) => Promise<R>): Promise<R> {
+  async make<R>(
+    changes: readonly Undoable<Runner>[],
+    work: (hand: Runner, beside: readonly Change[]) => Promise<R>,
+  ): Promise<R> {
     this.#hand.signal.throwIfAborted();
     const hand = this.#hand.withSignal(this.#until(this.#settle.signal));
     const lines = changes.map((c) => lineOf(c.change));
@@ -100,7 +103,7 @@ export class Changes {
    * Returns the result of each `undo`, in the order of `changes`. Throws CannotObserve for the first change that cannot
    * be undone.
    */
-  async undo<R>(changes: readonly { change: Change; undo: (hand: Hand) => Promise<R> }[], more = 0): Promise<R[]> {
+  async undo<R>(changes: readonly { change: Change; undo: (hand: Runner) => Promise<R> }[], more = 0): Promise<R[]> {
     const signal = this.#until(this.#late.signal, AbortSignal.timeout(this.#within + more));
     const hand = this.#hand.withSignal(signal);
     const done: { readonly change: Change; readonly gave: R }[] = [];
@@ -126,8 +129,8 @@ export class Changes {
 
   /** Makes changes for the duration of `work`, and always undoes them. */
   async during<T>(
-    changes: readonly Undoable[],
-    make: (hand: Hand) => Promise<unknown>,
+    changes: readonly Undoable<Runner>[],
+    make: (hand: Runner) => Promise<unknown>,
     work: () => Promise<T>,
   ): Promise<T> {
     if (changes.length === 0) return work();

@@ -6,6 +6,7 @@ import { eventually } from '../eventually.ts';
 import type { Lab } from '../model/lab.ts';
 import { shell } from '../shell.ts';
 import { Changes, UNDO_MS } from './changes.ts';
+import type { AbortableRunner } from './command-runner.ts';
 import type { RunningLab } from './lab-state.ts';
 
 export { CannotObserve, Outpaced };
@@ -38,7 +39,7 @@ export interface HandOptions {
 const CHANGE = 'LAB_CHANGE=1';
 
 /** Access to a running lab: runs commands in its nodes and in its fabric. */
-export class Hand {
+export class Hand implements AbortableRunner<Hand> {
   readonly engine: Engine;
   readonly running: RunningLab;
   readonly signal: AbortSignal;
@@ -46,7 +47,7 @@ export class Hand {
   /** The words before each command: they mark a change, see `changesEnded`. */
   readonly #prefix: readonly string[];
   readonly #programs = new Set<ExecStream>();
-  #changes: Changes | undefined;
+  #changes: Changes<Hand> | undefined;
 
   constructor(
     engine: Engine,
@@ -63,8 +64,8 @@ export class Hand {
   }
 
   /** The temporary changes that this process makes in the lab and must undo. */
-  get changes(): Changes {
-    this.#changes ??= new Changes(this, this.#options.undoWithin ?? UNDO_MS, this.#options.gone);
+  get changes(): Changes<Hand> {
+    this.#changes ??= new Changes<Hand>(this, this.#options.undoWithin ?? UNDO_MS, this.#options.gone);
     return this.#changes;
   }
 

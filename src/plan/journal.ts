@@ -1,7 +1,7 @@
 import * as z from 'zod';
 import { readSaid } from '../said.ts';
 import { script } from '../shell.ts';
-import type { Hand } from './hand.ts';
+import type { CommandRunner } from './command-runner.ts';
 
 const CHANGE = z.union([
   z.strictObject({ fault: z.string() }),
@@ -25,17 +25,17 @@ export function lineOf(change: Change): string {
 }
 
 /** Records changes that are about to be made. Returns all changes that are then active, including these, the oldest first. */
-export async function note(hand: Hand, changes: readonly Change[]): Promise<readonly Change[]> {
+export async function note(hand: CommandRunner, changes: readonly Change[]): Promise<readonly Change[]> {
   return read(await hand.runInFabric(script('journal', 'note', ...changes.map(lineOf))));
 }
 
 /** Removes undone changes from the journal. */
-export async function strike(hand: Hand, changes: readonly Change[]): Promise<void> {
+export async function strike(hand: CommandRunner, changes: readonly Change[]): Promise<void> {
   await hand.runInFabric(script('journal', 'strike', ...changes.map(lineOf)));
 }
 
 /** Returns the active changes of a lab, of all processes, the oldest first. */
-export async function noted(hand: Hand): Promise<readonly Change[]> {
+export async function noted(hand: CommandRunner): Promise<readonly Change[]> {
   return note(hand, []);
 }
 

@@ -1,7 +1,8 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { snatWalk, type Walk, walksOf } from '../../src/graph/walk.ts';
+import type { Walk } from '../../src/graph/packet-path.ts';
+import { snatWalk, walksOf } from '../../src/graph/walk.ts';
 import { walkText } from '../../src/graph/walk-text.ts';
 import { labNames } from '../../src/lab/names.ts';
 import { findLabFile, readLab } from '../../src/lab/read.ts';

@@ -1,8 +1,7 @@
 import { accessSync, constants, existsSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import type { Engine } from '../../engine/engine.ts';
 import { type Image, NODE } from '../../engine/images.ts';
-import type { ImageDetails } from '../../model/container.ts';
+import type { ImageDetails, ImageInspector } from '../../model/container.ts';
 
 /** The folder of a user's build of DPVS, if LAB_DPVS names none. */
 const STANDARD_FOLDER = '/opt/dpvs/bin';
@@ -42,7 +41,7 @@ export function buildNamed(): Build {
 const looked = new Map<string, ImageDetails | undefined>();
 
 /** Looks for the build on the engine, if it is an image; afterwards `whyNoBuild` and `buildImage` know it. */
-export async function lookForBuild(engine: Engine): Promise<void> {
+export async function lookForBuild(engine: ImageInspector): Promise<void> {
   const build = buildNamed();
   if (build.kind === 'image') looked.set(build.reference, await engine.image(build.reference));
 }

@@ -1,8 +1,8 @@
 import * as z from 'zod';
 import type { Step } from '../../model/step.ts';
-import type { Resolver } from '../resolver.ts';
 import { mapping, nodeName, oneOf } from '../schema-words.ts';
 import type { Path } from '../source.ts';
+import type { StepResolver } from './step-resolver.ts';
 import { type Known, serviceName, serviceNamed } from './step-word.ts';
 
 export const shape = z
@@ -20,7 +20,7 @@ export const shape = z
   )
   .meta({ description: 'Cuts wires of a node, checks the service, and restores the wires' });
 
-export function resolve(r: Resolver, known: Known, raw: z.infer<typeof shape>, path: Path): Step | undefined {
+export function resolve(r: StepResolver, known: Known, raw: z.infer<typeof shape>, path: Path): Step | undefined {
   const service = serviceNamed(r, known, raw.service, [...path, 'service']);
   const node = r.lookup(known.nodes, raw.node, undefined, [...path, 'node']);
   for (const [i, link] of raw.links.entries()) {

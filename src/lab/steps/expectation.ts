@@ -6,10 +6,11 @@ import type { VrrpInstance } from '../../model/vrrp.ts';
 import { masterDownInterval, soleAfter } from '../../model/vrrp-timers.ts';
 import { EXPECTATIONS } from '../../model/words.ts';
 import { didYouMean } from '../../nearest.ts';
-import { ms, type Resolver } from '../resolver.ts';
+import { ms } from '../../net/duration.ts';
 import { command, duration, freeName, mapping, nodeName, oneOrMore, realServer, text, whole } from '../schema-words.ts';
 import type { Path } from '../source.ts';
 import { shownOutput, shownShape } from './shown.ts';
+import type { StepResolver } from './step-resolver.ts';
 import { type Known, needsClients, serviceName, serviceNamed, WAIT } from './step-word.ts';
 
 /** The shape of a command with its expected result. */
@@ -73,7 +74,7 @@ type RawExpectation = z.infer<typeof expectationShape>;
 const BELONGS = { of: 'master', by: 'answers', from: 'answers', real: 'weight', service: 'weight' } as const;
 
 /** Reports keys that belong to another kind of expectation: they would have no effect. */
-function reportStrays(r: Resolver, raw: RawExpectation, path: Path): void {
+function reportStrays(r: StepResolver, raw: RawExpectation, path: Path): void {
   for (const [key, owner] of Object.entries(BELONGS) as [keyof typeof BELONGS, 'master' | 'answers' | 'weight'][])
     if (raw[key] !== undefined && raw[owner] === undefined)
       r.wrong([...path, key], `"${key}" belongs to ${owner}, and has no effect here`, 'key');
@@ -89,7 +90,7 @@ const MARGIN_MS = 1000;
 const ANSWER_MS = 3000;
 
 /** Returns an expectation of the lab file; undefined if it has mistakes, or is for another driver. */
-export function expectation(r: Resolver, known: Known, raw: RawExpectation, path: Path): Expectation | undefined {
+export function expectation(r: StepResolver, known: Known, raw: RawExpectation, path: Path): Expectation | undefined {
   const times = (standard: number) => ({
     within: raw.within === undefined ? standard : ms(raw.within),
     every: ms(raw.every ?? LOOK_EVERY),
@@ -164,7 +165,7 @@ function changeOf(vrrp: VrrpInstance): number {
 }
 
 function mastersExpected(
-  r: Resolver,
+  r: StepResolver,
   known: Known,
   raw: RawExpectation,
   path: Path,

@@ -1,10 +1,10 @@
 import * as z from 'zod';
 import { bestOf } from '../../model/lookup.ts';
 import type { Step } from '../../model/step.ts';
-import type { Resolver } from '../resolver.ts';
 import { mapping, nodeName } from '../schema-words.ts';
 import type { Path } from '../source.ts';
 import { resolve as resolveFault } from './fault.ts';
+import type { StepResolver } from './step-resolver.ts';
 import { type Known, serviceName, serviceNamed } from './step-word.ts';
 
 export const shape = z
@@ -21,7 +21,7 @@ export const shape = z
   });
 
 /** A failover is a fault that kills the master. */
-export function resolve(r: Resolver, known: Known, raw: z.infer<typeof shape>, path: Path): Step | undefined {
+export function resolve(r: StepResolver, known: Known, raw: z.infer<typeof shape>, path: Path): Step | undefined {
   const { service, kill, to } = raw;
   const moved = serviceNamed(r, known, service, [...path, 'service']);
   let named = moved !== undefined;

@@ -7,7 +7,7 @@ import { type Allowed, MOST_FLOWS, type Step } from '../../model/step.ts';
 import { FLOW_FATES, MODES } from '../../model/words.ts';
 import { modes } from '../../modes/index.ts';
 import { parseAddress } from '../../net/cidr.ts';
-import { ms, type Resolver } from '../resolver.ts';
+import { ms } from '../../net/duration.ts';
 import {
   address,
   duration,
@@ -23,6 +23,7 @@ import {
 } from '../schema-words.ts';
 import type { Path } from '../source.ts';
 import { expectation, expectationShape } from './expectation.ts';
+import type { StepResolver } from './step-resolver.ts';
 import { type Known, needsClients, serviceName, serviceNamed, WAIT } from './step-word.ts';
 
 const faultText = text('a fault such as kill:lb1', 'The fault; `lab fault` lists every kind', (v) => v !== '');
@@ -80,7 +81,7 @@ export const shape = z
   )
   .meta({ description: 'Injects a fault, measures its impact on clients, heals it: a fault, or `{ inject, ... }`' });
 
-export function resolve(r: Resolver, known: Known, raw: z.infer<typeof shape>, path: Path): Step | undefined {
+export function resolve(r: StepResolver, known: Known, raw: z.infer<typeof shape>, path: Path): Step | undefined {
   const whole = typeof raw === 'string' ? { inject: raw } : raw;
   const at = typeof raw === 'string' ? path : [...path, 'inject'];
   const parsed = parseFault(whole.inject, known);
@@ -141,7 +142,7 @@ export function resolve(r: Resolver, known: Known, raw: z.infer<typeof shape>, p
  * Returns an address that VRRP moves as a service that its directors answer themselves, on a port that all of them serve; reports
  * what is missing.
  */
-function heldAt(r: Resolver, known: Known, text: string, path: Path): Service | undefined {
+function heldAt(r: StepResolver, known: Known, text: string, path: Path): Service | undefined {
   const vip = parseAddress(text)?.text ?? text;
   const vrrp = moverOf(known, vip);
   if (!vrrp) {

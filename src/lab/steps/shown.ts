@@ -4,9 +4,9 @@ import type { UserFile } from '../../model/node.ts';
 import type { ShownOutput } from '../../model/step.ts';
 import { DRIVERS } from '../../model/words.ts';
 import { fail, ok, type Result } from '../../result.ts';
-import type { Resolver } from '../resolver.ts';
 import { command, mapping, nodeName, oneOf, path, text } from '../schema-words.ts';
 import type { Path } from '../source.ts';
+import type { StepResolver } from './step-resolver.ts';
 import type { Known } from './step-word.ts';
 
 const lines = (description: string) => text('one or more lines of output', description, (v) => v.trim() !== '');
@@ -40,7 +40,7 @@ export const shownShape = z
 type RawShown = z.infer<typeof shownShape>;
 
 /** Returns the output that must be shown; undefined if it has mistakes, or is for another driver. */
-export function shownOutput(r: Resolver, known: Known, raw: RawShown, path: Path): ShownOutput | undefined {
+export function shownOutput(r: StepResolver, known: Known, raw: RawShown, path: Path): ShownOutput | undefined {
   const node = r.lookup(known.nodes, raw.on, raw.driver === undefined ? undefined : 'director', [...path, 'on']);
   const file = r.file(raw.file, [...path, 'file']);
   if (!file) return undefined;

@@ -8,9 +8,9 @@ import type { SnatRule } from '../../model/snat.ts';
 import type { Step } from '../../model/step.ts';
 import type { VrrpInstance } from '../../model/vrrp.ts';
 import { didYouMean } from '../../nearest.ts';
-import type { Resolver } from '../resolver.ts';
 import { text } from '../schema-words.ts';
 import type { Path } from '../source.ts';
+import type { StepResolver } from './step-resolver.ts';
 
 /** The names that steps may refer to. */
 export interface Known {
@@ -28,7 +28,7 @@ export interface Known {
  */
 export interface StepWordOf<S extends z.ZodType> {
   readonly shape: S;
-  resolve(r: Resolver, known: Known, raw: z.infer<S>, path: Path): Step | undefined;
+  resolve(r: StepResolver, known: Known, raw: z.infer<S>, path: Path): Step | undefined;
 }
 
 /** Range of a step's wait: from nothing to a day. */
@@ -38,7 +38,7 @@ export const WAIT = ['0s', '1440m'] as const;
 export const serviceName = (description: string) => text('a service’s name', description, () => true);
 
 /** Returns the service of that name; reports a mistake if there is none. */
-export function serviceNamed(r: Resolver, known: Known, name: string, path: Path): Service | undefined {
+export function serviceNamed(r: StepResolver, known: Known, name: string, path: Path): Service | undefined {
   const service = known.services.find((s) => s.name === name);
   const names = known.services.map((s) => s.name);
   if (!service && !r.isDropped(`services.${name}`))
@@ -47,7 +47,7 @@ export function serviceNamed(r: Resolver, known: Known, name: string, path: Path
 }
 
 /** Reports a step that asks from more client addresses than the client's subnet has room for. */
-export function needsClients(r: Resolver, known: Known, service: Service, wanted: number, path: Path): void {
+export function needsClients(r: StepResolver, known: Known, service: Service, wanted: number, path: Path): void {
   const room = moreClients(known, service, wanted);
   if (room !== undefined && room < wanted)
     r.wrong(
