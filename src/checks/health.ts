@@ -1,5 +1,6 @@
+import { removalBudget } from '../faults/health-budget.ts';
 import type { Budget } from '../model/check-summary.ts';
-import type { HealthCheck, HealthTimes } from '../model/health.ts';
+import type { HealthCheck } from '../model/health.ts';
 import type { Lab } from '../model/lab.ts';
 import { addressesOf, checkedPort, directors, linkOut, macsOf, moverOf } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
@@ -12,14 +13,6 @@ import type { Bed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
 import { asksAny, type Sent, sentBy } from './health-packets.ts';
 import { tally } from './path.ts';
-
-/**
- * Returns the longest time that a stopped program can stay in the table, in milliseconds: a whole interval until the
- * next check, then the retries. Its host refuses at once, so the connect timeout plays no part.
- */
-export function removalBudget(health: HealthTimes): number {
-  return health.every + health.retry * health.pause;
-}
 
 /**
  * Returns how many pages a health check requests: in as many intervals, one after the other. The user's own checks may be

@@ -1,4 +1,3 @@
-import { removalBudget } from '../checks/health.ts';
 import { counted } from '../counted.ts';
 import { driverOf } from '../drivers/index.ts';
 import type { Budget } from '../model/check-summary.ts';
@@ -32,4 +31,12 @@ export function silentBudget(health: HealthTimes): Budget {
     ms: ms + waits * health.timeout,
     words: `${words} + ${counted(waits, 'timeout')} × ${formatMs(health.timeout)}`,
   };
+}
+
+/**
+ * Returns the longest time that a stopped program can stay in the table, in milliseconds: a whole interval until the
+ * next check, then the retries. Its host refuses at once, so the connect timeout plays no part.
+ */
+export function removalBudget(health: HealthTimes): number {
+  return health.every + health.retry * health.pause;
 }

@@ -1,9 +1,10 @@
 import { appOf } from '../apps/index.ts';
 import { SCHEDULING_MARGIN_MS } from '../checks/adverts.ts';
 import { type CheckSpec, promisedBy, runCheck } from '../checks/check.ts';
-import { checkersOf, removalBudget, returning } from '../checks/health.ts';
+import { checkersOf, returning } from '../checks/health.ts';
 import { weightsOf } from '../checks/table.ts';
 import { counted } from '../counted.ts';
+import { removalBudget } from '../faults/health-budget.ts';
 import { stopOf } from '../faults/program-effects.ts';
 import { heal, inject } from '../faults/standing.ts';
 import type { Promised } from '../model/check-summary.ts';
