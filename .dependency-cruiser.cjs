@@ -1,0 +1,82 @@
+// Import rules, checked by `npm run lint:imports`. They also apply to type-only and dynamic imports.
+const swc = require('@swc/core');
+
+// TypeScript 7 has no JavaScript API, so swc parses the sources. dependency-cruiser has no option to enable JSX in swc.
+const { parseFileSync } = swc;
+swc.parseFileSync = (file, options) => parseFileSync(file, { ...options, tsx: file.endsWith('.tsx') });
+
+/** The folders of src, each with the folders that it may import. */
+const LAYERS = {
+  core: [],
+  nodes: ['core'],
+  config: ['core', 'nodes'],
+  runtime: ['core', 'nodes'],
+  deploy: ['core', 'nodes', 'runtime'],
+  verify: ['core', 'nodes', 'config', 'runtime', 'deploy'],
+  report: ['core', 'nodes', 'config', 'verify'],
+  app: ['core', 'nodes', 'config', 'runtime', 'deploy', 'verify', 'report'],
+};
+
+/** The order of subfolders within a folder: a subfolder must not import those listed after it. */
+const SUBFOLDER_ORDER = {
+  core: ['net', 'model', 'modes'],
+  nodes: ['images', 'base|frr', 'apps', 'kernels', 'drivers|keepalived', 'provision', 'faults', 'paths'],
+  config: ['schema|resolve|steps', 'keepalived', 'lint'],
+  runtime: ['engine|images', 'fabric'],
+  verify: ['results', 'checks', 'scenario'],
+  report: ['graph', 'terminal', 'page'],
+  app: ['library', 'live', 'fleet', 'cli'],
+};
+
+const anyOf = (names) => `(${names.join('|')})`;
+const KNOWN_LOCATIONS = [`^src/${anyOf(Object.keys(LAYERS))}/`, '^src/main\\.ts$'];
+
+const rules = [
+  { name: 'no-cycles', from: {}, to: { circular: true } },
+  { name: 'no-unresolved-imports', from: {}, to: { path: '^\\.', couldNotResolve: true } },
+  { name: 'no-imports-from-unknown-folders', from: { path: '^src/', pathNot: KNOWN_LOCATIONS }, to: {} },
+  { name: 'no-imports-of-unknown-folders', from: {}, to: { path: '^src/', pathNot: KNOWN_LOCATIONS } },
+  ...Object.entries(LAYERS).map(([folder, allowed]) => ({
+    name: `layer-${folder}`,
+    from: { path: `^src/${folder}/` },
+    to: { path: '^src/', pathNot: `^src/${anyOf([folder, ...allowed])}/` },
+  })),
+  ...Object.entries(SUBFOLDER_ORDER).flatMap(([folder, order]) =>
+    order.slice(0, -1).map((subfolder, index) => ({
+      name: `order-${folder}-${subfolder}`,
+      from: { path: `^src/${folder}/(${subfolder})/` },
+      to: { path: `^src/${folder}/${anyOf(order.slice(index + 1))}/` },
+    })),
+  ),
+  {
+    name: 'deployment-is-independent-of-faults',
+    from: { path: '^src/deploy/', pathNot: '^src/deploy/faults/' },
+    to: { path: '^src/(nodes|deploy)/faults/' },
+  },
+  {
+    name: 'only-app-uses-the-importer',
+    from: { path: '^src/', pathNot: '^src/(app|config/import)/' },
+    to: { path: '^src/config/import/' },
+  },
+  {
+    name: 'only-runtime-uses-dockerode',
+    from: { pathNot: '^src/runtime/' },
+    to: { path: 'node_modules/(@types/)?(dockerode|docker-modem)/' },
+  },
+  {
+    name: 'validation-needs-no-engine',
+    comment: 'Loading and validating a lab file must not start processes or make requests.',
+    from: { path: '^src/(core|nodes|config)/' },
+    to: { path: '^(node:)?(child_process|http|https)$' },
+  },
+  { name: 'src-is-self-contained', from: { path: '^src/' }, to: { path: '^(bench|manual|scripts|test|web)/' } },
+];
+
+module.exports = {
+  forbidden: rules.map((rule) => ({ severity: 'error', ...rule })),
+  options: {
+    parser: 'swc',
+    doNotFollow: { path: 'node_modules' },
+    enhancedResolveOptions: { exportsFields: ['exports'], conditionNames: ['import', 'node', 'default'] },
+  },
+};
