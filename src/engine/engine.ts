@@ -1,19 +1,8 @@
 import type { Readable, Writable } from 'node:stream';
 import { Failure } from '../failure.ts';
+import type { ContainerNeeds, ImageInspector } from '../model/container.ts';
 import type { ImageStore } from './image-store.ts';
 import type { Swarm } from './swarm.ts';
-
-/** What a container needs, and its limits. */
-export interface ContainerNeeds {
-  /** All its capabilities: without them every capability is dropped. */
-  readonly capabilities: readonly string[];
-  readonly devices: readonly string[];
-  readonly tmpfs: Readonly<Record<string, string>>;
-  /** /proc/sys/net is writable inside: it belongs to the container. The rest of /proc/sys stays read-only. */
-  readonly writableNetSysctls: boolean;
-  /** Maximum memory in megabytes. */
-  readonly memoryMb: number;
-}
 
 export interface ContainerSpec {
   readonly name: string;
@@ -106,18 +95,6 @@ export interface EngineInfo {
   readonly memory: number;
 }
 
-/** What an image says of itself. */
-export interface ImageDetails {
-  /** The digest of its configuration: another content has another one. */
-  readonly id: string;
-  readonly bytes: number;
-  /** The processor that it is for, in Go's words: amd64, arm64. */
-  readonly arch: string;
-  readonly labels: Readonly<Record<string, string>>;
-  /** Environment variables of its containers. */
-  readonly env: Readonly<Record<string, string>>;
-}
-
 /** A command printed more, or took longer, than the limit. */
 export class Overrun extends Failure<'overrun'> {
   /** What it did, in words that follow the command. */
@@ -130,7 +107,7 @@ export class Overrun extends Failure<'overrun'> {
 }
 
 /** The container engine, as far as lvslab uses it. One file implements it: docker.ts. */
-export interface Engine {
+export interface Engine extends ImageInspector {
   readonly address: string;
   /** How its images come and go. */
   readonly store: ImageStore;
@@ -176,7 +153,5 @@ export interface Engine {
     labels: Readonly<Record<string, string>>,
   ): Promise<ExecResult>;
   hasImage(tag: string): Promise<boolean>;
-  /** Returns an image by its name or ID; undefined if the engine does not have it. */
-  image(reference: string): Promise<ImageDetails | undefined>;
   close(): void;
 }

@@ -1,5 +1,5 @@
-import { isShare } from '../node.ts';
-import { shaping } from '../shape.ts';
+import { shaping } from '../netem-definition.ts';
+import { isShare } from '../percentage.ts';
 
 /** Some frames from the node arrive twice. */
 export const duplicate = shaping({

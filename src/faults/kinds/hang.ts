@@ -1,5 +1,5 @@
 import type { FaultStory } from '../fault.ts';
-import { advertsOf, goOn, KERNEL, routingOf, signalTo, target } from '../program.ts';
+import { advertsOf, KERNEL, routingOf, target } from '../program-effects.ts';
 
 /** A program is stopped (SIGSTOP); its sockets stay open. */
 export const hang: FaultStory = {
@@ -14,6 +14,4 @@ export const hang: FaultStory = {
   returnsUnaware: () => false,
   staysMaster: () => true,
   node: (f) => (f.program === KERNEL ? 'stalls' : 'runs'),
-  inject: (hand, f) => signalTo(hand, f, 'STOP', 'T'),
-  heal: goOn,
 };
