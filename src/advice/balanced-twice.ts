@@ -11,7 +11,7 @@ function notifies({ programs }: Director): boolean {
 export const balancedTwice: Rule = {
   id: 'balanced-twice',
   title: 'a backup that is a real server and balances what it gets',
-  why: 'In DR and TUN a packet arrives at a real server with the VIP in it. A director has the same service in its table, and balances the packet once more while it is backup: it may go back to the master, and again, until its hop limit ends it (ipvs-sysctl.rst, backup_only). *Evidence:* lab dr-localnode with a keepalived.conf that does nothing about it: `dr.once` shows a connection that goes to and fro 60 times.',
+  why: 'In DR and TUN a packet arrives at a real server with the VIP in it. A director has the same service in its table, and balances the packet once more while it is backup: it may go back to the master, and again, until its hop limit ends it (ipvs-sysctl.rst, backup_only). *Evidence:* lab dr-localnode with a keepalived.conf that does nothing about it: `dr.localnode` shows a connection that goes to and fro 60 times.',
   instead:
     'Run the sync daemon, and let a `notify` script set /proc/sys/net/ipv4/vs/backup_only to 1 on a backup and to 0 on the master, as directors without a keepalived.conf of their own do; or balance by a firewall mark that packets from the other director do not get.',
   find: ({ lab, confs }) =>

@@ -46,7 +46,7 @@ function load({ services }: ServiceTable): ReadonlyMap<string, number> {
 function entryCheck(service: Service): CheckSpec {
   const own = entryWords(entryName(service));
   return {
-    id: 'table.entry',
+    id: 'table.match',
     subject: service.name,
     promise: `connections to ${askedWords(service)} are taken by entry ${own}${service.entry ? '' : ', by one for every port of the VIP, or by a firewall mark’s'}`,
     within: 2000,
@@ -120,7 +120,7 @@ function togetherChecks(lab: Lab, service: Service): readonly CheckSpec[] {
   if (!service.persistence || targets.length < 2 || !targets.every((t) => appOf(t.service).namesServer)) return [];
   return [
     {
-      id: 'service.together',
+      id: 'service.affinity',
       subject: service.name,
       promise: `connections of one client to ${targets.map((t) => askedWords({ ...t.service, port: t.port })).join(' and ')} go to the same real server`,
       within: 0,

@@ -17,7 +17,7 @@ export function localChecks(lab: Lab, service: Service, traffic: GetTraffic): re
   const names = own.map((d) => d.name).join(' and ');
   return [
     judged(
-      `${service.mode}.once`,
+      `${service.mode}.localnode`,
       service,
       `each connection is balanced once: the active director forwards it, or answers it itself with no packet in between; ${names} as a real server ${own.length > 1 ? 'send' : 'sends'} none on`,
       traffic,

@@ -54,7 +54,7 @@ export function nodesCheck(lab: Lab, subject: string): CheckSpec {
   const nodes = lab.nodes.filter((n) => isAsMade(n, before));
   const free = lab.nodes.filter((n) => !nodes.includes(n)).map((n) => n.name);
   return {
-    id: 'nodes.stand',
+    id: 'nodes.config',
     subject,
     promise: `links, addresses, routes, sysctls, programs and configurations of ${nodes.map((n) => n.name).join(', ') || 'no node'} are as in the lab file${free.length > 0 ? `; ${free.join(', ')}: set by the user's own script, not checked` : ''}`,
     within: SETTLES_MS,

@@ -46,7 +46,7 @@ export function answersCheck(service: Service, traffic: GetTraffic): CheckSpec {
   const names = service.reals.map(realName);
   const { namesServer, oneWay } = appOf(service);
   const promise = `${REQUESTS} ${service.protocol === 'udp' ? 'datagrams' : 'connections'} to ${askedWords(service)}, and as many more as it takes to reach every real server, ${oneWay ? 'reach' : 'are answered by'} ${names.join(' and ')}`;
-  const check = judged('service.answers', service, promise, traffic, (_bed, t) => {
+  const check = judged('service.responds', service, promise, traffic, (_bed, t) => {
     const good = t.requests.filter((r) => r.status === 200 && (!namesServer || names.includes(r.server)));
     const bad = t.requests
       .filter((r) => !good.includes(r))

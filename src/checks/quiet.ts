@@ -69,7 +69,7 @@ export function quietChecks(
   return [
     {
       ...once,
-      id: 'wire.errors',
+      id: 'traffic.errors',
       promise:
         'no unexpected ICMP error, redirect or reset on any wire during the test (expected: resets that end a health check or a banner probe, resets after both sides have closed, IPv6 redirects)',
       look: async (bed) => {
@@ -91,7 +91,7 @@ export function quietChecks(
     },
     {
       ...once,
-      id: 'wire.twice',
+      id: 'traffic.retransmissions',
       promise: `no ${overSctp ? 'SCTP' : 'TCP'} retransmission during the test, or none in one of ${STRETCHES - 1} repetitions (a director’s own health checks aside)`,
       look: async (bed) => {
         const least = RETRANSMITS_MS[overSctp ? 'sctp' : 'tcp'];

@@ -92,7 +92,7 @@ export function reachCheck(lab: Lab, service: Service, traffic: () => Promise<Tr
   const idle = service.reals.filter((r) => r.weight === 0);
   const sorry = service.reals.some((r) => r.node === service.sorry?.node) ? undefined : service.sorry;
   return {
-    id: 'service.reach',
+    id: 'service.servers',
     subject: service.name,
     promise: [
       `connections reach ${names.join(' and ') || 'no real server'}`,

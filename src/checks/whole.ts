@@ -22,7 +22,7 @@ export function wholeCheck(lab: Lab, service: Service): CheckSpec {
   const big = appOf(service).big ?? 0;
   const inOrder = !reorders(lab);
   return {
-    id: 'service.whole',
+    id: 'service.integrity',
     subject: service.name,
     promise: `POSTs and answers of ${big} bytes arrive whole${inOrder ? `, and no packet of them is lost, except in one of ${ROUNDS} rounds` : ''}`,
     within: 0,

@@ -135,7 +135,7 @@ function walk(lab: Lab, service: Service, real: Real, { standing, promised }: Kn
       name: 'request',
       way: 'there',
       does: `${client.name} asks ${vip}${holdWords(lab, service, director)}`,
-      proved: of('vip.arp', 'ospf.nexthops', 'bgp.nexthops', 'ospf.spread', 'bgp.spread', 'service.answers'),
+      proved: of('vip.arp', 'ospf.nexthops', 'bgp.nexthops', 'ospf.spread', 'bgp.spread', 'service.responds'),
     },
     {
       ...strip(given),
@@ -144,7 +144,7 @@ function walk(lab: Lab, service: Service, real: Real, { standing, promised }: Kn
       does: local
         ? `${director.name} is itself the real server, and answers`
         : forwardWords(service, director, sources, wire),
-      proved: of('.source', '.ttl', '.toa', '.uoa', '.once'),
+      proved: of('.source', '.ttl', '.toa', '.uoa', '.localnode'),
     },
   ];
   const silent = appOf(service).oneWay;

@@ -50,7 +50,7 @@ function whileCut(lab: Lab, step: CutStep): CheckSpec {
   const service = serviceOf(lab, step.service);
   const when = `with ${named(step)} cut`;
   const leave = leaving(lab, step);
-  return step.answers ? answering(service, 'cut.answers', when, leave) : silent(service, when, leave);
+  return step.answers ? answering(service, 'cut.responds', when, leave) : silent(service, when, leave);
 }
 
 function onceMended(lab: Lab, step: CutStep): CheckSpec {
@@ -87,7 +87,7 @@ function mended(service: Service, node: LabNode, links: readonly string[], when:
   const bonds = node.devices.filter(
     (d): d is Bond => d.kind === 'bond' && d.mode === 4 && d.over.some((o) => cards.includes(o)),
   );
-  const plain = answering(service, 'cut.mended', when, REJOIN_MS);
+  const plain = answering(service, 'cut.restored', when, REJOIN_MS);
   return {
     ...plain,
     promise: `${plain.promise}${bonds.length > 0 ? `, and ${bonds.map((b) => b.name).join(', ')} has all its slaves` : ''}`,
@@ -161,7 +161,7 @@ function answering(service: Service, id: string, when: string, budget: number): 
 function silent(service: Service, when: string, leave: number): CheckSpec {
   const began = performance.now();
   return {
-    id: 'cut.silent',
+    id: 'cut.unreachable',
     subject: service.name,
     promise: `${when}, no connection is answered, not even ${formatMs(leave)} later`,
     within: leave + MARGIN_MS,

@@ -225,7 +225,7 @@ function runObservable(run: RunCommand, slug: string): Observable {
 /** Checks that a command prints what a document shows; the evidence is the output, and how it differs. */
 function shownObservable({ node, command, lines }: ShownOutput, promise: string, slug: string): Observable {
   return {
-    id: 'expect.shows',
+    id: 'expect.output',
     subject: node,
     promise,
     look: async (bed) => {

@@ -269,7 +269,7 @@ export function regainChecks(of: Case, slug: string, back: Span, heard = back.at
         takeoverCheck('return.master', reversed(move), back, preemption(move), { notBefore: heldBack(move) }),
         ...announced(lab, step, move, { since: heard, from: back.at }),
       ]),
-      ...moves.filter((m) => !m.returns).map((move) => keepsCheck('return.stays', move, back)),
+      ...moves.filter((m) => !m.returns).map((move) => keepsCheck('return.nopreempt', move, back)),
       // After a partition: only the better director is master, after the other has heard it.
       ...splitBy(lab, step.fault).map((vrrp) => mastersExpected(lab, vrrp, [vrrp.members[0]?.node ?? ''], slug)),
       ...withdrawalsOf(lab, step.fault).map((w) =>

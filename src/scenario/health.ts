@@ -47,7 +47,7 @@ function healthChecks(lab: Lab, step: HealthStep, slug: string) {
       holds: (weight) => weight === (inhibit ? 0 : 'none'),
     }),
     returned: weightCheck(service, real, slug, {
-      id: 'health.returned',
+      id: 'health.restored',
       promise: `${real.node} has weight ${real.weight} again within ${formatMs(back.ms)} (${back.words}), ${margin}`,
       budget: back.ms,
       holds: isBack,

@@ -13,11 +13,11 @@ interface Measurement {
 /** The figures that are collected from each run, by the check that reports them, and their names. */
 const MEASURED: readonly Measurement[] = [
   { ids: ['failover.master'], figure: 'advertAfter', name: 'first advert' },
-  { ids: ['failover.outage', 'fault.outage', 'fault.effect'], figure: 'firstLossAfter', name: 'first loss' },
-  { ids: ['failover.outage', 'fault.outage', 'fault.effect'], figure: 'outage', name: 'outage' },
-  { ids: ['failover.outage', 'fault.outage', 'fault.effect'], figure: 'twoMasters', name: 'two masters' },
+  { ids: ['failover.outage', 'fault.outage', 'fault.impact'], figure: 'firstLossAfter', name: 'first loss' },
+  { ids: ['failover.outage', 'fault.outage', 'fault.impact'], figure: 'outage', name: 'outage' },
+  { ids: ['failover.outage', 'fault.outage', 'fault.impact'], figure: 'twoMasters', name: 'two masters' },
   {
-    ids: ['failover.outage', 'fault.outage', 'fault.effect'],
+    ids: ['failover.outage', 'fault.outage', 'fault.impact'],
     figure: 'flowsBroken',
     of: 'flows',
     name: 'held connections broken',

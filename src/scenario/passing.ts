@@ -22,7 +22,7 @@ export function repliesPass({ lab, service, step, moves }: Case, since = 0): rea
   const names = successors.map((n) => n.name).join(' or ');
   return [
     {
-      id: 'failover.return',
+      id: 'failover.replies',
       subject: service.name,
       promise: `clients get replies of each real server that ${names} asks`,
       within: REPLY_MS,

@@ -36,7 +36,7 @@ function promises(lab: Lab, service: Service) {
   });
   return {
     time,
-    sticks: promise('persistence.sticks', `${ASKS} connections of one client go to the same real server`),
+    sticks: promise('persistence.sticky', `${ASKS} connections of one client go to the same real server`),
     shared:
       other === undefined
         ? undefined
@@ -47,7 +47,10 @@ function promises(lab: Lab, service: Service) {
               `${other} shares ${mask} leading bits with ${own}, and so its real server`,
             ),
           },
-    moves: promise('persistence.moves', 'the next connection is scheduled again, and goes to another real server'),
+    moves: promise(
+      'persistence.rescheduled',
+      'the next connection is scheduled again, and goes to another real server',
+    ),
   };
 }
 

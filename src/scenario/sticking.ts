@@ -16,7 +16,7 @@ interface Clients {
 export function sticksPromise({ lab, step, service }: Case): Promised {
   const [made] = faults[step.fault.kind].words(step.fault);
   return {
-    id: 'fault.sticks',
+    id: 'fault.sticky',
     subject: service.name,
     promised: `${eachOf(clientsOf(lab, service, SOURCES))} keeps its real server after ${made}`,
   };

@@ -14,11 +14,11 @@ export function standingPromise(of: Case, client: string): Promised {
   const { step } = of;
   const subject = subjectOf(of, client);
   if (step.outage === 'lasts')
-    return { id: 'fault.lasts', subject, promised: `no answer while ${step.fault.text} is active` };
+    return { id: 'fault.unreachable', subject, promised: `no answer while ${step.fault.text} is active` };
   const budget = budgetOf(of);
   if (budget) return outagePromise(of, 'fault', budget, client);
   const promised = `no budget for this fault: impact reported, not judged${step.flow === undefined ? '' : `, except that ${flowWords(step)}`}`;
-  return { id: 'fault.effect', subject, promised };
+  return { id: 'fault.impact', subject, promised };
 }
 
 /** Returns the promise about how long a client may get no answer. */

@@ -41,7 +41,7 @@ it('the commit with which a check begins to fail is found; one that cannot be bu
   writeFileSync(join(folder, 'right'), program);
   writeFileSync(join(folder, 'wrong'), wrong);
   const own = join(repository, 'keepalived');
-  const args = ['--check', 'expect.answers', '--good', 'HEAD~5', '--in', repository, '--keepalived', own];
+  const args = ['--check', 'expect.responds', '--good', 'HEAD~5', '--in', repository, '--keepalived', own];
 
   const { code, stdout } = await lab(['bisect', file, ...args, '--bad', 'main', '--', 'sh', 'build.sh']);
   expect([code, stdout]).toEqual([3, expect.stringMatching(/is among those that were skipped\n$/)]);
@@ -52,6 +52,6 @@ it('the commit with which a check begins to fail is found; one that cannot be bu
   git('checkout', '-q', '-b', 'mended');
   writeFileSync(join(folder, 'none'), wrong);
   const found = await labOk(['bisect', file, ...args, '--bad', 'mended', '--', 'sh', 'build.sh']);
-  expect(found.stdout).toMatch(/expect\.answers fails from this commit on: [0-9a-f]+ change 3\n$/);
+  expect(found.stdout).toMatch(/expect\.responds fails from this commit on: [0-9a-f]+ change 3\n$/);
   expect(git('rev-parse', '--abbrev-ref', 'HEAD')).toBe('mended\n');
 }, 600_000);

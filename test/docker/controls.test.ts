@@ -45,7 +45,7 @@ const CONTROLS: readonly Omit<Control, 'lab'>[] = [
   },
   {
     broken: 'rs1 drops its replies',
-    caughtBy: 'service.answers',
+    caughtBy: 'service.responds',
     seen: /no answer/,
     node: 'rs1',
     setup: 'ip route add blackhole 192.168.100.200/32',
@@ -171,7 +171,7 @@ const CONTROLS: readonly Omit<Control, 'lab'>[] = [
   },
   {
     broken: 'rs1’s program does not start again',
-    caughtBy: 'health.returned',
+    caughtBy: 'health.restored',
     seen: /lb1: weight 0/,
     node: 'rs1',
     setup: `mv /usr/sbin/nginx /usr/sbin/nginx.real

@@ -39,7 +39,7 @@ const CONTROLS: readonly Control[] = [
     broken: 'the VIP is on the LAN port',
     by: 'dpip addr del 10.0.0.100/32 dev dpdk0 && dpip addr add 10.0.0.100/32 dev dpdk1',
     mended: 'dpip addr del 10.0.0.100/32 dev dpdk1 && dpip addr add 10.0.0.100/32 dev dpdk0',
-    caughtBy: 'nodes.stand',
+    caughtBy: 'nodes.config',
     seen: /dpdk0 lacks 10\.0\.0\.100\/32/,
   },
   {
@@ -67,7 +67,7 @@ const CONTROLS: readonly Control[] = [
     broken: 'DPVS has no route to the real servers',
     by: 'dpip route del 192.168.100.0/24 dev dpdk1',
     mended: 'dpip route add 192.168.100.0/24 dev dpdk1',
-    caughtBy: 'service.answers',
+    caughtBy: 'service.responds',
     seen: /0 answered/,
   },
   {
@@ -123,21 +123,21 @@ const CONTROLS: readonly Control[] = [
     broken: 'a list denies the client',
     by: `ipvsadm -U ${SERVICE} -k 10.0.0.48`,
     mended: `ipvsadm -V ${SERVICE} -k 10.0.0.48`,
-    caughtBy: 'service.answers',
+    caughtBy: 'service.responds',
     seen: /0 answered/,
   },
   {
     broken: 'DPVS holds the address of a real server, too',
     by: 'dpip addr add 192.168.100.2/32 dev dpdk1',
     mended: 'dpip addr del 192.168.100.2/32 dev dpdk1',
-    caughtBy: 'nodes.stand',
+    caughtBy: 'nodes.config',
     seen: /dpdk1 has 192\.168\.100\.2\/32, which is not its own/,
   },
   {
     broken: 'the kernel answers for the VIP, too',
     by: 'ip addr add 10.0.0.100/16 dev eth0 && ip link set eth0 arp on',
     mended: 'ip link set eth0 arp off && ip addr del 10.0.0.100/16 dev eth0',
-    caughtBy: 'wire.errors',
+    caughtBy: 'traffic.errors',
     seen: /reset from lb/,
   },
 ];
@@ -175,7 +175,7 @@ describe.skipIf(missing !== undefined)('a director with DPVS that is broken', ()
     await offloads('off');
     const { results } = JSON.parse(stdout) as Report;
     // Answers of a hundred bytes are whole segments: the contract of small requests holds.
-    expect(results.find((r) => r.id === 'service.answers')?.verdict, stdout).toBe('passed');
+    expect(results.find((r) => r.id === 'service.responds')?.verdict, stdout).toBe('passed');
     expect(results.find((r) => r.id === 'run')?.seen ?? '', stdout).toMatch(/^exit code 124/);
   });
 

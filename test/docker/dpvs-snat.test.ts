@@ -53,7 +53,7 @@ const CONTROLS: readonly Control[] = [
     broken: 'its address has no ports to give (sapool)',
     by: 'dpip addr del 123.1.2.3/24 dev dpdk0 && dpip addr add 123.1.2.3/24 dev dpdk0',
     mended: 'dpip addr del 123.1.2.3/24 dev dpdk0 && dpip addr add 123.1.2.3/24 dev dpdk0 sapool',
-    caughtBy: 'nodes.stand',
+    caughtBy: 'nodes.config',
     seen: /123\.1\.2\.3\/24 on dpdk0 has no ports to give/,
   },
   {

@@ -52,7 +52,7 @@ const CONTROLS: readonly Control[] = [
   {
     lab: 'nat-keepalived',
     broken: 'the gateway of the real servers stays with the former master',
-    caughtBy: 'failover.return',
+    caughtBy: 'failover.replies',
     seen: /rs[12] was asked, and no reply came/,
     node: ['rs1', 'rs2'],
     routes: { default: '172.16.0.10' },
@@ -131,7 +131,7 @@ const CONTROLS: readonly Control[] = [
   {
     lab: 'vrrp-equal',
     broken: 'a director has more than the others, and takes the VIP back',
-    caughtBy: 'return.stays',
+    caughtBy: 'return.nopreempt',
     seen: /lb2 sent an advert/,
     node: 'lb2',
     conf: [/priority 100/, 'priority 110'],
@@ -222,7 +222,7 @@ const CONTROLS: readonly Control[] = [
   {
     lab: 'fnat-keepalived-two-arm',
     broken: 'the backup has one service less',
-    caughtBy: 'expect.answers',
+    caughtBy: 'expect.responds',
     seen: /none of/,
     node: 'lb2',
     conf: [/virtual_server 10\.0\.96\.202 443 \{[\s\S]*/, ''],
@@ -300,7 +300,7 @@ const CONTROLS: readonly Control[] = [
   {
     lab: 'health-checks',
     broken: 'nobody is sorry',
-    caughtBy: 'expect.answers',
+    caughtBy: 'expect.responds',
     seen: /none of/,
     node: 'lb',
     conf: [/sorry_server .*/, ''],
@@ -371,7 +371,7 @@ const CONTROLS: readonly Control[] = [
   {
     lab: 'vrrp',
     broken: 'clients are promised to stay at their real servers, and no sync daemon runs',
-    caughtBy: 'fault.sticks',
+    caughtBy: 'fault.sticky',
     seen: /^[1-9]\d* of 32 were sent to another real server/,
     node: 'lb1',
     conf: [/lvs_sync_daemon .*/, ''],
@@ -389,7 +389,7 @@ const CONTROLS: readonly Control[] = [
   {
     lab: 'long-connections',
     broken: 'a real server is promised to take no connection with it',
-    caughtBy: 'fault.effect',
+    caughtBy: 'fault.impact',
     seen: /of 8 held connections 4 survived, 4 broke/,
     scenario: [{ fault: { inject: 'kill:rs1', service: 'files', flows: 8, flow: 'survives' } }],
   },

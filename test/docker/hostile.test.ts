@@ -205,7 +205,7 @@ describe('a node that means ill', () => {
       const { code, stdout, stderr } = await soon(['test', 'liars', '--json', '--report', join(folder, 'report')]);
       const { results } = JSON.parse(stdout) as { results: { id: string; verdict: string; seen: string }[] };
       const verdicts = new Map(results.map((r) => [r.id, r.verdict]));
-      expect([code, verdicts.get('table.servers'), verdicts.get('service.answers')]).toEqual([1, 'passed', 'failed']);
+      expect([code, verdicts.get('table.servers'), verdicts.get('service.responds')]).toEqual([1, 'passed', 'failed']);
       expect(stdout + stderr).not.toContain('\u001b');
     },
     2 * DEADLINE_MS,

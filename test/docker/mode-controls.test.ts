@@ -14,7 +14,7 @@ const CONTROLS: readonly Control[] = [
   {
     lab: 'fwmark',
     broken: 'no packet is marked',
-    caughtBy: 'table.entry',
+    caughtBy: 'table.match',
     seen: /no entry any on lb; its packets do not have mark 7: the setup script of lb must set it/,
     node: 'lb',
     setup: 'true',
@@ -23,7 +23,7 @@ const CONTROLS: readonly Control[] = [
   {
     lab: 'fwmark',
     broken: 'the mark is not persistent',
-    caughtBy: 'service.together',
+    caughtBy: 'service.affinity',
     seen: /rs1 ×2, rs2 ×2|rs2 ×2, rs1 ×2/,
     node: 'lb',
     conf: [/ *persistence_timeout 60\n/, ''],
@@ -46,7 +46,7 @@ const CONTROLS: readonly Control[] = [
     seen: /no such service \(the table has .*tcp 10\.20\.0\.100:8080/,
     node: 'lb',
     conf: [/virtual_server 10\.20\.0\.100 0/, 'virtual_server 10.20.0.100 8080'],
-    also: ['service.answers'],
+    also: ['service.responds'],
     scenario: [{ contract: 'all' }],
   },
   {
@@ -123,7 +123,7 @@ tc filter add dev eth0 ingress protocol ip flower ip_proto tcp dst_ip 10.140.31.
   {
     lab: 'nat-one-arm',
     broken: 'long packets of rs1 are lost',
-    caughtBy: 'service.whole',
+    caughtBy: 'service.integrity',
     seen: /^\d of 8 answers whole; 8 of 8 POSTs whole/,
     node: 'rs1',
     setup: `nft 'add table inet long; add chain inet long out { type filter hook output priority 0; }
@@ -132,7 +132,7 @@ add rule inet long out meta length > 1000 drop'`,
   {
     lab: 'nat-one-arm',
     broken: 'one packet in forty does not reach rs1',
-    caughtBy: 'service.whole',
+    caughtBy: 'service.integrity',
     seen: /packets of \d of 16 requests lost; then .*packets of \d of 16 requests lost/,
     node: 'rs1',
     setup: `nft 'add table inet long; add chain inet long in { type filter hook prerouting priority 0; }
@@ -201,7 +201,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'dr-host-route',
     broken: 'the document shows another real server',
-    caughtBy: 'expect.shows',
+    caughtBy: 'expect.output',
     seen: /missing: "TCP 10\.0\.0\.100:80 rr \| -> 10\.1\.1\.246:80 Route 1"; not in the document: "TCP 10\.0\.0\.100:80 rr \| -> 10\.1\.1\.245:80 Route 1"/,
     scenario: [
       {
@@ -214,7 +214,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'dr-host-route',
     broken: 'a real server has another weight than the document shows',
-    caughtBy: 'expect.shows',
+    caughtBy: 'expect.output',
     seen: /missing: .*10\.1\.1\.245:80 Route 1"; not in the document: .*10\.1\.1\.245:80 Route 5"/,
     node: 'c2',
     setup: 'sh /root/vs.sh start\nipvsadm -e -t 10.0.0.100:80 -r 10.1.1.245 -g -w 5',
@@ -264,7 +264,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'dr-localnode',
     broken: 'the backup balances what the master forwards',
-    caughtBy: 'dr.once',
+    caughtBy: 'dr.localnode',
     seen: /forwarded again: .* lb1 to lb2, then lb2 to lb1/,
     node: 'lb2',
     conf: [/ *notify ".*"\n/, ''],
@@ -461,7 +461,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'tun-keepalived',
     broken: 'the program of one of two servers of a persistent service is stopped',
-    caughtBy: 'service.reach',
+    caughtBy: 'service.servers',
     seen: /from 2 more client addresses: rs2 ×1 of 2|directly: nothing of 3/, // whom the client itself comes to is open
     scenario: [{ run: { on: 'rs1', do: 'svc stop nginx' } }, { contract: 'web' }],
   },
@@ -485,7 +485,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'nat-one-arm',
     broken: 'the director sends redirects',
-    caughtBy: 'wire.errors',
+    caughtBy: 'traffic.errors',
     seen: /ICMP redirect from lb \(10\.140\.[\d.]+\) to /,
     node: 'lb',
     sysctls: { 'net.ipv4.conf.all.send_redirects': 1, 'net.ipv4.conf.eth0.send_redirects': 1 },
@@ -493,7 +493,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'dr-two-arm',
     broken: 'the way to the client ends at the gateway',
-    caughtBy: 'wire.errors',
+    caughtBy: 'traffic.errors',
     seen: /ICMP unreachable from gw/,
     node: 'gw',
     setup: 'ip route add unreachable 10.0.0.48',
@@ -501,7 +501,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'nat-one-arm',
     broken: 'nobody listens on rs1',
-    caughtBy: 'wire.errors',
+    caughtBy: 'traffic.errors',
     seen: /reset from rs1: 10\.140\.18\.33:80 to 192\.168\.0\.100/,
     scenario: [{ run: { on: 'rs1', do: 'svc stop nginx' } }, { contract: 'web' }],
   },
@@ -526,7 +526,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'dr-one-arm',
     broken: 'packets to rs1 are lost now and then',
-    caughtBy: 'wire.twice',
+    caughtBy: 'traffic.retransmissions',
     seen: /192\.168\.100\.46:\d+ to 192\.168\.100\.254:80 retransmitted by client on lan/,
     node: 'rs1',
     setup:
@@ -536,7 +536,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'sctp',
     broken: 'a real server loses data',
-    caughtBy: 'wire.twice',
+    caughtBy: 'traffic.retransmissions',
     seen: /to 10\.20\.0\.102:3868 retransmitted by client/,
     node: 'rs3',
     setup: 'iptables -A INPUT -p sctp --chunk-types any DATA -m statistic --mode nth --every 5 --packet 2 -j DROP',
@@ -545,7 +545,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'snat',
     broken: 'the outside host lets no TCP in',
-    caughtBy: 'wire.errors',
+    caughtBy: 'traffic.errors',
     seen: /ICMP unreachable from www \(203\.0\.113\.80\) to 123\.1\.2\.3/,
     node: 'www',
     setup:
@@ -705,7 +705,7 @@ ip link set dpdk0.100 up`,
   {
     lab: 'fnat-bond',
     broken: 'the bond has one slave only',
-    caughtBy: 'cut.answers',
+    caughtBy: 'cut.responds',
     seen: /none of/,
     node: 'lb',
     setup: 'ip link set eth1 nomaster',
@@ -714,14 +714,14 @@ ip link set dpdk0.100 up`,
   {
     lab: 'fnat-bond',
     broken: 'one of two wires is cut where silence is expected',
-    caughtBy: 'cut.silent',
+    caughtBy: 'cut.unreachable',
     seen: /rs[12] ×\d/,
     scenario: [{ cut: { service: 'web', node: 'lb', links: ['dpdk0'], expect: 'silent' } }],
   },
   {
     lab: 'fnat-bond',
     broken: 'the director forgets its table when the wires go',
-    caughtBy: 'cut.mended',
+    caughtBy: 'cut.restored',
     seen: /none of/,
     node: 'lb',
     setup: `(while ! grep -A1 'Slave Interface: eth0' /proc/net/bonding/bond1 | grep -q 'MII Status: down'; do sleep 0.05; done; ipvsadm -C) > /dev/null 2>&1 &`,
@@ -756,7 +756,7 @@ ip link set dpdk0.100 up`,
   {
     lab: 'persistence',
     broken: 'a client does not stick',
-    caughtBy: 'persistence.sticks',
+    caughtBy: 'persistence.sticky',
     seen: /rs1 ×5.*rs2 ×5|rs2 ×5.*rs1 ×5/,
     node: 'lb',
     conf: [/persistence_timeout 3\n/, ''],
@@ -783,7 +783,7 @@ ip link set dpdk0.100 up`,
   {
     lab: 'persistence',
     broken: 'the other real server is gone when the client should move',
-    caughtBy: 'persistence.moves',
+    caughtBy: 'persistence.rescheduled',
     seen: /it went to rs[12]/,
     node: 'lb',
     conf: [/real_server 192\.168\.100\.3 80 \{[^}]*\}\n/, ''],
@@ -856,10 +856,10 @@ describe('a server that does not answer, or should get nothing', () => {
 
   it.each(keeping)('is seen by the contract of %s', (name) => {
     const of = (id: string) => seen.find((r) => r.id === id && r.subject === name);
-    expect(of('service.reach')).toMatchObject({ verdict: 'failed', seen: expect.stringContaining('rs1') });
+    expect(of('service.servers')).toMatchObject({ verdict: 'failed', seen: expect.stringContaining('rs1') });
   });
   it('is seen where its weight is 0', () => {
-    const reach = seen.find((r) => r.id === 'service.reach' && r.subject === 'wrr');
+    const reach = seen.find((r) => r.id === 'service.servers' && r.subject === 'wrr');
     expect(reach).toMatchObject({ verdict: 'failed', seen: expect.stringContaining('rs1 was reached') });
   });
 });
@@ -899,7 +899,7 @@ async function changed(
 
 describe('a node that is changed by hand', () => {
   it(
-    'is seen by nodes.stand, whatever was changed',
+    'is seen by nodes.config, whatever was changed',
     async () => {
       const changes = [
         ['rs1', 'sysctl -w net.ipv4.conf.all.arp_announce=0', 'rs1: net.ipv4.conf.all.arp_announce is 0, not 2'],
@@ -914,7 +914,7 @@ describe('a node that is changed by hand', () => {
         ['rs1', 'killall -STOP nginx', 'rs1: nginx is paused'],
       ] as const;
       const commands = changes.map(([node, command]) => [node, ...command.split(' ')] as const);
-      const [stands] = await changed('no-hand', 'dr-two-arm', ['nodes.stand'], commands);
+      const [stands] = await changed('no-hand', 'dr-two-arm', ['nodes.config'], commands);
       expect(stands?.verdict).toBe('failed');
       for (const [, , words] of changes) expect(stands?.seen).toContain(words);
     },

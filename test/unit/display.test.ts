@@ -35,7 +35,7 @@ function result(id: string, verdict: Verdict): CheckResult {
 const EVENTS: readonly Event[] = [
   { type: 'step', lab: 'x', title: 'web works' },
   { type: 'checking', lab: 'x', id: 'dr.source', subject: 'web', within: 3000 },
-  { type: 'checking', lab: 'x', id: 'wire.errors', subject: 'web', within: 0 },
+  { type: 'checking', lab: 'x', id: 'traffic.errors', subject: 'web', within: 0 },
 ];
 const FULL = ['       promised  much', '       seen      little'];
 
@@ -47,16 +47,16 @@ function shown(given: Shown, isTTY = true) {
   const running = shows();
   display.emit({ type: 'check', lab: 'x', result: result('dr.source', 'passed') });
   const first = shows();
-  display.emit({ type: 'check', lab: 'x', result: result('wire.errors', 'failed') });
+  display.emit({ type: 'check', lab: 'x', result: result('traffic.errors', 'failed') });
   display.close();
   return { running, first, all: shows() };
 }
 
 it('a terminal shows checks that run, with their time and limit, then a line each, and details of what failed', () => {
   const { running, first, all } = shown({});
-  expect(running).toEqual(['web works', '  · dr.source web 1.50 s of 3.00 s', '  · wire.errors web 1.50 s']);
-  expect(first).toEqual(['web works', '  pass dr.source web  80 ms', '  · wire.errors web 1.50 s']);
-  expect(all).toEqual(['web works', '  pass dr.source web  80 ms', '  FAIL wire.errors web  80 ms', ...FULL]);
+  expect(running).toEqual(['web works', '  · dr.source web 1.50 s of 3.00 s', '  · traffic.errors web 1.50 s']);
+  expect(first).toEqual(['web works', '  pass dr.source web  80 ms', '  · traffic.errors web 1.50 s']);
+  expect(all).toEqual(['web works', '  pass dr.source web  80 ms', '  FAIL traffic.errors web  80 ms', ...FULL]);
 });
 
 it.each([
@@ -67,7 +67,7 @@ it.each([
     'web works',
     '  pass dr.source web  80 ms',
     ...FULL,
-    '  FAIL wire.errors web  80 ms',
+    '  FAIL traffic.errors web  80 ms',
     ...FULL,
   ]);
 });
@@ -75,8 +75,8 @@ it.each([
 it.each([true, false])('the reason for which checks are skipped is told once (on a terminal: %s)', (isTTY) => {
   const { stream, shows } = terminal(isTTY);
   const display = displayOn(stream);
-  for (const id of ['dr.source', 'wire.errors'])
+  for (const id of ['dr.source', 'traffic.errors'])
     display.emit({ type: 'check', lab: 'x', result: result(id, 'skipped') });
   display.close();
-  expect(shows()).toEqual(['  skip dr.source web  80 ms', ...FULL, '  skip wire.errors web  80 ms']);
+  expect(shows()).toEqual(['  skip dr.source web  80 ms', ...FULL, '  skip traffic.errors web  80 ms']);
 });

@@ -235,7 +235,7 @@ function bedOf(lab: Lab, upTo: number, adverts: readonly Sent[]): Bed {
 describe('a master that another took over from', () => {
   const fault = parseFault('kill:lb2', two);
   if (!fault.ok) throw new Error(fault.error);
-  const check = keepsCheck('return.stays', found(movesOf(two, fault.value)[0], 'move'), { at: 0, done: 2000 });
+  const check = keepsCheck('return.nopreempt', found(movesOf(two, fault.value)[0], 'move'), { at: 0, done: 2000 });
   const look = async (upTo: number, ...adverts: readonly Sent[]) => check.look(bedOf(two, upTo, adverts));
 
   it('must stay a backup for as long as an election takes', async () => {
