@@ -16,7 +16,7 @@ const say = (line) => process.stdout.write(`${line}\n`);
 const lab = (...args) => spawnSync('bin/lab', args, { encoding: 'utf8', maxBuffer: 2 ** 30 });
 
 /** Advice that a lab does not work as it is written. */
-const BROKEN = /reply-dropped|hash-drained|route-around|nat-client-segment|few-connections|tunnel-mtu/;
+const BROKEN = /reply-dropped|hash-drained|asymmetric-route|nat-client-segment|ovf-low-weights|tunnel-mtu/;
 const labs = [];
 const refused = [];
 for (let number = Number(from); number <= Number(to); number++) {

@@ -67,7 +67,7 @@ services:
     protocol: udp
     mode: nat
     reals: { rs1: { weight: 1, port: 80 }, rs2: { weight: 1, port: 80 } }
-    # advice silence-unnoticed: only programs end in this lab
+    # advice dead-host-undetected: only programs end in this lab
     health: { udp: 1s, every: 1s }
   quorate:
     vip: 10.0.0.100

@@ -3,7 +3,7 @@ import { electionsOf } from './elections.ts';
 import type { Rule } from './rule.ts';
 
 export const advertDiffers: Rule = {
-  id: 'advert-differs',
+  id: 'advert-interval-mismatch',
   title: 'an advert interval that differs from the peer’s',
   why: 'In version 2 a director discards adverts with another interval than its own (RFC 3768 §7.1): each becomes master. In version 3 a backup counts with the master’s interval (RFC 5798 §6.4.2), so a takeover takes longer or shorter depending on who is master.',
   instead: 'Use the same advert_int on every director of an instance.',

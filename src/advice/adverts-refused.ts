@@ -3,7 +3,7 @@ import { type Candidate, electionsOf } from './elections.ts';
 import type { Finding, Rule, Subject } from './rule.ts';
 
 export const advertsRefused: Rule = {
-  id: 'adverts-refused',
+  id: 'adverts-rejected',
   title: 'directors that do not take each other’s adverts',
   why: 'keepalived takes an advert only from a director with the same virtual_router_id, version and auth_pass (in version 2), and all of them send by unicast or all to one group (vrrp_check_packet in keepalived’s vrrp.c). Otherwise each director believes that it is alone: several are master, and all have the addresses.',
   instead: 'Write the same on every director of an instance, and the addresses of the others as unicast_peer.',

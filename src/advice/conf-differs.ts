@@ -11,7 +11,7 @@ import { type Election, electionsOf, fromLab } from './elections.ts';
 import type { Finding, Rule, Subject } from './rule.ts';
 
 export const confDiffers: Rule = {
-  id: 'conf-differs',
+  id: 'config-mismatch',
   title: 'what keepalived.conf and the lab file say differently',
   why: 'A director with a keepalived.conf of its own has the services and the instances that this says, and a contract holds them to the lab file: it fails where they differ. Of two directors with different tables, clients get other real servers after a failover; of two with different addresses, they miss some (and keepalived before 2.3.3 takes no advert with others than its own).',
   instead: 'Say the same in the lab file and in the keepalived.conf of every director.',

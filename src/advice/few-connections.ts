@@ -5,7 +5,7 @@ import { keyAt, type Rule } from './rule.ts';
 const FEW = 32;
 
 export const fewConnections: Rule = {
-  id: 'few-connections',
+  id: 'ovf-low-weights',
   title: 'weights under ovf that few connections fill',
   why: 'Under ovf the weight of a real server is the number of its active connections beyond which the next server is used. If all have more than their weight, the kernel refuses new connections: “no destination available” (ip_vs_ovf.c).',
   instead: 'Give each real server the number of connections that it can carry as its weight, or use wlc.',

@@ -7,7 +7,7 @@ import { keyAt, type Rule } from './rule.ts';
 const FEW = 10;
 
 export const limitClosed: Rule = {
-  id: 'limit-closed',
+  id: 'limit-counts-inactive',
   title: 'a connection limit that closed connections fill',
   why: 'The kernel counts closed connections towards the limit of a real server until it forgets them (ip_vs_conn.c): two minutes under nat, else as long as `timeouts.fin` says. So a limit is also a rate.',
   instead:

@@ -6,7 +6,7 @@ function names(command = '', address: string): boolean {
 }
 
 export const sorryUnreached: Rule = {
-  id: 'sorry-unreached',
+  id: 'sorry-unreachable',
   title: 'a sorry server behind a VIP that the quorum takes away',
   why: 'When the quorum is lost, keepalived puts the sorry server into the table, and runs quorum_down. If that command takes the VIP off the director, no packet for it arrives there any more: nobody reaches the sorry server.',
   instead:

@@ -2,7 +2,7 @@ import { isCable } from '../model/lookup.ts';
 import { type Rule, valueAt } from './rule.ts';
 
 export const trackedCable: Rule = {
-  id: 'tracked-cable',
+  id: 'tracked-peer-link',
   title: 'a cable between two directors on which both depend',
   why: 'Where only two directors are on a wire, each sees the other’s end: when one of them loses power, or the cable breaks, both cards lose their carrier. An instance that runs there, or tracks it without a weight, goes to FAULT on both (keepalived.conf(5), track_interface), and nobody has the addresses. *Evidence:* keepalived 2.3.3 with such a tracked segment: no master until the cable is mended.',
   instead:

@@ -6,7 +6,7 @@ import { modes } from '../modes/index.ts';
 import type { Rule } from './rule.ts';
 
 export const vipSends: Rule = {
-  id: 'vip-sends',
+  id: 'vip-as-source',
   title: 'an IPv6 VIP from which the master sends',
   why: 'An IPv6 address that was added last is the source of what a node sends to its subnet, unless it is deprecated. keepalived deprecates VIPs with the prefix 128 alone by itself (keepalived.conf(5), preferred_lft). So the master checks its real servers from the VIP; under dr and tun they have that address, too, and reply to themselves: the master takes them all out. *Evidence:* with `2001:db8:10::80/64` keepalived 2.3.3 sends its checks from there, and none is answered.',
   instead: 'Write the VIP without its prefix, or `preferred_lft 0` behind it.',

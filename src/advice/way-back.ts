@@ -64,7 +64,7 @@ export const natClientSegment: Rule = {
 };
 
 export const routeAround: Rule = {
-  id: 'route-around',
+  id: 'asymmetric-route',
   title: 'a default route around the director',
   why: 'A NAT director translates replies only if they pass it. A real server whose route to the client has another gateway, or that has no route, sends replies from its own address, which the client discards. Routers that spread connections over several directors (`ospf`, `bgp`) give some to a director that the replies do not pass; so does VRRP, if it moves the VIP and not the gateway.',
   instead:

@@ -8,7 +8,7 @@ function refused(why: Refused): Rule['find'] {
 }
 
 export const secondWord: Rule = {
-  id: 'second-word',
+  id: 'multiple-keywords',
   title: 'two words on one line of keepalived.conf',
   why: 'A line has one word with its values; braces begin new ones. keepalived takes what follows for further values, and passes it over without a complaint: `TCP_CHECK { connect_timeout 1 connect_port 80 }` sets no port. *Evidence:* keepalived 2.3.3 lists the check with the port of the real server.',
   instead: 'Give each word a line of its own.',
@@ -16,7 +16,7 @@ export const secondWord: Rule = {
 };
 
 export const unknownWord: Rule = {
-  id: 'unknown-word',
+  id: 'unknown-keyword',
   title: 'a word that its block does not have',
   why: 'keepalived knows each word in certain blocks only, and passes over a block whose name it does not know, with all that is in it. Its own check of the file complains, and the director does not come up. In place of a scheduler or a forwarding method that it does not know it takes the standard one: `rr` is known in small letters only, `DR` in capitals (check_parser.c).',
   instead: 'Write the word as keepalived.conf(5) has it in this block.',

@@ -79,6 +79,8 @@ virtual_server 10.0.0.100 80 {
     writeFileSync(join(folder, 'b.conf'), conf('priority 90\n  advert_int 3'));
     const { code, stdout } = await lab(['import', 'a.conf', 'b.conf', '--dir', 'made'], NO_ENGINE);
     expect(code).toBe(0);
-    expect(stdout).toContain('made/lb2/keepalived.conf:5:3 advice advert-differs: lb2 sends adverts of V every 3.00 s');
+    expect(stdout).toContain(
+      'made/lb2/keepalived.conf:5:3 advice advert-interval-mismatch: lb2 sends adverts of V every 3.00 s',
+    );
   });
 });

@@ -266,7 +266,7 @@ const CASES: Readonly<
       () => advised(pair({ vrrp: ', preempt: 10s, track: [{ script: "true" }]' })),
     ],
   },
-  'tracked-cable': {
+  'tracked-peer-link': {
     speaks: [
       [() => advised(cabled('track: [{ segment: cable }]')), 'lab.yaml:11 {'],
       [() => advised(cabled('').replace('on: lan', 'on: cable')), 'lab.yaml:11 cable'],
@@ -311,11 +311,11 @@ const CASES: Readonly<
     speaks: [[() => own('state MASTER\n  priority 80\n  nopreempt'), 'k.conf:6 nopreempt']],
     silent: [() => own('state BACKUP\n  priority 80\n  nopreempt'), () => own('state MASTER\n  priority 80')],
   },
-  'advert-differs': {
+  'advert-interval-mismatch': {
     speaks: [[() => own('priority 80\n  advert_int 2'), 'k.conf:5 advert_int 2']],
     silent: [() => own('priority 80\n  advert_int 1'), () => own('priority 80')],
   },
-  'adverts-refused': {
+  'adverts-rejected': {
     speaks: [
       [() => own('priority 80\n  virtual_router_id 2'), 'k.conf:5 virtual_router_id 2'],
       [() => own('priority 80\n  version 3'), 'k.conf:5 version 3'],
@@ -365,7 +365,7 @@ const CASES: Readonly<
     ],
     silent: [() => advised(pair({ service: ', health: { tcp: 500ms, every: 1s, retry: 0 }' }))],
   },
-  'conf-differs': {
+  'config-mismatch': {
     speaks: [
       [() => own('priority 110'), 'k.conf:4 priority 110'],
       [
@@ -453,20 +453,20 @@ const CASES: Readonly<
     ],
     silent: [() => real('DR', 80), () => real('NAT', 8080)],
   },
-  'checked-port': {
+  'health-port-zero': {
     speaks: [
       [() => checked('', 'connect_timeout 1'), 'k.conf:10 TCP_CHECK {'],
       [() => checked(' 0', 'connect_timeout 1 connect_port 80'), 'k.conf:10 TCP_CHECK {'],
     ],
     silent: [() => checked(' 80', 'connect_timeout 1'), () => checked('', 'connect_port 80')],
   },
-  'second-word': {
+  'multiple-keywords': {
     speaks: [
       [() => checked(' 80', 'connect_timeout 1 connect_port 80'), 'k.conf:11 connect_timeout 1 connect_port 80'],
     ],
     silent: [() => checked(' 80', 'connect_timeout 1\nconnect_port 80')],
   },
-  'unknown-word': {
+  'unknown-keyword': {
     speaks: [
       [
         () => own('priority 80', 'virtual_server 10.0.0.100 80 {\n  real_sever 10.0.0.3 80 {\n  }\n}\n'),
@@ -500,7 +500,7 @@ const CASES: Readonly<
       () => advised(nat().replace('reals: { rs: 1 }', 'reals: { lb: 1 }')),
     ],
   },
-  'route-around': {
+  'asymmetric-route': {
     speaks: [
       [() => advised(nat({ rs: 'lan: 172.16.0.3, routes: { default: 172.16.0.2 }' })), 'lab.yaml:7 172.16.0.2'],
       [() => advised(nat({ rs: 'lan: 172.16.0.3' })), 'lab.yaml:7 rs'],
@@ -516,7 +516,7 @@ const CASES: Readonly<
       () => advised(spread('nat, masquerade: true')),
     ],
   },
-  'quorum-unreached': {
+  'quorum-unreachable': {
     speaks: [
       [
         () =>
@@ -555,7 +555,7 @@ const CASES: Readonly<
         ),
     ],
   },
-  'sorry-unreached': {
+  'sorry-unreachable': {
     speaks: [[() => advised(excusing('ip addr del 10.0.0.100/32 dev lo')), 'lab.yaml:9 sorry']],
     silent: [
       () => advised(excusing('logger quorum lost')),
@@ -570,7 +570,7 @@ const CASES: Readonly<
       () => advised(stranding('').replace(', inhibit: true', '')),
     ],
   },
-  'silence-unnoticed': {
+  'dead-host-undetected': {
     speaks: [[() => advised(datagrams('udp: 1s')), 'lab.yaml:9 udp']],
     silent: [() => advised(datagrams('ping: 1s'))],
   },
@@ -594,7 +594,7 @@ const CASES: Readonly<
     ],
     silent: [() => advised(pool('sh', '{ rs1: 100, rs2: 100 }')), () => advised(pool('mh', '{ rs1: 300, rs2: 300 }'))],
   },
-  'few-connections': {
+  'ovf-low-weights': {
     speaks: [[() => advised(pool('ovf', '{ rs1: 1, rs2: 0 }')), 'lab.yaml:9 reals']],
     silent: [
       () => advised(pool('ovf', '{ rs1: 100, rs2: 0 }')),
@@ -602,7 +602,7 @@ const CASES: Readonly<
       () => advised(pool('ovf', '{ rs1: 0, rs2: 0 }')),
     ],
   },
-  'limit-closed': {
+  'limit-counts-inactive': {
     speaks: [[() => advised(pool('rr', '{ rs1: { weight: 1, limit: 1000 }, rs2: 1 }')), 'lab.yaml:9 rs1']],
     silent: [() => advised(pool('rr', '{ rs1: { weight: 1, limit: 1200 }, rs2: 1 }'))],
   },
@@ -658,7 +658,7 @@ const CASES: Readonly<
       () => own('priority 255\n  no_accept'),
     ],
   },
-  'vip-sends': {
+  'vip-as-source': {
     speaks: [
       [() => advised(...six('fd00::100/64')), 'k.conf:4 fd00::100/64'],
       [() => advised(...six('fd00::100 preferred_lft forever')), 'k.conf:4 fd00::100 preferred_lft forever'],
