@@ -114,7 +114,7 @@ async function anew({ name, path }) {
 
 /** Returns the result of the lab's test: which checks fail, or that none does. */
 async function verdict({ name }) {
-  const { code, stdout, stderr } = await lab('test', name, '--json', '--bail', '--again', '1');
+  const { code, stdout, stderr } = await lab('test', name, '--json', '--bail', '--retries', '1');
   let report;
   try {
     report = JSON.parse(stdout);

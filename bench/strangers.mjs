@@ -35,7 +35,7 @@ for (let number = Number(from); number <= Number(to); number++) {
 say(`${labs.length} labs are valid, of ${Number(to) - Number(from) + 1}`);
 for (const line of refused) say(`  ${line}`);
 if (labs.length === 0) process.exit(2);
-const { stdout, stderr } = lab('test', ...labs, '--again', '2', '--report', join(folder, 'report'));
+const { stdout, stderr } = lab('test', ...labs, '--retries', '2', '--report', join(folder, 'report'));
 say(stdout.split('\n').findLast((line) => line.includes(' passed')) ?? '');
 for (const path of labs) {
   const results = join(folder, 'report', path.slice(folder.length + 1), 'results.json');

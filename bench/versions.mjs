@@ -34,7 +34,7 @@ async function reportsWith(axis, listed) {
     `${axis}=${listed}`,
     '--timeout',
     '300s',
-    '--again',
+    '--retries',
     '1',
     '--json',
   ];

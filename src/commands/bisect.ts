@@ -19,7 +19,7 @@ export interface BisectOptions extends LabOptions {
   readonly check: string;
   readonly good: string;
   readonly bad: string;
-  readonly in?: string;
+  readonly repo?: string;
   /** Whether a merge stands for the commits that it brought. */
   readonly firstParent?: boolean;
   readonly timeout: number;
@@ -51,7 +51,7 @@ const UP = 'up';
 export async function bisect(argument: string, command: readonly string[], options: BisectOptions): Promise<number> {
   const lab = upTo(loadLab(argument, options), options.check); // its mistakes come first
   if (!runsOwn(lab)) throw new Failure('nothing-bisected', { lab: lab.name });
-  const repository = new Repository(resolve(options.in ?? '.'));
+  const repository = new Repository(resolve(options.repo ?? '.'));
   const trial = { argument, command, folder: repository.folder, options };
   return withSession({ quiet: true }, async (session) => {
     const images = new Set<string>();

@@ -16,7 +16,7 @@ export const bisect = verb({
     ),
     good: required('--good <revision>', 'a commit with which it passes'),
     bad: required('--bad <revision>', 'a later one with which it fails'),
-    in: text('--in <dir>', 'the program’s git repository (default: this folder)', 'folder'),
+    repo: text('--repo <dir>', 'the program’s git repository (default: this folder)', 'folder'),
     firstParent: given('--first-parent', 'of a merge, try the merge alone, and none of the commits that it brought'),
     ...flags,
     allowOutside: common.allowOutside(),
@@ -29,7 +29,7 @@ export const bisect = verb({
     'Exit codes: 0 the commit is found; 3 it is not; 2 wrong usage; 130 interrupted.',
   ],
   examples: [
-    'lab bisect vrrp --check failover.outage --good v2.2.8 --bad master --in ~/keepalived --keepalived ~/keepalived/bin/keepalived -- make -j4',
+    'lab bisect vrrp --check failover.outage --good v2.2.8 --bad master --repo ~/keepalived --keepalived ~/keepalived/bin/keepalived -- make -j4',
   ],
   run: async ({ lab, command }, options) => (await import('./bisect.ts')).bisect(lab, command, options),
 });

@@ -38,7 +38,7 @@ export async function doctorOf(argument: string, options: LabOptions & { json?: 
  * `lab doctor`: reports what this machine and its engine can do, and the reasons for what they cannot. Returns 3 if no
  * lab can run here, and throws the engine's refusal after the rest if it lets nobody run containers.
  */
-export async function doctor(options: { json?: boolean; again?: boolean; dpvs?: string }): Promise<number> {
+export async function doctor(options: { json?: boolean; refresh?: boolean; dpvs?: string }): Promise<number> {
   useBuild(options);
   const found = await withSession({ quiet: true }, async ({ engine }) => {
     const info = await engine.info();
@@ -55,7 +55,7 @@ export async function doctor(options: { json?: boolean; again?: boolean; dpvs?: 
         ...(missing !== undefined
           ? { usable: false, version: '', why: missing }
           : (await engine.hasImage(imageTag(imageWith(name, driver))))
-            ? await probeKernel(engine, name, driver, { again: options.again ?? false })
+            ? await probeKernel(engine, name, driver, { again: options.refresh ?? false })
             : { usable: false, version: '', why: 'not probed: its image is not built (`lab images build --all`)' }),
       });
     }

@@ -7,7 +7,7 @@ export const doctor = verb({
   arguments: { lab: maybe('[lab]', 'a lab: which kernel each of its nodes gets here, and why', 'lab') },
   flags: {
     json: common.json(),
-    again: given('--again', 'probe the kernels again'),
+    refresh: given('--refresh', 'probe the kernels again'),
     dpvs: common.dpvs(),
     kernel: choice('--kernel <kernel>', 'with a lab: kernel for the nodes that need their own', KERNEL_CHOICES),
   },

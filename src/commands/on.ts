@@ -230,12 +230,12 @@ function jobFor(wanted: readonly Wanted[], options: TestOptions): Job {
       return { argument, ...words, ...given };
     }),
   );
-  const { timeout, again, bail, grep } = options;
+  const { timeout, retries, bail, grep } = options;
   return {
     version: 1,
     id: newId(),
     tasks: longestFirst(tasks, durations(options.durations)),
-    how: { timeout, ...defined({ again, bail, grep: grep?.source }) },
+    how: { timeout, ...defined({ retries, bail, grep: grep?.source }) },
     ...(registry === undefined ? {} : { registry, pushed: recorded() }),
   };
 }

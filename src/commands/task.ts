@@ -19,7 +19,7 @@ import { loadLab, type Session, useBuild, withSession } from './session.ts';
 import { chosen } from './test-how.ts';
 
 /** What a process of a job can do. */
-const WORKS: readonly string[] = ['run', 'look', 'sweep'];
+const WORKS: readonly string[] = ['run', 'preflight', 'cleanup'];
 
 type Say = (message: Message) => void;
 
@@ -30,7 +30,7 @@ export async function task(work = 'run'): Promise<number> {
   const folder = mkdtempSync(join(tmpdir(), 'lvslab-task-'));
   try {
     useRegistry(job, folder);
-    if (work !== 'run') return await beside(job, work === 'look');
+    if (work !== 'run') return await beside(job, work === 'preflight');
     const captures = placeIn(process.env, machine());
     let code: number = EXIT.ok;
     for (const index of tasksOf(process.env, job.tasks.length))
@@ -114,7 +114,7 @@ interface One {
 /** Tests a lab under a name of its own; tells and returns everything under the lab’s own name. */
 async function testOne({ engine, signal }: Session, job: Job, one: One, say: Say): Promise<Tested> {
   const { argument, name: own, cell, ...options } = one.wanted;
-  const { timeout, again = 0, bail = false, grep } = job.how;
+  const { timeout, retries = 0, bail = false, grep } = job.how;
   useBuild(options);
   const emit = (event: Event) =>
     say({
@@ -130,7 +130,7 @@ async function testOne({ engine, signal }: Session, job: Job, one: One, say: Say
   );
   await ensureImages(engine, imagesBefore(lab), note);
   const run = { lab, runs, argument, report: one.report, keep: false, bail, bootDeadline: timeout };
-  const tested = await testUntilJudged(engine, run, again, emit, signal);
+  const tested = await testUntilJudged(engine, run, retries, emit, signal);
   return { ...tested, report: { ...tested.report, lab: own, ...(cell === undefined ? {} : { cell }) } };
 }
 

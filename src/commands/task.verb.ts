@@ -6,7 +6,7 @@ export const task = verb({
   arguments: {
     work: maybe(
       '[work]',
-      'run (default): test a lab; look: tell what this machine lacks; sweep: remove what the job left',
+      'run (default): test a lab; preflight: tell what this machine lacks; cleanup: remove what the job left',
     ),
   },
   flags: {},
@@ -18,6 +18,6 @@ export const task = verb({
     'It prints a line of JSON for each thing that happens; `lab report merge` makes a report of the outputs of all tasks.',
     'Exit codes: 0 if the task has a verdict, whatever it is; 2 or 3 if it has none, 130 if it was interrupted.',
   ],
-  examples: ['lab task', 'lab task look', 'lab task sweep'],
+  examples: ['lab task', 'lab task preflight', 'lab task cleanup'],
   run: async ({ work }) => (await import('./task.ts')).task(work),
 });

@@ -23,7 +23,7 @@ export interface TestOptions extends Omit<LabOptions, 'driver'>, Selection {
   readonly timeout: number;
   readonly all?: boolean;
   /** How many times a lab is re-run if a check was inconclusive because a node was stalled. */
-  readonly again?: number;
+  readonly retries?: number;
   /** How many labs run at once; if absent, as many as CPUs and memory allow. */
   readonly jobs?: number;
   /** The file to which a summary in Markdown is appended. */
@@ -49,11 +49,11 @@ export interface TestOptions extends Omit<LabOptions, 'driver'>, Selection {
 }
 
 /** Returns how often each lab is tested. */
-export function repeatsOf({ repeat, untilFailure, again }: TestOptions): Repeats {
+export function repeatsOf({ repeat, untilFailure, retries }: TestOptions): Repeats {
   return {
     times: repeat ?? (untilFailure ? Number.POSITIVE_INFINITY : 1),
     untilFailure: untilFailure ?? false,
-    again: again ?? 0,
+    again: retries ?? 0,
   };
 }
 

@@ -34,8 +34,8 @@ export const test = verb({
     ),
     keep: given('--keep', 'leave the lab running afterwards'),
     bail: given('--bail', 'stop a lab’s test after the first step with a failed check'),
-    again: count(
-      '--again <n>',
+    retries: count(
+      '--retries <n>',
       're-run a lab, at most n times, if nothing failed and a check was inconclusive because a node was stalled',
     ),
     grep: pattern(

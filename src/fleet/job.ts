@@ -30,7 +30,7 @@ const job = z.object({
   /** How each lab is tested, as the flags of `lab test` say. */
   how: z.object({
     timeout: z.number(),
-    again: z.number().exactOptional(),
+    retries: z.number().exactOptional(),
     bail: z.boolean().exactOptional(),
     grep: z.string().exactOptional(),
   }),

@@ -122,7 +122,11 @@ export function sweepPod({ metadata, spec }: IndexedJob, machine: string, number
     ...{ apiVersion: 'v1', kind: 'Pod' },
     metadata: { name: `${metadata.name}-sweep-${number}`, labels: metadata.labels },
     // The Secret of the job's captures is gone with the job, and without it the pod would never begin.
-    spec: { ...pod, nodeName: machine, containers: [{ ...task, args: ['task', 'sweep'], resources: {}, envFrom: [] }] },
+    spec: {
+      ...pod,
+      nodeName: machine,
+      containers: [{ ...task, args: ['task', 'cleanup'], resources: {}, envFrom: [] }],
+    },
   };
 }
 

@@ -314,7 +314,7 @@ export class KubernetesRun implements Run {
     const bad = (await this.#cluster.list<Pod>('pods', this.#label)).filter((p) => p.status.phase !== 'Succeeded');
     for (const { pod } of all) await this.#cluster.remove('pods', pod.metadata.name);
     return [
-      ...bad.map((p) => `${machineOf(p)}: labs of the job may be left: \`lab task sweep\` failed there`),
+      ...bad.map((p) => `${machineOf(p)}: labs of the job may be left: \`lab task cleanup\` failed there`),
       ...(await this.#gone()),
     ];
   }

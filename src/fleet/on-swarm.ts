@@ -98,14 +98,14 @@ export class SwarmRun implements Run {
   async look(signal: AbortSignal): Promise<readonly SwarmNode[]> {
     const ready = (await this.#swarm.nodes()).filter((n) => n.ready);
     const alive = [...new Set((await this.#swarm.jobs(JOB_LABEL)).map((j) => j.labels[JOB_LABEL] ?? ''))];
-    const troubles = await this.#onEach('look', { LAB_ALIVE: alive.join(',') }, ready, signal);
+    const troubles = await this.#onEach('preflight', { LAB_ALIVE: alive.join(',') }, ready, signal);
     if (troubles.length > 0) throw new Failure('machines-lack', { troubles, image: this.#image });
     return ready;
   }
 
   /** Runs a command of the job once on each machine; returns what is wrong, a line for each machine with trouble. */
   async #onEach(
-    does: 'look' | 'sweep',
+    does: 'preflight' | 'cleanup',
     env: Record<string, string>,
     nodes: readonly SwarmNode[],
     signal: AbortSignal,
@@ -323,7 +323,7 @@ export class SwarmRun implements Run {
     const troubles = await this.#remove([...this.#services.keys()]).finally(() => this.#forget());
     if (!brokenOff && this.#lost.size === 0) return troubles;
     const ready = (await this.#swarm.nodes()).filter((n) => n.ready);
-    return [...troubles, ...(await this.#onEach('sweep', {}, ready, AbortSignal.timeout(LOOK_MS)))];
+    return [...troubles, ...(await this.#onEach('cleanup', {}, ready, AbortSignal.timeout(LOOK_MS)))];
   }
 
   async #forget(): Promise<void> {

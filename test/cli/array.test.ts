@@ -38,9 +38,9 @@ describe('lab test --on array', () => {
   it('prints a job with a task for each lab, the longest first', async () => {
     const durations = join(folder, 'durations.json');
     writeFileSync(durations, JSON.stringify({ 'dr-one-arm': 5, 'tun-one-arm': 50, 'nat-one-arm': 20 }));
-    const job = await jobOf('dr-one-arm', 'nat-one-arm', 'tun-one-arm', '--durations', durations, '--again', '2');
+    const job = await jobOf('dr-one-arm', 'nat-one-arm', 'tun-one-arm', '--durations', durations, '--retries', '2');
     expect(job.tasks.map((t) => t.name)).toEqual(['tun-one-arm', 'nat-one-arm', 'dr-one-arm']);
-    expect(job.how).toEqual({ timeout: 60_000, again: 2 });
+    expect(job.how).toEqual({ timeout: 60_000, retries: 2 });
   });
 
   it('has a task for each lab with each combination of a matrix', async () => {
@@ -113,8 +113,8 @@ describe('lab task', () => {
   });
 
   it('knows what it can do', async () => {
-    const { code, stderr } = await lab(['task', 'sweeep'], { env: { LAB_JOB: job } });
-    expect([code, stderr]).toEqual([2, expect.stringMatching(/there is no work "sweeep".*did you mean "sweep"/)]);
+    const { code, stderr } = await lab(['task', 'cleanupp'], { env: { LAB_JOB: job } });
+    expect([code, stderr]).toEqual([2, expect.stringMatching(/there is no work "cleanupp".*did you mean "cleanup"/)]);
   });
 
   it('prints why it has no verdict, too: nobody may wait for it for ever', async () => {

@@ -71,6 +71,6 @@ it('a task that is told to end takes its lab down; what a killed one left is swe
       expect(stdout).toContain('interrupted');
     }
   }
-  const swept = await lab(['task', 'sweep'], { env });
+  const swept = await lab(['task', 'cleanup'], { env });
   expect([swept.code, await mine(id)]).toEqual([0, []]);
 });

@@ -41,7 +41,7 @@ it('the commit with which a check begins to fail is found; one that cannot be bu
   writeFileSync(join(folder, 'right'), program);
   writeFileSync(join(folder, 'wrong'), wrong);
   const own = join(repository, 'keepalived');
-  const args = ['--check', 'expect.responds', '--good', 'HEAD~5', '--in', repository, '--keepalived', own];
+  const args = ['--check', 'expect.responds', '--good', 'HEAD~5', '--repo', repository, '--keepalived', own];
 
   const { code, stdout } = await lab(['bisect', file, ...args, '--bad', 'main', '--', 'sh', 'build.sh']);
   expect([code, stdout]).toEqual([3, expect.stringMatching(/is among those that were skipped\n$/)]);

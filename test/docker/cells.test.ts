@@ -8,7 +8,7 @@ import { leavesNothing } from './state.ts';
 const NAME = 'cells';
 const folder = leavesNothing(NAME, (name) => name.startsWith(`${NAME}-`));
 const file = writeLab(folder, { ...fnatFile(), lab: NAME, scenario: [{ contract: 'web' }] });
-const MATRIX = ['--matrix', 'kernel=uml,qemu', '--timeout', '300s', '--again', '2'];
+const MATRIX = ['--matrix', 'kernel=uml,qemu', '--timeout', '300s', '--retries', '2'];
 
 it('a lab is tested with every combination; JSON, JUnit and the page tell them apart', async () => {
   const report = join(folder, 'report');
@@ -27,7 +27,7 @@ it('a lab is tested with every combination; JSON, JUnit and the page tell them a
 
 it('a combination that cannot run is told, and the others run', async () => {
   const none = join(folder, 'none');
-  const { code, stdout } = await lab(['test', file, '--matrix', `keepalived=${none},image`, '--again', '2']);
+  const { code, stdout } = await lab(['test', file, '--matrix', `keepalived=${none},image`, '--retries', '2']);
   expect([code, stdout]).toEqual([3, expect.stringMatching(/^pass +keepalived=image +cells-2 +\d+ passed, 0 failed/m)]);
   expect(stdout).toMatch(new RegExp(`keepalived=${none} +cells-1 .*which does not exist`));
 }, 300_000);

@@ -196,7 +196,7 @@ describe.skipIf(missing !== undefined)('a director with DPVS that is broken', ()
   });
 
   it('passes again when it is mended', async () => {
-    await labOk(['test', NAME, '--again', '2', '--report', mkdtempSync(join(folder, 'c-'))]);
+    await labOk(['test', NAME, '--retries', '2', '--report', mkdtempSync(join(folder, 'c-'))]);
   });
 });
 

@@ -94,7 +94,7 @@ describe.skipIf(missing !== undefined)(`a build of DPVS in an image (${missing ?
     await labOk(['up', 'fnat-two-arm', ...args]);
     const libraries = await labOk(['exec', NAME, 'lb', '--', 'ldd', '/opt/dpvs/bin/dpvs']);
     expect(libraries.stdout).toContain('/opt/dpvs/lib/libjanssoq.so.4');
-    await labOk(['test', NAME, '--again', '2']);
+    await labOk(['test', NAME, '--retries', '2']);
     await labOk(['down', NAME]);
   });
 

@@ -94,6 +94,6 @@ describe.skipIf(missing !== undefined)(`SNAT by keepalived (${missing ?? 'a buil
   });
 
   it('passes again when it is mended', async () => {
-    await labOk(['test', CHANGED, '--again', '2', '--report', report()]);
+    await labOk(['test', CHANGED, '--retries', '2', '--report', report()]);
   });
 });

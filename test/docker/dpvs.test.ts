@@ -24,7 +24,7 @@ describe.skipIf(missing !== undefined)(`labs of kernel LVS, with DPVS (${missing
   let stderr = '';
   beforeAll(async () => {
     const tested = await lab([
-      ...['test', ...DPVS_LABS, '--driver', 'dpvs', '--again', '2', '--json'],
+      ...['test', ...DPVS_LABS, '--driver', 'dpvs', '--retries', '2', '--json'],
       ...['--report', join(folder, 'labs')],
     ]);
     stderr = tested.stderr;

@@ -39,7 +39,7 @@ describe('faults by hand', () => {
     expect(healed).toMatch(/frames of rs1 on lan no longer lost\n.*lb1 started again\n$/);
     expect((await labOk(['fault', 'hand'])).stdout).toBe('no active faults\n');
     expect((await labOk(['inspect', 'hand'])).stdout).not.toContain('active:');
-    await labOk(['test', 'hand', '--again', '2']);
+    await labOk(['test', 'hand', '--retries', '2']);
   });
 
   it('that cannot be are refused, and nothing is done', async () => {
@@ -170,14 +170,14 @@ describe('commands of one lane', () => {
   });
 });
 
-describe('lab test --again', () => {
+describe('lab test --retries', () => {
   it('tests a lab once more where a node stood still, and not where a check failed', async () => {
     // What must hold at once may be broken by a stall.
     const command = 'sleep 2; false';
     const scenario = [{ check: { run: { on: 'client', do: command, within: '0s' } } }];
     const path = writeLab(folder, { ...fnatFile(), lab: 'still', scenario });
     const report = join(folder, 'still-report');
-    const { child, done } = startLab(['test', path, '--again', '5', '--report', report], { env: TELLS_COMMANDS });
+    const { child, done } = startLab(['test', path, '--retries', '5', '--report', report], { env: TELLS_COMMANDS });
     let pause: Promise<void> | undefined;
     eachCommand(child, (begun) => {
       if (begun.includes(command))

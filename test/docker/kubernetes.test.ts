@@ -130,7 +130,7 @@ describe.skipIf(missing !== undefined)(`lab test --on kubernetes${missing ? ` ($
 
   it('has a verdict for each lab, of engines in their own pods', async () => {
     const report = join(folder, 'report');
-    const words = ['test', 'dr-one-arm', 'dpvs-workers', '--on', 'kubernetes', '--again', '2', '--report', report];
+    const words = ['test', 'dr-one-arm', 'dpvs-workers', '--on', 'kubernetes', '--retries', '2', '--report', report];
     const { code, stdout, stderr } = await lab(words, { env });
     const reports = JSON.parse(readFileSync(join(report, 'results.json'), 'utf8')) as Report[];
     expect(
@@ -145,7 +145,7 @@ describe.skipIf(missing !== undefined)(`lab test --on kubernetes${missing ? ` ($
   }, 300_000);
 
   it('is taken up with --attach when its caller is gone, with the engine of the node', async () => {
-    const words = ['--on', 'kubernetes', '--engine', 'socket', '--again', '2'];
+    const words = ['--on', 'kubernetes', '--engine', 'socket', '--retries', '2'];
     const { child, done } = startLab(['test', 'dr-one-arm', ...words], { env });
     await aLab();
     child.kill('SIGKILL');
@@ -169,7 +169,7 @@ describe.skipIf(missing !== undefined)(`lab test --on kubernetes${missing ? ` ($
     const dies = startMachine('join');
     stops.push(dies);
     await shows(/^machine2 +Ready/m, 'get', 'nodes');
-    const { done } = startLab(['test', 'dr-one-arm', 'nat-one-arm', '--on', 'kubernetes', '--again', '2'], { env });
+    const { done } = startLab(['test', 'dr-one-arm', 'nat-one-arm', '--on', 'kubernetes', '--retries', '2'], { env });
     await shows(
       /^machine2 +true$/m,
       'get',

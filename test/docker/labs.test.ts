@@ -25,7 +25,7 @@ beforeAll(async () => {
   const { code, stdout, stderr } = await lab([
     'test',
     '--all',
-    '--again',
+    '--retries',
     '2',
     '--timeout',
     '5m',

@@ -32,7 +32,7 @@ beforeAll(async () => {
   const { stdout, stderr } = await lab([
     'test',
     ...files,
-    '--again',
+    '--retries',
     '2',
     '--json',
     '--report',

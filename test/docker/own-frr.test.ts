@@ -51,7 +51,7 @@ describe('an FRR of the user', () => {
     await labOk(['up', file({ builds: { frr: './mine' } })]);
     const { stdout } = await labOk(['exec', 'own-frr', 'lb1', '--', 'tail', '-c', '18', '/usr/lib/frr/ospfd']);
     expect(stdout).toBe('built a minute ago');
-    await labOk(['test', 'own-frr', '--again', '2']);
+    await labOk(['test', 'own-frr', '--retries', '2']);
     await labOk(['down', 'own-frr']);
   });
 

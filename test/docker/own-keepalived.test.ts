@@ -34,7 +34,7 @@ function written(name: string, content: Buffer): string {
 describe('a keepalived of the user', () => {
   it('runs in the directors, and the report says so', async () => {
     const own = written('mine', Buffer.concat([program, Buffer.from('built a minute ago')]));
-    const { stdout } = await labOk(['test', file('own-keepalived'), '--keepalived', own, '--again', '2', '--json']);
+    const { stdout } = await labOk(['test', file('own-keepalived'), '--keepalived', own, '--retries', '2', '--json']);
     const { nodes } = JSON.parse(stdout) as { nodes: { name: string; driver?: string }[] };
     expect(nodes.find((n) => n.name === 'lb')?.driver).toMatch(/^kernel LVS, Keepalived v\d/);
   });

@@ -45,7 +45,7 @@ it('a kernel of the user, in a folder as it is built, runs in the nodes, and the
     own,
     '--timeout',
     '300s',
-    '--again',
+    '--retries',
     '2',
     '--keep',
     '--json',

@@ -17,7 +17,7 @@ async function tested(before: readonly unknown[]): Promise<readonly string[]> {
     lab: NAME,
     scenario: [...before, { fault: { inject: 'kill:lb1', service: 'stays' } }],
   });
-  const { stdout, stderr } = await lab(['test', path, '--again', '2', '--json']);
+  const { stdout, stderr } = await lab(['test', path, '--retries', '2', '--json']);
   const { results } = JSON.parse(stdout || '{"results":[]}') as {
     results: { id: string; subject: string; step: string; verdict: string; seen: string }[];
   };

@@ -34,7 +34,16 @@ function readReport(path: string): Report {
 describe('lab test fnat-keepalived', () => {
   it('proves the contract, the health check and the failover, and keeps the evidence', async () => {
     const report = join(folder, 'report');
-    const { stdout } = await labOk(['test', 'fnat-keepalived', '--name', 'slice', '--again', '2', '--report', report]);
+    const { stdout } = await labOk([
+      'test',
+      'fnat-keepalived',
+      '--name',
+      'slice',
+      '--retries',
+      '2',
+      '--report',
+      report,
+    ]);
     const all = checksOf('labs/fnat-keepalived/lab.yaml');
     expect(stdout).toContain(`slice: ${all} passed, 0 failed`);
     expect(await containersOf('slice')).toEqual([]);
@@ -66,7 +75,7 @@ describe('lab test fnat-keepalived', () => {
   it('two copies at once pass at once', async () => {
     const outcomes = await Promise.all(
       ['left', 'right'].map((name) =>
-        lab(['test', 'fnat-keepalived', '--name', name, '--again', '2', '--report', join(folder, name)]),
+        lab(['test', 'fnat-keepalived', '--name', name, '--retries', '2', '--report', join(folder, name)]),
       ),
     );
     expect(outcomes.map((o) => [o.code, o.code === 0 ? '' : o.stdout])).toEqual([
@@ -208,7 +217,7 @@ describe('a running lab', () => {
   });
 
   it('is tested as it runs, without its file', async () => {
-    const { stdout } = await labOk(['test', 'slice', '--again', '2', '--report', join(folder, 'again')], elsewhere);
+    const { stdout } = await labOk(['test', 'slice', '--retries', '2', '--report', join(folder, 'again')], elsewhere);
     expect(stdout).toMatch(/slice: \d+ passed, 0 failed/);
     expect(await containersOf('slice')).toHaveLength(6);
   });
@@ -274,7 +283,7 @@ describe('client and real server with kernels of their own, and several LIPs', (
     Object.assign(file.nodes['lb1'] ?? {}, { lips: ['192.168.100.200', '192.168.100.202', '192.168.100.210'] });
     const path = writeLab(folder, { ...file, lab: 'slice', scenario: [{ contract: 'web' }] });
     const report = join(folder, 'kernels');
-    expect((await labOk(['test', path, '--again', '2', '--report', report])).stdout).toContain(
+    expect((await labOk(['test', path, '--retries', '2', '--report', report])).stdout).toContain(
       `slice: ${checksOf(path)} passed, 0 failed`,
     );
     expect(readReport(report).nodes.map((n) => n.kernel)).toEqual(['uml', 'uml', 'uml', 'host', 'uml']);

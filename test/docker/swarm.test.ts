@@ -29,7 +29,7 @@ const QUICK = [
 const socket = (i: number) => join(bed, String(i), 'run', 'docker.sock');
 const engine = (i: number) => new Docker({ socketPath: socket(i) });
 /** One task on each machine: they share the processors of this one. */
-const HOW = ['--on', 'swarm', '-j', String(COUNT), '--again', '2'];
+const HOW = ['--on', 'swarm', '-j', String(COUNT), '--retries', '2'];
 const env = { DOCKER_HOST: `unix://${socket(1)}`, LAB_REGISTRY: '', LAB_PUSHED: join(folder, 'pushed.json') };
 let registry: Awaited<ReturnType<typeof startRegistry>> | undefined;
 const bedScript = (...args: string[]) =>

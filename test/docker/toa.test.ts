@@ -43,7 +43,7 @@ describe('real servers that read TOA', () => {
   afterAll(() => labOk(['down', NAME]).then(() => undefined));
 
   it('keep the contract behind a director that writes none, and say so', async () => {
-    expect(await lab(['test', path, '--again', '2'])).toMatchObject({ code: 0 });
+    expect(await lab(['test', path, '--retries', '2'])).toMatchObject({ code: 0 });
     expect(await asked()).toMatch(
       /^Your ip:port : (192\.168\.100\.200:\d+)\nremote_addr : \1\ntoa_remote_addr : none\nI am rs[12], asked at 192\.168\.100\.[23]:80\n$/,
     );

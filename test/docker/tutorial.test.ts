@@ -25,7 +25,7 @@ const SEEN = [
 /** On a busy machine a node may be stalled: `test` then tries again, and `measure` says so. */
 const BUSY = `lab() {
   case $1 in
-    test) command lab "$@" --again 2 ;;
+    test) command lab "$@" --retries 2 ;;
     measure) command lab "$@" || [ $? = 3 ] ;;
     *) command lab "$@" ;;
   esac

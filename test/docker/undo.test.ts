@@ -127,7 +127,7 @@ describe('a step', () => {
       await labOk(['up', writeLab(folder, file), '--no-wait']);
       for (const patterns of places)
         for (const signal of ['SIGINT', 'SIGKILL'] as const) await undone(name, ['test', name], signal, patterns);
-      await labOk(['test', name, '--again', '2']);
+      await labOk(['test', name, '--retries', '2']);
       await labOk(['down', name]);
     },
     600_000,
@@ -177,7 +177,7 @@ describe('a fault', () => {
           / date | ask |LAB_CHANGE/,
         ]);
       }
-      await labOk(['test', NAME, '--again', '2']);
+      await labOk(['test', NAME, '--retries', '2']);
       // Each may leave a server of commands that ends by itself.
     },
     FAULTS.length * (10_000 + ENDING_MS),

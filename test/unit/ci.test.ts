@@ -49,7 +49,7 @@ describe('action.yml', () => {
   it.each([
     [{}, ['test', '--all', '--report', 'report']],
     [{ LABS: './labs/a b', SHARD: '2/8' }, ['test', './labs/a', 'b', '--report', 'report', '--shard', '2/8']],
-    [{ LABS: 'a\nb', ARGS: '--again 2' }, ['test', 'a', 'b', '--report', 'report', '--again', '2']],
+    [{ LABS: 'a\nb', ARGS: '--retries 2' }, ['test', 'a', 'b', '--report', 'report', '--retries', '2']],
     [{ LABS: '$(id) `id`;id' }, ['test', '$(id)', '`id`;id', '--report', 'report']],
   ])('with %j calls lab with its arguments', (env, expected) => {
     const given = { LABS: '', SHARD: '', ARGS: '', REPORT: 'report', ACTION: folder, ...env };
