@@ -18,7 +18,7 @@ segments: { lan: 10.0.0.0/16 }
 nodes:
 ${nodes.join('\n')}
 scenario:
-  - run: { on: n0, do: "ping -c 1 -W 2 10.0.0.2", prints: 1 received }
+  - run: { on: n0, command: "ping -c 1 -W 2 10.0.0.2", matches: 1 received }
 `;
 }
 

@@ -45,7 +45,7 @@ nodes:
   rs2: { kind: realserver, lan: 10.9.0.4 }
 ${CLIENTS.join('')}services:
   web:
-    { vip: 10.9.0.10, port: 80, mode: fnat, scheduler: rr, reals: { rs1: 1, rs2: 1 }, health: { tcp: 1s, every: 1s, inhibit: true } }
+    { vip: 10.9.0.10, port: 80, mode: fnat, scheduler: rr, reals: { rs1: 1, rs2: 1 }, health: { tcp: 1s, interval: 1s, inhibit: true } }
 vrrp:
   VI_1: { on: lan, id: 1, advert: 1s, priorities: { lb1: 100, lb2: 80 }, addresses: [web] }`;
 const SMALL = `segments: { lan: 10.9.0.0/24 }

@@ -45,7 +45,7 @@ const WORDS = {
     usage('--matrix kernel=VERSION and --matrix qemu both name versions of the kernel', 'use one of the two'),
   'name-for-several': () => usage('--name is for one lab', 'several labs cannot share one name'),
   'no-repository': (f: { folder: string; said: string }) =>
-    usage(`${f.folder} is no git repository: ${f.said}`, 'name the repository of the program with --in'),
+    usage(`${f.folder} is no git repository: ${f.said}`, 'name the repository of the program with --repo'),
   'repository-changed': (f: { folder: string; files: readonly string[] }) =>
     usage(
       `${f.folder} has changes: ${f.files.map((file) => file.trim()).join(', ')}`,

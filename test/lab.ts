@@ -83,7 +83,7 @@ export function fnatFile(): LabFile {
 
 /** Returns a lab without the steps that need a file beside it: outputs of documents. */
 export function withoutFiles(file: LabFile): LabFile {
-  const shows = (step: unknown) => typeof step === 'object' && 'shows' in ((step as { check?: object }).check ?? {});
+  const shows = (step: unknown) => typeof step === 'object' && 'output' in ((step as { check?: object }).check ?? {});
   return { ...file, scenario: (file.scenario ?? []).filter((step) => !shows(step)) };
 }
 

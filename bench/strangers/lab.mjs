@@ -125,7 +125,7 @@ function labOf(chance, number) {
 
 /** Announces services by OSPF or BGP on the segment that the directors share with the router. */
 function announcedBy(chance, addresses) {
-  const domain = { on: ['lan'], addresses, ...chance.maybe(50, () => ({ bfd: { every: '300ms', misses: 3 } })) };
+  const domain = { on: ['lan'], addresses, ...chance.maybe(50, () => ({ bfd: { interval: '300ms', multiplier: 3 } })) };
   const scenario = [
     ...addresses.map((contract) => ({ contract })),
     { fault: { inject: chance.of(['kill:lb1', 'withdraw:lb1', 'drain:lb1', 'pause:lb1']), service: addresses[0] } },
@@ -184,19 +184,19 @@ function serviceOf(chance, { mode, modes, reals, six, mark }) {
 
 function healthOf(chance, { protocol, six, port }) {
   const every = chance.of(['500ms', '1s', '2s']);
-  if (protocol === 'sctp') return { misc: 'ask -p {address} {port}', every };
-  if (port === 53 && chance.percent(50)) return { dns: { name: 'www.lab' }, every };
+  if (protocol === 'sctp') return { misc: 'ask -p {address} {port}', interval: every };
+  if (port === 53 && chance.percent(50)) return { dns: { name: 'www.lab' }, interval: every };
   const url = `http://${six ? '[{address}]' : '{address}'}:{port}/`;
   return chance.of([
-    { ping: '1s', every },
+    { ping: '1s', interval: every },
     ...(protocol === 'udp'
-      ? [{ udp: '1s', every }]
+      ? [{ udp: '1s', interval: every }]
       : [
-          { tcp: '1s', every },
-          { tcp: '1s', every, inhibit: true },
-          { http: '/', every },
-          { http: { path: '/', host: 'www.example.com', status: 200 }, every },
-          { misc: `curl -s -g -m 1 -o /dev/null ${url}`, every },
+          { tcp: '1s', interval: every },
+          { tcp: '1s', interval: every, inhibit: true },
+          { http: '/', interval: every },
+          { http: { path: '/', host: 'www.example.com', status: 200 }, interval: every },
+          { misc: `curl -s -g -m 1 -o /dev/null ${url}`, interval: every },
         ]),
   ]);
 }

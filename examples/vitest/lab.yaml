@@ -18,7 +18,7 @@ services:
     mode: dr
     scheduler: rr
     reals: { rs1: 1, rs2: 1 }
-    health: { tcp: 1s, every: 1s }
+    health: { tcp: 1s, interval: 1s }
 
 vrrp:
   VI_1:

@@ -8,24 +8,24 @@ nodes:
   rs2: { <<: *rs, lan: 10.20.0.3 }
 services:
   # https, because the real servers serve 443 as tls
-  tls:   { vip: 10.20.0.100, port: 443, mode: dr, reals: &both { rs1: 1, rs2: 1 }, health: { ssl: /, timeout: 1s, every: 1s } }
+  tls:   { vip: 10.20.0.100, port: 443, mode: dr, reals: &both { rs1: 1, rs2: 1 }, health: { ssl: /, timeout: 1s, interval: 1s } }
   # the virtual host for which the checker asks
   shop:
     vip: 10.20.0.100
     port: 80
     mode: dr
     reals: *both
-    health: { http: { path: /healthz, host: shop.example.com, status: 200 }, timeout: 1s, every: 1s }
+    health: { http: { path: /healthz, host: shop.example.com, status: 200 }, timeout: 1s, interval: 1s }
   # dns, by datagrams and by connections
-  names: { vip: 10.20.0.53, port: 53, protocol: udp, mode: dr, reals: *both, health: { dns: { name: www.lab }, timeout: 1s, every: 1s } }
-  zones: { vip: 10.20.0.53, port: 53, mode: dr, reals: *both, health: { ping: 1s, every: 1s } }
+  names: { vip: 10.20.0.53, port: 53, protocol: udp, mode: dr, reals: *both, health: { dns: { name: www.lab }, timeout: 1s, interval: 1s } }
+  zones: { vip: 10.20.0.53, port: 53, mode: dr, reals: *both, health: { ping: 1s, interval: 1s } }
   # datagrams that nobody answers
-  logs: { vip: 10.20.0.54, port: 514, protocol: udp, app: syslog, mode: dr, reals: *both, health: { ping: 1s, every: 1s } }
+  logs: { vip: 10.20.0.54, port: 514, protocol: udp, app: syslog, mode: dr, reals: *both, health: { ping: 1s, interval: 1s } }
 scenario:
   - contract: tls
-  - run: { on: client, do: 'curl -sk -m 3 https://10.20.0.100/', prints: I am rs }
+  - run: { on: client, command: 'curl -sk -m 3 https://10.20.0.100/', matches: I am rs }
   # one connection for many requests at once: all of them reach one real server
-  - run: { on: client, do: "curl -sk --http2 -m 3 -o /dev/null -w '%{http_version}' https://10.20.0.100/", prints: '^2$' }
+  - run: { on: client, command: "curl -sk --http2 -m 3 -o /dev/null -w '%{http_version}' https://10.20.0.100/", matches: '^2$' }
   - contract: shop
   - contract: names
   - contract: zones

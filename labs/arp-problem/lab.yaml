@@ -16,9 +16,9 @@ nodes:
       - { on: lan, address: 192.168.18.3 }
 
 scenario:
-  - arp: { of: 192.168.18.1, from: client, replies: 3 }
+  - arp: { address: 192.168.18.1, from: client, replies: 3 }
   - run:
       on: pc
-      do: sysctl -w net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.all.arp_announce=2
+      command: sysctl -w net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.all.arp_announce=2
       title: arp_ignore=1 and arp_announce=2 are set
-  - arp: { of: 192.168.18.1, from: client, replies: 1 }
+  - arp: { address: 192.168.18.1, from: client, replies: 1 }

@@ -21,7 +21,7 @@ services:
     port: 80
     mode: dr
     reals: { rs1: { weight: 1, limit: { upper: 60, lower: 50 } }, rs2: 1 }
-    health: { tcp: 1s, every: 1s }
+    health: { tcp: 1s, interval: 1s }
   # both are full: who comes then gets no answer
   full:
     vip: 192.168.100.101
@@ -29,7 +29,7 @@ services:
     mode: dr
     scheduler: wlc
     reals: { rs1: { weight: 1, limit: 80 }, rs2: { weight: 1, limit: 60 } }
-    health: { tcp: 1s, every: 1s }
+    health: { tcp: 1s, interval: 1s }
   # a client stays with its real server, unless that one takes no more
   sticky:
     vip: 192.168.100.102
@@ -38,7 +38,7 @@ services:
     scheduler: sh
     fallback: true
     reals: { rs1: 1, rs2: 1 }
-    health: { tcp: 1s, every: 1s }
+    health: { tcp: 1s, interval: 1s }
 
 scenario:
   - contract: web

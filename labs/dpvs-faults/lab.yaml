@@ -20,7 +20,7 @@ services:
     mode: fnat
     scheduler: rr
     reals: { rs1: 100, rs2: 100 }
-    health: { tcp: 3s, every: 3s, retry: 2, inhibit: true }
+    health: { tcp: 3s, interval: 3s, retry: 2, inhibit: true }
 
 vrrp:
   VI_1:
@@ -31,7 +31,7 @@ vrrp:
     priorities: { lb1: 100, lb2: 80 }
     addresses: [web]
 
-advice:
+lint_ignore:
   slow-health: the document’s own health check
 
 scenario:

@@ -32,30 +32,30 @@ scenario:
   - contract: app
   - run:
       on: lb
-      do: ipvsadm -G
+      command: ipvsadm -G
       title: each service has LIPs of its own
-      prints: '10\.0\.0\.100:80 +1 *\n +192\.168\.100\.200 '
+      matches: '10\.0\.0\.100:80 +1 *\n +192\.168\.100\.200 '
   - run:
       on: client
-      do: for i in $(seq 20); do curl -s -m 2 http://10.0.0.100:80; done | grep -o '192\.168\.100\.20[0-2]' | sort -u
+      command: for i in $(seq 20); do curl -s -m 2 http://10.0.0.100:80; done | grep -o '192\.168\.100\.20[0-2]' | sort -u
       title: connections to the service with one LIP come from it
-      prints: '^192\.168\.100\.200$'
+      matches: '^192\.168\.100\.200$'
   - run:
       on: client
-      do: for i in $(seq 20); do curl -s -m 2 http://10.0.0.100:8080; done | grep -o '192\.168\.100\.20[0-2]' | sort -u
+      command: for i in $(seq 20); do curl -s -m 2 http://10.0.0.100:8080; done | grep -o '192\.168\.100\.20[0-2]' | sort -u
       title: connections to the service with two LIPs come from both
-      prints: '^192\.168\.100\.201\n192\.168\.100\.202$'
+      matches: '^192\.168\.100\.201\n192\.168\.100\.202$'
     covers: one-laddr
   - run:
       on: lb
-      do: ipvsadm --del-laddr -z 192.168.100.202 -t 10.0.0.100:8080 -F dpdk0
+      command: ipvsadm --del-laddr -z 192.168.100.202 -t 10.0.0.100:8080 -F dpdk0
       title: one LIP is taken away
   - run:
       on: client
-      do: for i in $(seq 20); do curl -s -m 2 http://10.0.0.100:8080; done | grep -o '192\.168\.100\.20[0-2]' | sort | uniq -c
+      command: for i in $(seq 20); do curl -s -m 2 http://10.0.0.100:8080; done | grep -o '192\.168\.100\.20[0-2]' | sort | uniq -c
       title: all connections are answered, and come from the other LIP
-      prints: '^ +20 192\.168\.100\.201$'
+      matches: '^ +20 192\.168\.100\.201$'
   - run:
       on: lb
-      do: ipvsadm --add-laddr -z 192.168.100.202 -t 10.0.0.100:8080 -F dpdk0
+      command: ipvsadm --add-laddr -z 192.168.100.202 -t 10.0.0.100:8080 -F dpdk0
       title: the LIP is added again

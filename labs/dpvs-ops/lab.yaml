@@ -20,22 +20,22 @@ scenario:
   - contract: dgram
   - run:
       on: lb
-      do: ipvsadm -E -u 10.0.0.100:6000 -s rr -o && ipvsadm -Z && ipvsadm -ln
+      command: ipvsadm -E -u 10.0.0.100:6000 -s rr -o && ipvsadm -Z && ipvsadm -ln
       title: DPVS takes one-packet scheduling, and lists it
-      prints: '^UDP  10\.0\.0\.100:6000 rr ops'
+      matches: '^UDP  10\.0\.0\.100:6000 rr ops'
   - run:
       on: client
-      do: ask -u -n 3 10.0.0.100 6000 | grep -c '"status":0'
+      command: ask -u -n 3 10.0.0.100 6000 | grep -c '"status":0'
       title: no datagram is answered
-      prints: '^3$'
+      matches: '^3$'
   - run:
       on: lb
-      do: ipvsadm -ln --stats
+      command: ipvsadm -ln --stats
       title: the datagrams went to the real servers, and no answer came back through DPVS
-      prints: '^UDP  10\.0\.0\.100:6000 +3 +3 +0 +\d+ +0'
+      matches: '^UDP  10\.0\.0\.100:6000 +3 +3 +0 +\d+ +0'
   - run:
       on: lb
-      do: >-
+      command: >-
         ipvsadm -D -u 10.0.0.100:6000 && ipvsadm -A -u 10.0.0.100:6000 -s rr
         && ipvsadm -a -u 10.0.0.100:6000 -r 192.168.100.2:6000 -b -w 1
         && ipvsadm -a -u 10.0.0.100:6000 -r 192.168.100.3:6000 -b -w 1
@@ -43,6 +43,6 @@ scenario:
       title: the service is made anew, without it
   - run:
       on: client
-      do: ask -u -n 4 10.0.0.100 6000 | grep -c '"status":200'
+      command: ask -u -n 4 10.0.0.100 6000 | grep -c '"status":200'
       title: all datagrams are answered
-      prints: '^4$'
+      matches: '^4$'

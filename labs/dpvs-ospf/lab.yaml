@@ -38,7 +38,7 @@ ospf:
     area: 0.0.0.0
     hello: 1s
     dead: 4s
-    bfd: { every: 300ms, misses: 3 }
+    bfd: { interval: 300ms, multiplier: 3 }
     throttle: 50ms
     addresses: [web]
 
@@ -47,11 +47,11 @@ scenario:
   - fault: kill:lb1/dpvs
   - fault: hang:lb1/dpvs
   # OSPF does not know DPVS: the route stays where nothing withdraws it
-  - run: { on: lb1, do: svc stop dpvs-setup; svc stop dpvs, title: DPVS ends on lb1 while nothing looks after it }
+  - run: { on: lb1, command: svc stop dpvs-setup; svc stop dpvs, title: DPVS ends on lb1 while nothing looks after it }
   - run:
       on: client
-      do: seq 40 | xargs -P 40 -I @ curl -s -m 2 http://123.1.2.3/?@ | grep -c asked
+      command: seq 40 | xargs -P 40 -I @ curl -s -m 2 http://123.1.2.3/?@ | grep -c asked
       title: connections through lb1 get no answer
-      prints: '^[123]?\d$'
-  - run: { on: lb1, do: svc start dpvs-setup; svc start dpvs, title: both start again }
-  - check: { answers: web, within: 10s, for: 1s }
+      matches: '^[123]?\d$'
+  - run: { on: lb1, command: svc start dpvs-setup; svc start dpvs, title: both start again }
+  - check: { responds: web, within: 10s, for: 1s }

@@ -25,16 +25,16 @@ scenario:
       during:
         - run:
             on: client
-            do: ip tcp_metrics flush; curl -s --tcp-fastopen 10.0.0.100
+            command: ip tcp_metrics flush; curl -s --tcp-fastopen 10.0.0.100
             title: the first connection brings a cookie for Fast Open, and its client is known
-            prints: 'toa_remote_addr : 10\.0\.0\.48:'
+            matches: 'toa_remote_addr : 10\.0\.0\.48:'
         - run:
             on: client
-            do: curl -s --tcp-fastopen 10.0.0.100
+            command: curl -s --tcp-fastopen 10.0.0.100
             title: the second has its request in the SYN, and its client is unknown
-            prints: 'toa_remote_addr : none'
+            matches: 'toa_remote_addr : none'
         - run:
             on: client
-            do: curl -s 10.0.0.100
+            command: curl -s 10.0.0.100
             title: without Fast Open the client is known again
-            prints: 'toa_remote_addr : 10\.0\.0\.48:'
+            matches: 'toa_remote_addr : 10\.0\.0\.48:'

@@ -25,20 +25,20 @@ scenario:
   - contract: web
   - run:
       on: lb
-      do: dpip link show cpu
+      command: dpip link show cpu
       title: four workers have a queue of each port
-      prints: 'cpu1[\s\S]*dpdk0:rx0[\s\S]*cpu4[\s\S]*dpdk0:rx3'
+      matches: 'cpu1[\s\S]*dpdk0:rx0[\s\S]*cpu4[\s\S]*dpdk0:rx3'
   - run:
       on: client
-      do: seq 40 | xargs -P 40 -I @ curl -s -m 10 http://10.0.0.100/?@ | grep -c asked
+      command: seq 40 | xargs -P 40 -I @ curl -s -m 10 http://10.0.0.100/?@ | grep -c asked
       title: forty of forty connections are answered
-      prints: '^40$'
+      matches: '^40$'
   - run:
       on: lb
-      do: sed -i '/redirect on/d' /etc/dpvs.conf; svc stop dpvs; svc start dpvs
+      command: sed -i '/redirect on/d' /etc/dpvs.conf; svc stop dpvs; svc start dpvs
       title: DPVS starts again without redirection
   - run:
       on: client
-      do: seq 40 | xargs -P 40 -I @ curl -s -m 2 http://10.0.0.100/?@ | grep -c asked
+      command: seq 40 | xargs -P 40 -I @ curl -s -m 2 http://10.0.0.100/?@ | grep -c asked
       title: some of forty connections get no answer
-      prints: '^[123]?\d$'
+      matches: '^[123]?\d$'

@@ -19,9 +19,9 @@ nodes:
 services:
   web: { vip: 198.51.100.7, port: 80, mode: dr, reals: { rs1: 1, rs2: 1 } }
 
-# BFD: a router that has answered a session of a director which is gone waits `misses` seconds for it
+# BFD: a router that has answered a session of a director which is gone waits `multiplier` seconds for it
 bgp:
-  wan: { on: [link1, link2], as: 64512, peer: 64513, hold: 6s, bfd: { every: 600ms, misses: 2 }, addresses: [web] }
+  wan: { on: [link1, link2], as: 64512, peer: 64513, hold: 6s, bfd: { interval: 600ms, multiplier: 2 }, addresses: [web] }
 
 scenario:
   - contract: web

@@ -31,28 +31,28 @@ services:
   web: { vip: 10.0.0.100, port: 80, mode: dr, scheduler: rr, reals: { c3: 1, c4: 1 } }
 
 scenario:
-  - check: { shows: { on: c2, do: ipvsadm -Ln, file: ipvsadm-Ln.txt } }
+  - check: { output: { on: c2, command: ipvsadm -Ln, file: ipvsadm-Ln.txt } }
   - run:
       on: c1
       # 28: curl hangs, as in the document; 7: the kernel has already found the gateway unreachable
-      do: curl -s -m 2 http://10.0.0.100; code=$?; echo "curl ended with $code"; [ $code = 28 ] || [ $code = 7 ]
+      command: curl -s -m 2 http://10.0.0.100; code=$?; echo "curl ended with $code"; [ $code = 28 ] || [ $code = 7 ]
       title: curl times out, or finds no route, before the client has a host route
   - run:
       on: c1
-      do: route add -host 10.0.0.100 dev eth0
+      command: route add -host 10.0.0.100 dev eth0
       title: the client gets a host route
   - run:
       on: c1
-      do: for i in 1 2 3 4; do curl -s -m 2 http://10.0.0.100 | grep -o 'I am c[34]'; done | tr '\n' ' '
+      command: for i in 1 2 3 4; do curl -s -m 2 http://10.0.0.100 | grep -o 'I am c[34]'; done | tr '\n' ' '
       title: with the host route, the real servers alternate
-      prints: '(I am c4 I am c3 ){2}|(I am c3 I am c4 ){2}'
+      matches: '(I am c4 I am c3 ){2}|(I am c3 I am c4 ){2}'
   - contract: web
   - run:
       on: c2
-      do: sh /root/vs.sh stop
+      command: sh /root/vs.sh stop
       title: the script takes the service away
-  - check: { shows: { on: c2, do: ipvsadm -Ln, file: ipvsadm-Ln-stopped.txt } }
+  - check: { output: { on: c2, command: ipvsadm -Ln, file: ipvsadm-Ln-stopped.txt } }
   - run:
       on: c2
-      do: sh /root/vs.sh start
+      command: sh /root/vs.sh start
       title: the script brings the service back

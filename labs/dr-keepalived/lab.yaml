@@ -24,7 +24,7 @@ services:
     mode: dr
     scheduler: rr
     reals: { c3: 1, c4: 1 }
-    health: { http: /, timeout: 3s, every: 1s, retry: 3, pause: 3s }
+    health: { http: /, timeout: 3s, interval: 1s, retry: 3, retry_delay: 3s }
 
 vrrp:
   VI_1:
@@ -38,7 +38,7 @@ vrrp:
     priorities: { c2: 100, c5: 80 }
     addresses: [web, 10.0.0.100/24]
 
-advice:
+lint_ignore:
   slow-health: the document’s own health check
 
 scenario:
@@ -50,10 +50,10 @@ scenario:
       inject: stop:c3/nginx
       during:
         - { weight: none, real: c3 }
-        - { answers: web, by: c4, for: 2s }
+        - { responds: web, by: c4, for: 2s }
       healed:
         - { weight: 1, real: c3 }
-        - { answers: web, by: [c3, c4] }
+        - { responds: web, by: [c3, c4] }
   - fault: kill:c2
   - fault: cut:c2
   - fault: pause:c2

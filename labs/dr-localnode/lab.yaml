@@ -10,12 +10,12 @@ nodes:
   lb2:    { kind: director, lan: 10.20.0.12 }
 
 services:
-  web: { vip: 10.20.0.100, port: 80, mode: dr, scheduler: rr, reals: { lb1: 1, lb2: 1 }, health: { http: /, timeout: 1s, every: 1s } }
+  web: { vip: 10.20.0.100, port: 80, mode: dr, scheduler: rr, reals: { lb1: 1, lb2: 1 }, health: { http: /, timeout: 1s, interval: 1s } }
 
 vrrp:
   VI: { on: lan, id: 1, priorities: { lb1: 100, lb2: 80 }, addresses: [web] }
 
-advice:
+lint_ignore:
   slow-health: a box that is lost is a lost server, too, and the failover test allows for both
 
 scenario:

@@ -62,7 +62,7 @@ ospf:
     area: 0.0.0.0
     hello: 1s
     dead: 4s
-    bfd: { every: 300ms, misses: 3 }
+    bfd: { interval: 300ms, multiplier: 3 }
     throttle: 50ms
     addresses: [rr, mh]
 

@@ -45,15 +45,15 @@ services:
 scenario:
   - run:
       on: switch
-      do: cat /proc/net/bonding/bond1 /proc/net/bonding/bond2 | grep -A1 'Slave Interface' | grep -c 'MII Status. up'
+      command: cat /proc/net/bonding/bond1 /proc/net/bonding/bond2 | grep -A1 'Slave Interface' | grep -c 'MII Status. up'
       title: both bonds to the director have two slaves that are up
-      prints: '^4$'
+      matches: '^4$'
       within: 10s
   - contract: web
     covers: bond-0
-  - cut: { service: web, node: lb, links: [dpdk0], expect: answers }
-  - cut: { service: web, node: lb, links: [dpdk1], expect: answers }
-  - cut: { service: web, node: lb, links: [dpdk0, dpdk1], expect: silent }
-  - cut: { service: web, node: lb, links: [dpdk2], expect: answers }
-  - cut: { service: web, node: lb, links: [dpdk3], expect: answers }
-  - cut: { service: web, node: lb, links: [dpdk2, dpdk3], expect: silent }
+  - cut: { service: web, node: lb, links: [dpdk0], expect: responds }
+  - cut: { service: web, node: lb, links: [dpdk1], expect: responds }
+  - cut: { service: web, node: lb, links: [dpdk0, dpdk1], expect: unreachable }
+  - cut: { service: web, node: lb, links: [dpdk2], expect: responds }
+  - cut: { service: web, node: lb, links: [dpdk3], expect: responds }
+  - cut: { service: web, node: lb, links: [dpdk2, dpdk3], expect: unreachable }

@@ -46,15 +46,15 @@ scenario:
   # a director with DPVS asks for slow messages: 61
   - run:
       on: switch
-      do: cat /proc/net/bonding/bond1 /proc/net/bonding/bond2 | grep -c 'port state. 6[13]$'
+      command: cat /proc/net/bonding/bond1 /proc/net/bonding/bond2 | grep -c 'port state. 6[13]$'
       title: LACP is established on every slave of the switch, and at its partner, the director
-      prints: '^8$'
+      matches: '^8$'
       within: 20s
   - contract: web
     covers: bond-4
-  - cut: { service: web, node: lb, links: [dpdk0], expect: answers }
-  - cut: { service: web, node: lb, links: [dpdk1], expect: answers }
-  - cut: { service: web, node: lb, links: [dpdk0, dpdk1], expect: silent }
-  - cut: { service: web, node: lb, links: [dpdk2], expect: answers }
-  - cut: { service: web, node: lb, links: [dpdk3], expect: answers }
-  - cut: { service: web, node: lb, links: [dpdk2, dpdk3], expect: silent }
+  - cut: { service: web, node: lb, links: [dpdk0], expect: responds }
+  - cut: { service: web, node: lb, links: [dpdk1], expect: responds }
+  - cut: { service: web, node: lb, links: [dpdk0, dpdk1], expect: unreachable }
+  - cut: { service: web, node: lb, links: [dpdk2], expect: responds }
+  - cut: { service: web, node: lb, links: [dpdk3], expect: responds }
+  - cut: { service: web, node: lb, links: [dpdk2, dpdk3], expect: unreachable }

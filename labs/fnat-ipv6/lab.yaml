@@ -27,36 +27,36 @@ scenario:
     covers: [fnat-tcp-6to6, toa-6to6]
   # With DPVS: what the document prints, on cards in place of its bonds. Beside it there are the director’s own addresses: they
   # bring the routes, which then name their source.
-  - check: { shows: { on: lb, do: ipvsadm -Ln, file: ipvsadm-Ln.txt, driver: dpvs } }
+  - check: { output: { on: lb, command: ipvsadm -Ln, file: ipvsadm-Ln.txt, driver: dpvs } }
   - check:
-      shows:
+      output:
         on: lb
-        do: dpip addr show
+        command: dpip addr show
         file: dpip-addr.txt
         driver: dpvs
-        called: { bond2: dpdk0, bond1: dpdk1 }
-        besides: |
+        rename: { bond2: dpdk0, bond1: dpdk1 }
+        extra_lines: |
           inet6 2001::2/64 scope global dpdk0
                valid_lft forever preferred_lft forever
           inet6 2407::fe/64 scope global dpdk1
                valid_lft forever preferred_lft forever
   - check:
-      shows:
+      output:
         on: lb
-        do: dpip route -6 show
+        command: dpip route -6 show
         file: dpip-route-6.txt
         driver: dpvs
-        called: { bond2: dpdk0, bond1: dpdk1 }
-        without: |
+        rename: { bond2: dpdk0, bond1: dpdk1 }
+        missing_lines: |
           inet6 2407::/64 dev bond1 mtu 1500 scope link
           inet6 2001::/64 dev bond2 mtu 1500 scope link
-        besides: |
+        extra_lines: |
           inet6 2001::2/128 dev dpdk0 mtu 1500 scope host
           inet6 2407::fe/128 dev dpdk1 mtu 1500 scope host
           inet6 2001::/64 src 2001::2 dev dpdk0 mtu 1500 scope link
           inet6 2407::/64 src 2407::fe dev dpdk1 mtu 1500 scope link
   - run:
       on: client
-      do: curl -s -g -6 "http://[2001::201]"
+      command: curl -s -g -6 "http://[2001::201]"
       title: curl shows the LIP that the real server sees
-      prints: 'Your ip:port : \[2407::201\]:'
+      matches: 'Your ip:port : \[2407::201\]:'

@@ -20,7 +20,7 @@ services:
     mode: fnat
     scheduler: rr
     reals: { rs1: 100, rs2: 100 }
-    health: { tcp: 3s, every: 3s, retry: 2, inhibit: true }
+    health: { tcp: 3s, interval: 3s, retry: 2, inhibit: true }
   vip201-443: { <<: *web, port: 443 }
   vip202-80: { <<: *web, vip: 10.0.96.202 }
   vip202-443: { <<: *web, vip: 10.0.96.202, port: 443 }
@@ -36,7 +36,7 @@ vrrp:
     priorities: { lb1: 100, lb2: 80 }
     addresses: [vip201-80, vip201-443, vip202-80, vip202-443]
 
-advice:
+lint_ignore:
   slow-health: the document’s own health check
 
 scenario:
@@ -47,12 +47,12 @@ scenario:
   - contract: vip202-443
   # With DPVS: what the document prints, on cards in place of its bonds, and without VI_2.
   - check:
-      shows:
+      output:
         on: lb1
-        do: ipvsadm -ln
+        command: ipvsadm -ln
         file: ipvsadm-ln.txt
         driver: dpvs
-        without: |
+        missing_lines: |
           TCP  [2001::201]:80 rr
             -> 192.168.229.1:80              FullNat 100    0          0
             -> 192.168.229.2:80              FullNat 100    0          0
@@ -66,13 +66,13 @@ scenario:
             -> 192.168.229.1:443             FullNat 100    0          0
             -> 192.168.229.2:443             FullNat 100    0          0
   - check:
-      shows:
+      output:
         on: lb1
-        do: dpip addr show
+        command: dpip addr show
         file: dpip-addr.txt
         driver: dpvs
-        called: { bond2: dpdk0, bond1: dpdk1 }
-        without: |
+        rename: { bond2: dpdk0, bond1: dpdk1 }
+        missing_lines: |
           inet6 2001::202/128 scope global bond2
                valid_lft forever preferred_lft forever
           inet6 2001::201/128 scope global bond2
@@ -81,9 +81,9 @@ scenario:
   - fault:
       inject: kill:lb1
       during: &all
-        - answers: vip201-443
-        - answers: vip202-80
-        - answers: vip202-443
+        - responds: vip201-443
+        - responds: vip202-80
+        - responds: vip202-443
       healed: *all
   - fault: stop:lb1/keepalived
     covers: ka-start-stop

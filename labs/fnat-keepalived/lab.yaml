@@ -19,7 +19,7 @@ services:
     mode: fnat
     scheduler: rr
     reals: { rs1: 100, rs2: 100 }
-    health: { tcp: 3s, every: 3s, retry: 2, inhibit: true }
+    health: { tcp: 3s, interval: 3s, retry: 2, inhibit: true }
 
 vrrp:
   VI_1:
@@ -30,45 +30,45 @@ vrrp:
     priorities: { lb1: 100, lb2: 80 }
     addresses: [web]
 
-advice:
+lint_ignore:
   slow-health: the document’s own health check
 
 scenario:
   - contract: web
     covers: [ka-group, ka-laddr-group]
   # With DPVS: what the tutorial prints. Its director has both LIPs, here each director has one.
-  - check: { shows: { on: lb1, do: ipvsadm -ln, file: ipvsadm-ln.txt, driver: dpvs } }
+  - check: { output: { on: lb1, command: ipvsadm -ln, file: ipvsadm-ln.txt, driver: dpvs } }
   - check:
-      shows:
+      output:
         on: lb1
-        do: ipvsadm -G
+        command: ipvsadm -G
         file: ipvsadm-G.txt
         driver: dpvs
-        without: |
+        missing_lines: |
           192.168.100.254:80   2
                                         192.168.100.200      0          0
                                         192.168.100.201      0          0
-        besides: |
+        extra_lines: |
           192.168.100.254:80   1
                                         192.168.100.200      0          0
   - check:
-      shows:
+      output:
         on: lb1
-        do: dpip addr show
+        command: dpip addr show
         file: dpip-addr.txt
         driver: dpvs
-        without: |
+        missing_lines: |
           inet 192.168.100.201/32 scope global dpdk0
                valid_lft forever preferred_lft forever sa_used 0 sa_free 1032176 sa_miss 0
   - check:
-      shows:
+      output:
         on: lb1
-        do: dpip route show
+        command: dpip route show
         file: dpip-route.txt
         driver: dpvs
-        without: |
+        missing_lines: |
           inet 192.168.100.201/32 via 0.0.0.0 src 0.0.0.0 dev dpdk0 mtu 1500 tos 0 scope host metric 0 proto auto
-        besides: |
+        extra_lines: |
           inet 192.168.100.254/32 via 0.0.0.0 src 0.0.0.0 dev dpdk0 mtu 1500 tos 0 scope host metric 0 proto auto
   - health: { service: web, stop: rs1 }
     covers: [ka-tcp-check, ka-inhibit]

@@ -31,55 +31,55 @@ scenario:
   - contract: aware
   - run:
       on: client
-      do: curl -s -g -6 "http://[2001::201]"
+      command: curl -s -g -6 "http://[2001::201]"
       title: a plain real server sees the LIP
-      prints: 'Your ip:port : 192\.168\.229\.201:'
+      matches: 'Your ip:port : 192\.168\.229\.201:'
   - run:
       on: client
-      do: curl -s -g -6 "http://[2001::201]:8080"
+      command: curl -s -g -6 "http://[2001::201]:8080"
       title: a real server that reads TOA sees the LIP and the client
-      prints: 'Your ip:port : \[2408::1\]:\d+\nremote_addr : 192\.168\.229\.201:\d+\ntoa_remote_addr : \[2408::1\]:'
+      matches: 'Your ip:port : \[2408::1\]:\d+\nremote_addr : 192\.168\.229\.201:\d+\ntoa_remote_addr : \[2408::1\]:'
   # What the document prints, on cards in place of its bonds. Beside it there are the service on port 8080, and the director’s
   # own addresses: they bring the routes, which then name their source.
   - check:
-      shows:
+      output:
         on: lb
-        do: ipvsadm -ln
+        command: ipvsadm -ln
         file: ipvsadm-ln.txt
-        besides: |
+        extra_lines: |
           TCP  [2001::201]:8080 rr
             -> 192.168.229.1:8080           FullNat 1      0          0
             -> 192.168.229.2:8080           FullNat 1      0          0
   - check:
-      shows:
+      output:
         on: lb
-        do: dpip addr show
+        command: dpip addr show
         file: dpip-addr.txt
-        called: { bond2: dpdk1, bond1: dpdk0 }
-        besides: |
+        rename: { bond2: dpdk1, bond1: dpdk0 }
+        extra_lines: |
           inet6 2001::2/64 scope global dpdk1
                valid_lft forever preferred_lft forever
           inet 192.168.229.254/23 scope global dpdk0
                valid_lft forever preferred_lft forever
   - check:
-      shows:
+      output:
         on: lb
-        do: dpip route show
+        command: dpip route show
         file: dpip-route.txt
-        called: { bond1: dpdk0 }
-        without: |
+        rename: { bond1: dpdk0 }
+        missing_lines: |
           inet 192.168.229.0/23 via 0.0.0.0 src 0.0.0.0 dev bond1 mtu 1500 tos 0 scope link metric 0 proto auto
-        besides: |
+        extra_lines: |
           inet 192.168.229.254/32 via 0.0.0.0 src 0.0.0.0 dev dpdk0 mtu 1500 tos 0 scope host metric 0 proto auto
           inet 192.168.228.0/23 via 0.0.0.0 src 192.168.229.254 dev dpdk0 mtu 1500 tos 0 scope link metric 0 proto auto
   - check:
-      shows:
+      output:
         on: lb
-        do: dpip route -6 show
+        command: dpip route -6 show
         file: dpip-route-6.txt
-        called: { bond2: dpdk1 }
-        without: |
+        rename: { bond2: dpdk1 }
+        missing_lines: |
           inet6 2001::/64 dev bond2 mtu 1500 scope link
-        besides: |
+        extra_lines: |
           inet6 2001::2/128 dev dpdk1 mtu 1500 scope host
           inet6 2001::/64 src 2001::2 dev dpdk1 mtu 1500 scope link

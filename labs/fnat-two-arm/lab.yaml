@@ -20,31 +20,31 @@ scenario:
     covers: [fnat-tcp-4to4, toa-4to4]
   # With DPVS: what the tutorial prints. Its WAN port is dpdk1, here the first card, which is dpdk0. Beside it there are the
   # director’s own addresses: they bring the routes, which then name their source.
-  - check: { shows: { on: lb, do: ipvsadm -ln, file: ipvsadm-ln.txt, driver: dpvs } }
-  - check: { shows: { on: lb, do: ipvsadm -G, file: ipvsadm-G.txt, driver: dpvs } }
+  - check: { output: { on: lb, command: ipvsadm -ln, file: ipvsadm-ln.txt, driver: dpvs } }
+  - check: { output: { on: lb, command: ipvsadm -G, file: ipvsadm-G.txt, driver: dpvs } }
   - check:
-      shows:
+      output:
         on: lb
-        do: dpip addr show
+        command: dpip addr show
         file: dpip-addr.txt
         driver: dpvs
-        called: { dpdk1: dpdk0, dpdk0: dpdk1 }
-        besides: |
+        rename: { dpdk1: dpdk0, dpdk0: dpdk1 }
+        extra_lines: |
           inet 10.0.0.1/16 scope global dpdk0
                valid_lft forever preferred_lft forever
           inet 192.168.100.1/24 scope global dpdk1
                valid_lft forever preferred_lft forever
   - check:
-      shows:
+      output:
         on: lb
-        do: dpip route show
+        command: dpip route show
         file: dpip-route.txt
         driver: dpvs
-        called: { dpdk1: dpdk0, dpdk0: dpdk1 }
-        without: |
+        rename: { dpdk1: dpdk0, dpdk0: dpdk1 }
+        missing_lines: |
           inet 192.168.100.0/24 via 0.0.0.0 src 0.0.0.0 dev dpdk0 mtu 1500 tos 0 scope link metric 0 proto auto
           inet 10.0.0.0/16 via 0.0.0.0 src 0.0.0.0 dev dpdk1 mtu 1500 tos 0 scope link metric 0 proto auto
-        besides: |
+        extra_lines: |
           inet 10.0.0.1/32 via 0.0.0.0 src 0.0.0.0 dev dpdk0 mtu 1500 tos 0 scope host metric 0 proto auto
           inet 10.0.0.0/16 via 0.0.0.0 src 10.0.0.1 dev dpdk0 mtu 1500 tos 0 scope link metric 0 proto auto
           inet 192.168.100.1/32 via 0.0.0.0 src 0.0.0.0 dev dpdk1 mtu 1500 tos 0 scope host metric 0 proto auto

@@ -28,53 +28,53 @@ services:
     port: 8001
     mode: nat
     reals: &reals { rs1: { weight: 1, port: 80 }, rs2: { weight: 1, port: 80 } }
-    health: { http: [{ path: /, status: 200 }, /json], timeout: 1s, every: 1s }
+    health: { http: [{ path: /, status: 200 }, /json], timeout: 1s, interval: 1s }
   digest:
     vip: 10.0.0.100
     port: 8002
     mode: nat
     reals: *reals
     # what `genhash -s 192.168.100.2 -p 80 -u /big` prints
-    health: { http: { path: /big, digest: 703e8c8dce5c95a1df7335a1df08f8fb }, timeout: 1s, every: 1s }
+    health: { http: { path: /big, digest: 703e8c8dce5c95a1df7335a1df08f8fb }, timeout: 1s, interval: 1s }
   tls:
     vip: 10.0.0.100
     port: 8003
     mode: nat
     reals: *reals
-    health: { ssl: /, timeout: 1s, every: 1s, port: 443 }
+    health: { ssl: /, timeout: 1s, interval: 1s, port: 443 }
   script:
     vip: 10.0.0.100
     port: 8004
     mode: nat
     reals: *reals
-    health: { misc: "curl -fs -m 14 -o /dev/null http://{address}:{port}/json", timeout: 15s, every: 1s }
+    health: { misc: "curl -fs -m 14 -o /dev/null http://{address}:{port}/json", timeout: 15s, interval: 1s }
   weights:
     vip: 10.0.0.100
     port: 8005
     mode: nat
     scheduler: wrr
     reals: *reals
-    health: { misc: { script: "sh /root/weight.sh {address}", dynamic: true }, timeout: 15s, every: 1s }
+    health: { misc: { script: "sh /root/weight.sh {address}", dynamic: true }, timeout: 15s, interval: 1s }
   names:
     vip: 10.0.0.100
     port: 8006
     mode: nat
     reals: *reals
-    health: { dns: { name: www.example.com, type: AAAA }, timeout: 1s, every: 1s, port: 53 }
+    health: { dns: { name: www.example.com, type: AAAA }, timeout: 1s, interval: 1s, port: 53 }
   datagrams:
     vip: 10.0.0.100
     port: 8007
     protocol: udp
     mode: nat
     reals: { rs1: { weight: 1, port: 80 }, rs2: { weight: 1, port: 80 } }
-    # advice dead-host-undetected: only programs end in this lab
-    health: { udp: 1s, every: 1s }
+    # lint_ignore dead-host-undetected: only programs end in this lab
+    health: { udp: 1s, interval: 1s }
   quorate:
     vip: 10.0.0.100
     port: 8008
     mode: nat
     reals: *reals
-    health: { tcp: 1s, every: 1s }
+    health: { tcp: 1s, interval: 1s }
     quorum: { weight: 2, up: "echo up >> /tmp/quorum", down: "echo down >> /tmp/quorum" }
     sorry: sorry
 
@@ -97,22 +97,22 @@ scenario:
         - { weight: none, real: rs1, service: quorate }
         - { weight: 1, real: rs1, service: names }
         - { weight: 1, real: rs1, service: datagrams }
-        - run: { on: lb, do: tail -n 1 /tmp/quorum, prints: ^down$, title: the quorum is lost, within: 3s }
+        - run: { on: lb, command: tail -n 1 /tmp/quorum, matches: ^down$, title: the quorum is lost, within: 3s }
       healed:
         - { weight: 1, real: rs1, service: status }
         - { weight: 1, real: rs1, service: tls }
-        - run: { on: lb, do: tail -n 1 /tmp/quorum, prints: ^up$, title: the quorum is reached again, within: 3s }
-  - run: { on: rs1, do: echo other > /lab/www/big, title: one real server serves different content }
+        - run: { on: lb, command: tail -n 1 /tmp/quorum, matches: ^up$, title: the quorum is reached again, within: 3s }
+  - run: { on: rs1, command: echo other > /lab/www/big, title: one real server serves different content }
   - check: { weight: none, real: rs1, service: digest }
   - check: { weight: 1, real: rs1, service: status }
   - fault: { inject: stop:rs2/dnsmasq, during: [{ weight: none, real: rs2, service: names }] }
   - fault: { inject: stop:rs2/answer, during: [{ weight: none, real: rs2, service: datagrams }] }
-  - run: { on: lb, do: echo 12 > /tmp/weight-192.168.100.2, title: the check script of one real server exits with 12 }
+  - run: { on: lb, command: echo 12 > /tmp/weight-192.168.100.2, title: the check script of one real server exits with 12 }
   - check: { weight: 10, real: rs1, service: weights }
-  - run: { on: rs1, do: svc stop nginx, title: both real servers stop }
-  - run: { on: rs2, do: svc stop nginx, title: both real servers stop }
-  - check: { answers: quorate, by: sorry, within: 5s, for: 1s }
-  - run: { on: rs2, do: svc start nginx, title: one comes back; the quorum is still not reached }
-  - check: { answers: quorate, by: sorry, for: 3s }
-  - run: { on: rs1, do: svc start nginx, title: both are back }
-  - check: { answers: quorate, by: [rs1, rs2], within: 5s }
+  - run: { on: rs1, command: svc stop nginx, title: both real servers stop }
+  - run: { on: rs2, command: svc stop nginx, title: both real servers stop }
+  - check: { responds: quorate, by: sorry, within: 5s, for: 1s }
+  - run: { on: rs2, command: svc start nginx, title: one comes back; the quorum is still not reached }
+  - check: { responds: quorate, by: sorry, for: 3s }
+  - run: { on: rs1, command: svc start nginx, title: both are back }
+  - check: { responds: quorate, by: [rs1, rs2], within: 5s }

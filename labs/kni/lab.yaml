@@ -27,23 +27,23 @@ scenario:
   - contract: web
   - run:
       on: lb
-      do: ip -brief addr show dev dpdk0.kni
+      command: ip -brief addr show dev dpdk0.kni
       title: the kernel has its address on the KNI device
-      prints: ^dpdk0\.kni .* 192\.168\.100\.28/24
+      matches: ^dpdk0\.kni .* 192\.168\.100\.28/24
   - run:
       on: lb
-      do: dpip route show
+      command: dpip route show
       title: DPVS gives packets to this address to the kernel
-      prints: ^inet 192\.168\.100\.28/32 .* dev dpdk0 .* scope kni_host
+      matches: ^inet 192\.168\.100\.28/32 .* dev dpdk0 .* scope kni_host
   - run:
       on: client
-      do: ping -c3 -i 0.2 -w 5 192.168.100.28
+      command: ping -c3 -i 0.2 -w 5 192.168.100.28
       title: the kernel answers pings
-      prints: 3 received
+      matches: 3 received
   - run:
       on: client
-      do: curl -s http://192.168.100.28:22/
+      command: curl -s http://192.168.100.28:22/
       title: a program of the director answers on the port of ssh
-      prints: "I am lb"
+      matches: "I am lb"
     covers: kni
   - contract: web

@@ -48,13 +48,13 @@ scenario:
       inject: kill:lb1
       flow: breaks
       during:
-        - run: { on: lb2, do: ip -4 addr show eth1, title: the gateway is on lb2, prints: 172.16.0.252 }
+        - run: { on: lb2, command: ip -4 addr show eth1, title: the gateway is on lb2, matches: 172.16.0.252 }
   - fault: stop:lb1/keepalived
   - fault: pause:lb1
   # the two instances are independent: the VIP moves, the gateway does not
   - fault:
       inject: cut:lb1@wan
-      outage: lasts
+      outage: until-healed
       during:
-        - { master: lb1, of: VI_2 }
+        - { master: lb1, instance: VI_2 }
   - fault: partition:lb1+lb2

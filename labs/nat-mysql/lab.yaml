@@ -21,7 +21,7 @@ services:
     app: mysql
     persistence: 50s
     reals: { rs2: 1 }
-    health: { tcp: 3s, every: 6s, port: 22, retry: 3, pause: 3s }
+    health: { tcp: 3s, interval: 6s, port: 22, retry: 3, retry_delay: 3s }
 
 vrrp:
   VI_1:
@@ -42,23 +42,23 @@ vrrp:
     priorities: { director1: 150, director2: 140 }
     addresses: [172.18.42.200]
 
-advice:
+lint_ignore:
   slow-health: the document’s own health check
 
 scenario:
   - contract: db
   # What the document prints, with numbers in place of names.
   - check:
-      shows:
+      output:
         on: director1
-        do: ipvsadm -l -n
+        command: ipvsadm -l -n
         file: ipvsadm-l.txt
-        called: { mysql: "3306" }
+        rename: { mysql: "3306" }
   - run:
       on: client
-      do: mariadb -h 172.17.42.200 -N -e 'select @@report_host, user()'
+      command: mariadb -h 172.17.42.200 -N -e 'select @@report_host, user()'
       title: a real MariaDB answers behind the VIP, and sees the client itself
-      prints: rs2\slab@172\.17\.42\.110
+      matches: rs2\slab@172\.17\.42\.110
   # the sync daemon gives the backup the master's connections
   - fault: { inject: 'kill:director1', flow: survives }
   # no promise for open connections: a packet between the flush of the table and the removal of the VIP gets a reset

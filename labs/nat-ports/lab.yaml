@@ -17,7 +17,7 @@ services:
     port: 80
     mode: nat
     reals: { rs1:8001: 1, rs1:8002: 1, rs2:8001: 1 }
-    health: { tcp: 1s, every: 1s }
+    health: { tcp: 1s, interval: 1s }
   full: { vip: 10.20.0.101, port: 80, mode: fnat, scheduler: wrr, reals: { rs1:8003: 2, rs1:8004: 1 } }
 
 scenario:
@@ -27,5 +27,5 @@ scenario:
   - fault:
       inject: kill:rs1
       service: web
-      during: [{ weight: none, real: rs1:8002 }, { answers: web, by: rs2 }]
-      healed: [{ weight: 1, real: rs1:8002 }, { answers: web, by: [rs1, rs2] }]
+      during: [{ weight: none, real: rs1:8002 }, { responds: web, by: rs2 }]
+      healed: [{ weight: 1, real: rs1:8002 }, { responds: web, by: [rs1, rs2] }]

@@ -21,7 +21,7 @@ services:
     mode: fnat
     scheduler: rr
     reals: { rs1: 100, rs2: 100 }
-    health: { tcp: 3s, every: 3s, retry: 2, inhibit: true }
+    health: { tcp: 3s, interval: 3s, retry: 2, inhibit: true }
   v4-443: { <<: *web, vip: 10.0.96.202, port: 443 }
   v6-80: { <<: *web, vip: "2001::201" }
   v6-443: { <<: *web, vip: "2001::202", port: 443 }
@@ -48,7 +48,7 @@ vrrp:
     priorities: { lb1: 100, lb2: 80 }
     addresses: [v6-80, v6-443, vip6-201-443, vip6-202-80]
 
-advice:
+lint_ignore:
   slow-health: the document’s own health check
 
 scenario:
@@ -61,17 +61,17 @@ scenario:
   - contract: vip6-201-443
   - contract: vip6-202-80
   # What the document prints, on cards in place of its bonds.
-  - check: { shows: { on: lb1, do: ipvsadm -ln, file: ipvsadm-ln.txt } }
+  - check: { output: { on: lb1, command: ipvsadm -ln, file: ipvsadm-ln.txt } }
   - check:
-      shows:
+      output:
         on: lb1
-        do: dpip addr show
+        command: dpip addr show
         file: dpip-addr.txt
-        called: { bond2: dpdk1, bond1: dpdk0 }
+        rename: { bond2: dpdk1, bond1: dpdk0 }
   - health: { service: v6-80, stop: rs1 }
   - fault:
       inject: kill:lb1
       during: &all
-        - answers: v4-80
-        - answers: v6-80
+        - responds: v4-80
+        - responds: v6-80
       healed: *all

@@ -16,4 +16,4 @@ services:
   web: { vip: 10.20.0.100, port: 80, mode: dr, reals: { rs1: 1, rs2: 1 } }
 scenario:
   - contract: web
-  - run: { on: near, do: ping -M do -c 1 -W 1 -s 8972 10.20.0.2, title: the server segment carries 9000 bytes }
+  - run: { on: near, command: ping -M do -c 1 -W 1 -s 8972 10.20.0.2, title: the server segment carries 9000 bytes }

@@ -7,7 +7,7 @@ nodes:
   rs1: { kind: realserver, lan: 10.20.0.2, serve: [81/tcp] }
   rs2: { kind: realserver, lan: 10.20.0.3, serve: [81/tcp] }
 services:
-  web: { vip: 10.20.0.100, port: 80, mode: dr, reals: { rs1: 1, rs2: 1 }, health: { tcp: 1s, every: 1s } }
+  web: { vip: 10.20.0.100, port: 80, mode: dr, reals: { rs1: 1, rs2: 1 }, health: { tcp: 1s, interval: 1s } }
 scenario:
   - contract: web
   - fault: { inject: reload:lb/keepalived, flow: survives }
@@ -16,6 +16,6 @@ scenario:
       with: ./new.conf
       flow: survives
       during:
-        - run: { on: client, do: curl -s -m 1 10.20.0.100:81, prints: rs1, within: 10s, title: the service on port 81 is there }
+        - run: { on: client, command: curl -s -m 1 10.20.0.100:81, matches: rs1, within: 10s, title: the service on port 81 is there }
       healed:
-        - run: { on: client, do: curl -s -m 1 10.20.0.100:81, exits: 7, within: 10s, title: and gone again }
+        - run: { on: client, command: curl -s -m 1 10.20.0.100:81, exit_code: 7, within: 10s, title: and gone again }

@@ -86,7 +86,7 @@ services:
     port: 8012
     mode: nat
     scheduler: ovf
-    # advice ovf-low-weights: the overflow is what this lab shows
+    # lint_ignore ovf-low-weights: the overflow is what this lab shows
     reals: { rs1: { weight: 5, port: 80 }, rs2: { weight: 4, port: 80 }, rs3: { weight: 3, port: 80 } }
   mh:
     vip: 10.0.0.100

@@ -22,7 +22,7 @@ services:
     protocol: sctp
     mode: nat
     reals: { rs1: 1, rs2: 1 }
-    health: { misc: "ask -p -n 1 -t 4000 {address} {port} | grep -q '\"status\":200'", timeout: 5s, every: 1s, retry: 1, pause: 1s }
+    health: { misc: "ask -p -n 1 -t 4000 {address} {port} | grep -q '\"status\":200'", timeout: 5s, interval: 1s, retry: 1, retry_delay: 1s }
   sigtran: { vip: 10.20.0.101, port: 2905, protocol: sctp, mode: fnat, reals: { rs1: 1, rs2: { port: 2906, weight: 1 } } }
   direct:  { vip: 10.20.0.102, port: 3868, protocol: sctp, mode: dr,   reals: { rs3: 1 } }
   tunnel:  { vip: 10.20.0.103, port: 3868, protocol: sctp, mode: tun,  reals: { rs3: 1 } }
@@ -37,7 +37,7 @@ scenario:
       inject: stop:rs2/sctp
       during:
         - { weight: none, real: rs2 }
-        - { answers: diameter, by: rs1, for: 2s }
+        - { responds: diameter, by: rs1, for: 2s }
       healed:
         - { weight: 1, real: rs2 }
-        - { answers: diameter, by: [rs1, rs2] }
+        - { responds: diameter, by: [rs1, rs2] }

@@ -26,7 +26,7 @@ snat:
     health:
       misc: test ! -e /run/aside
       timeout: 10s
-      every: 3s
+      interval: 3s
       retry: 0
     quorum:
       weight: 1
@@ -45,59 +45,59 @@ scenario:
   - contract: pings
   - run:
       on: host1
-      do: ping -c1 -W1 123.1.2.1
+      command: ping -c1 -W1 123.1.2.1
       title: pings to another network than the rule’s are not translated
-      exits: 1
-      prints: 0 received
+      exit_code: 1
+      matches: 0 received
   - run:
       on: lb
-      do: sort /run/quorum | paste -sd ' '
+      command: sort /run/quorum | paste -sd ' '
       title: the quorum is reached once for each protocol, with the first good check (alpha)
-      prints: ^up icmp up tcp up udp$
+      matches: ^up icmp up tcp up udp$
       within: 5s
     covers: ka-alpha
-  - run: { on: lb, do: touch /run/aside, title: the checks fail from now on }
+  - run: { on: lb, command: touch /run/aside, title: the checks fail from now on }
   - run:
       on: lb
-      do: sort /run/quorum | paste -sd ' '
+      command: sort /run/quorum | paste -sd ' '
       title: the quorum is lost for each protocol
-      prints: ^down icmp down tcp down udp up icmp up tcp up udp$
+      matches: ^down icmp down tcp down udp up icmp up tcp up udp$
       within: 5s
   - run:
       on: lb
-      do: dpip addr show | grep -c 123.1.2.3; ipvsadm -ln | grep -c SNAT
+      command: dpip addr show | grep -c 123.1.2.3; ipvsadm -ln | grep -c SNAT
       title: the hook has removed the WAN address, and no service has it any more
-      prints: ^0\n0$
-      exits: 1
-  - run: { on: host1, do: curl -s -m 1 203.0.113.80, title: hosts inside reach nobody outside, exits: 28 }
-  - run: { on: lb, do: rm /run/aside /run/quorum, title: the checks succeed again }
+      matches: ^0\n0$
+      exit_code: 1
+  - run: { on: host1, command: curl -s -m 1 203.0.113.80, title: hosts inside reach nobody outside, exit_code: 28 }
+  - run: { on: lb, command: rm /run/aside /run/quorum, title: the checks succeed again }
   - run:
       on: lb
-      do: sort /run/quorum | paste -sd ' '
+      command: sort /run/quorum | paste -sd ' '
       title: the quorum is reached again for each protocol
-      prints: ^up icmp up tcp up udp$
+      matches: ^up icmp up tcp up udp$
       within: 5s
   - contract: out1
   - contract: pings
-  - run: { on: lb, do: rm /run/quorum && svc stop keepalived, title: keepalived stops }
+  - run: { on: lb, command: rm /run/quorum && svc stop keepalived, title: keepalived stops }
   - run:
       on: lb
-      do: sort /run/quorum | paste -sd ' '
+      command: sort /run/quorum | paste -sd ' '
       title: the command for a lost quorum runs when keepalived stops (omega)
-      prints: ^down icmp down tcp down udp$
+      matches: ^down icmp down tcp down udp$
       within: 5s
   - run:
       on: lb
-      do: dpip addr show | grep -c 123.1.2.3; ipvsadm -ln | grep -c MATCH
+      command: dpip addr show | grep -c 123.1.2.3; ipvsadm -ln | grep -c MATCH
       title: the WAN address and the services are gone
-      prints: ^0\n0$
-      exits: 1
-  - run: { on: lb, do: rm /run/quorum && svc start keepalived, title: keepalived starts }
+      matches: ^0\n0$
+      exit_code: 1
+  - run: { on: lb, command: rm /run/quorum && svc start keepalived, title: keepalived starts }
   - run:
       on: lb
-      do: sort /run/quorum | paste -sd ' '
+      command: sort /run/quorum | paste -sd ' '
       title: the quorum is reached with the first good check
-      prints: ^up icmp up tcp up udp$
+      matches: ^up icmp up tcp up udp$
       within: 5s
   - contract: out1
   - contract: pings

@@ -24,11 +24,11 @@ scenario:
   - contract: out2
   - run:
       on: host1
-      do: ping -c2 -i 0.2 -w 5 123.1.2.1
+      command: ping -c2 -i 0.2 -w 5 123.1.2.1
       title: the gateway answers pings from inside
-      prints: 2 received
+      matches: 2 received
   - run:
       on: host1
-      do: curl -s 203.0.113.80
+      command: curl -s 203.0.113.80
       title: the outside host sees the WAN address
-      prints: "Your ip:port : 123.1.2.3:"
+      matches: "Your ip:port : 123.1.2.3:"

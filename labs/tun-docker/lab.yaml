@@ -33,12 +33,12 @@ services:
     app: banner
     persistence: 50s
     reals: { docker1: 1 }
-    health: { tcp: 3s, every: 6s, retry: 3, pause: 3s, port: 22 }
+    health: { tcp: 3s, interval: 6s, retry: 3, retry_delay: 3s, port: 22 }
 
 scenario:
   - contract: ssh
   - run:
       on: client
-      do: ask -l 172.17.42.200 36000
+      command: ask -l 172.17.42.200 36000
       title: the container's ssh banner comes through the VIP
-      prints: SSH-2.0-
+      matches: SSH-2.0-

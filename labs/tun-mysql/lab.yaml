@@ -35,7 +35,7 @@ services:
     app: mysql
     persistence: 50s
     reals: { rs1: 1, rs2: 1, rs3: 1 }
-    health: { tcp: 3s, every: 6s, port: 3306, retry: 3, pause: 3s }
+    health: { tcp: 3s, interval: 6s, port: 3306, retry: 3, retry_delay: 3s }
 
 vrrp:
   VI_1:
@@ -48,27 +48,27 @@ vrrp:
     priorities: { director1: 100, director2: 90 }
     addresses: [db]
 
-advice:
+lint_ignore:
   slow-health: the document’s own health check
 
 scenario:
   - contract: db
   # What the document prints, with numbers in place of names.
   - check:
-      shows:
+      output:
         on: director1
-        do: ipvsadm -l -n
+        command: ipvsadm -l -n
         file: ipvsadm-l.txt
-        called: { mysql: "3306" }
-        besides: |
+        rename: { mysql: "3306" }
+        extra_lines: |
           TCP  172.17.42.200:3306 rr persistent 50
             -> 172.17.42.121:3306           Tunnel  1      0          0
             -> 172.17.42.122:3306           Tunnel  1      0          0
   - run:
       on: client
-      do: for i in 1 2 3; do mariadb -h 172.17.42.200 -N -e 'select @@report_host'; done | sort -u | wc -l
+      command: for i in 1 2 3; do mariadb -h 172.17.42.200 -N -e 'select @@report_host'; done | sort -u | wc -l
       title: a client keeps to one of the databases
-      prints: ^1$
+      matches: ^1$
   - fault: { inject: 'kill:director1', flow: breaks }
   - fault: stop:director1/keepalived
   - fault: cut:director1

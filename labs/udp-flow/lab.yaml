@@ -18,10 +18,10 @@ services:
     protocol: udp
     mode: nat
     reals: { rs1: 1, rs2: 1 }
-    health: { tcp: 1s, port: 80, every: 1s, retry: 1, pause: 1s }
+    health: { tcp: 1s, port: 80, interval: 1s, retry: 1, retry_delay: 1s }
 
 scenario:
   - contract: log
-  - check: { answers: log, from: one-port }
+  - check: { responds: log, from: one-port }
   - fault: { inject: kill:rs1, service: log }
   - fault: { inject: kill:rs2, service: log }

@@ -60,14 +60,14 @@ services:
 scenario:
   - run:
       on: lb
-      do: if command -v dpip; then dpip vlan show link bond1; else ip -d link show bond1.103; fi
+      command: if command -v dpip; then dpip vlan show link bond1; else ip -d link show bond1.103; fi
       title: the director has VLAN 103 on its bond
-      prints: 'bond1\.103[\s\S]* id 103\b'
+      matches: 'bond1\.103[\s\S]* id 103\b'
   - run:
       on: switch
-      do: grep -c 'port state. 6[13]$' /proc/net/bonding/bond1
+      command: grep -c 'port state. 6[13]$' /proc/net/bonding/bond1
       title: LACP is established on both slaves of the bond, and at its partner, the director
-      prints: '^4$'
+      matches: '^4$'
       within: 20s
   - contract: on-nic
     covers: vlan

@@ -16,7 +16,7 @@ services:
 vrrp:
   VI: { on: lan, id: 1, version: 3, advert: 500ms, priorities: { lb1: 100, lb2: 100 }, addresses: [web] }
 
-advice:
+lint_ignore:
   equal-priorities: that the first master stays it is what this lab shows
 
 scenario:

@@ -35,7 +35,7 @@ vrrp:
     <<: *quick
     id: 5
     addresses: [script]
-    track: [{ script: test ! -e /tmp/down, weight: -50, every: 1s, rise: 3, fall: 2 }]
+    track: [{ script: test ! -e /tmp/down, weight: -50, interval: 1s, rise: 3, fall: 2 }]
   CARD:
     <<: *quick
     id: 6
@@ -45,7 +45,7 @@ vrrp:
     <<: *quick
     id: 9
     addresses: [192.168.100.109]
-    track: [{ script: test ! -e /tmp/down, weight: 30, every: 1s }]
+    track: [{ script: test ! -e /tmp/down, weight: 30, interval: 1s }]
   STICKY: { <<: *quick, id: 8, syncdaemon: true, addresses: [sticky] }
   # Slower than the others: when all of them move at once, keepalived on a busy machine is silent for most of a second.
   STAYS: { <<: *quick, id: 7, advert: 500ms, preempt: false, addresses: [stays] }
@@ -60,19 +60,19 @@ scenario:
   - contract: dns
   - contract: sticky
   - contract: stays
-  - run: { on: lb1, do: touch /tmp/down, title: the tracked script fails on lb1 }
-  - check: { master: lb2, of: SCRIPT }
-  - check: { master: lb2, of: WELL }
-  - check: { master: lb1, of: QUICK }
-  - run: { on: lb1, do: rm /tmp/down, title: the tracked script succeeds again on lb1 }
-  - check: { master: lb1, of: SCRIPT }
-  - check: { master: lb1, of: WELL }
+  - run: { on: lb1, command: touch /tmp/down, title: the tracked script fails on lb1 }
+  - check: { master: lb2, instance: SCRIPT }
+  - check: { master: lb2, instance: WELL }
+  - check: { master: lb1, instance: QUICK }
+  - run: { on: lb1, command: rm /tmp/down, title: the tracked script succeeds again on lb1 }
+  - check: { master: lb1, instance: SCRIPT }
+  - check: { master: lb1, instance: WELL }
   - fault:
       inject: cut:lb1@side
       service: card
-      during: [{ master: lb2, of: CARD }, { master: lb1, of: SCRIPT }]
-      healed: [{ master: lb1, of: CARD }]
-  - fault: { inject: kill:lb1, service: sticky, sticks: true }
+      during: [{ master: lb2, instance: CARD }, { master: lb1, instance: SCRIPT }]
+      healed: [{ master: lb1, instance: CARD }]
+  - fault: { inject: kill:lb1, service: sticky, sticky: true }
   # UDP: datagrams from a new port each, and a stream of numbered datagrams from one port
   - fault: { inject: stop:lb1/keepalived, service: dns }
-  - fault: { inject: kill:lb1, service: six, healed: [{ master: lb2, of: STAYS, for: 2s }] }
+  - fault: { inject: kill:lb1, service: six, healed: [{ master: lb2, instance: STAYS, for: 2s }] }

@@ -24,7 +24,7 @@ export function adviceOn({ lab, source, folder }: LabFile): readonly Advice[] {
   const subject = { lab, confs: confs.directors, refused: confs.refused };
   return ADVICE.filter((id) => lab.advice?.[id] === undefined).flatMap((id) => {
     const { why, instead, find } = rules[id];
-    const off = `advice: { ${id}: "the reason" }`;
+    const off = `lint_ignore: { ${id}: "the reason" }`;
     const all = find(subject).flatMap(({ at, message }) => {
       const inLab = 'path' in at;
       const diagnostic = inLab ? source.at(at.path, message, at.where) : atLine(confs, at.place, message);
@@ -39,7 +39,7 @@ export function adviceOn({ lab, source, folder }: LabFile): readonly Advice[] {
 
 /** Returns whether a comment gives the reason against a piece of advice: on its line, or on the lines of comments above. */
 function isOffAt(lines: readonly string[], line: number, id: AdviceId): boolean {
-  const reason = new RegExp(`[#!]\\s*advice ${id}:\\s*\\S`);
+  const reason = new RegExp(`[#!]\\s*lint_ignore ${id}:\\s*\\S`);
   let above = line - 1;
   while (/^\s*[#!]/.test(lines[above - 1] ?? '')) above--;
   return lines.slice(above, line).some((text) => reason.test(text));

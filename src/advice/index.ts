@@ -80,13 +80,13 @@ export function adviceReference(): string {
 keepalived.conf of its directors, but hardly what its author wants. Advice is no mistake: it changes no exit code.
 A lab for which it is right as it is turns it off by its ID, with the reason:
 
-    advice:
+    lint_ignore:
       equal-priorities: the first master stays it, which this lab shows
 
 At one place only, a comment turns it off, in the lab file as in a keepalived.conf: on its line, or right above it.
 
-    # advice slow-health: these servers are never silent
-    health: { tcp: 3s, every: 1s }
+    # lint_ignore slow-health: these servers are never silent
+    health: { tcp: 3s, interval: 1s }
 
 This page is written from the rules in \`src/advice/\`: \`npx vitest run test/unit/advice.test.ts -u\`.
 

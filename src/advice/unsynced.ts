@@ -27,7 +27,7 @@ export const unsynced: Rule = {
       : lab.scenario.flatMap((step, i): readonly Finding[] => {
           if (step.kind !== 'fault') return [];
           const service = lab.services.find((s) => s.name === step.service);
-          const lasts = step.flow === 'survives' ? 'flow' : step.sticks && service?.persistence ? 'sticks' : undefined;
+          const lasts = step.flow === 'survives' ? 'flow' : step.sticks && service?.persistence ? 'sticky' : undefined;
           if (!service || lasts === undefined) return [];
           const heirs = movesOf(lab, step.fault)
             .filter((m) => m.vrrp.addresses.some((a) => a.address === service.vip))

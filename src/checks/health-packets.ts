@@ -34,7 +34,7 @@ export function sentBy(health: HealthCheck): Sent | undefined {
   const datagram = (p: Packet, real: Real) => p.kind === 'udp' && p.dstPort === port(real);
   switch (probe.kind) {
     case 'misc':
-    case 'own':
+    case 'custom':
       return undefined;
     case 'tcp':
     case 'ssl':

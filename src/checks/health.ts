@@ -25,7 +25,7 @@ export function removalBudget(health: HealthTimes): number {
  * such ones.
  */
 function pagesAsked({ probe }: HealthCheck): number {
-  if (probe.kind === 'own') return probe.pages;
+  if (probe.kind === 'custom') return probe.pages;
   return probe.kind === 'http' || probe.kind === 'ssl' ? probe.pages.length : 0;
 }
 

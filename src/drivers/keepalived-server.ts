@@ -135,7 +135,7 @@ function checkLines(service: Service, health: HealthCheck, real: Real): (string 
         ];
       case 'misc':
         return miscBlock(health, checkScript(service, real, probe.script), probe.dynamic ? ['misc_dynamic'] : []);
-      case 'own':
+      case 'custom':
         // the peer of a director with a configuration of its own has the plainest check that its servers pass
         return service.protocol === 'sctp'
           ? ['PING_CHECK', pinged]

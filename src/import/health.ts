@@ -93,7 +93,7 @@ function ownText(service: Virtual, checks: readonly Checker[]): string {
   const inhibit = service.reals.every((r) => r.inhibit);
   const timeout = timeText(most((c) => c.timeout));
   const pages = most((c) => c.pages.length);
-  return `{ own: ${pages > 1 ? `{ timeout: ${timeout}, pages: ${pages} }` : timeout}, ${timesText(
+  return `{ custom: ${pages > 1 ? `{ timeout: ${timeout}, pages: ${pages} }` : timeout}, ${timesText(
     {
       every: most((c) => c.every ?? service.every),
       retry: most((c) => c.retry),
@@ -143,10 +143,10 @@ function timesText(
   { inhibit, port }: { readonly inhibit: boolean; readonly port: number | undefined },
 ): string {
   return [
-    `every: ${timeText(every)}`,
+    `interval: ${timeText(every)}`,
     ...(port === undefined ? [] : [`port: ${port}`]),
     ...(retry === 1 ? [] : [`retry: ${retry}`]),
-    ...(pause === 1000 ? [] : [`pause: ${timeText(pause)}`]),
+    ...(pause === 1000 ? [] : [`retry_delay: ${timeText(pause)}`]),
     ...(warmup <= every ? [] : [`warmup: ${timeText(warmup)}`]),
     ...(inhibit ? ['inhibit: true'] : []),
   ].join(', ');

@@ -103,7 +103,7 @@ function sayTracks(sheet: Sheet, of: Read, { name, instance, members }: Shared):
       {
         part,
         place: t.place,
-        text: `{ script: ${quotedText(script.command)}, every: ${timeText(script.every)}${times}${weightText(t.weight ?? script.weight)} }`,
+        text: `{ script: ${quotedText(script.command)}, interval: ${timeText(script.every)}${times}${weightText(t.weight ?? script.weight)} }`,
       },
     ];
   });

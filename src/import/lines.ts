@@ -171,7 +171,7 @@ class Writer {
       return device !== undefined && placed.some((p) => p.wire === w) ? [`${w.name}: ${quotedText(device)}`] : [];
     });
     if (!generated && named.length > 0)
-      this.#sheet.part({ ...origin, part: 'cards' }, `    cards: { ${named.join(', ')} }`);
+      this.#sheet.part({ ...origin, part: 'cards' }, `    interface_names: { ${named.join(', ')} }`);
     const routes = [
       ...defaultsOf(placed, this.#net.router),
       ...this.#net.inner.flatMap(({ front, back }) =>
@@ -413,7 +413,7 @@ class Writer {
     if (!best || best.instance.master || instance.preempt) return;
     const origin: Origin = { kind: 'instance', name };
     for (const { party } of members.filter((m) => m !== best))
-      this.#sheet.say(`  - run: { on: ${party}, do: "svc stop keepalived && svc start keepalived" }`, origin);
+      this.#sheet.say(`  - run: { on: ${party}, command: "svc stop keepalived && svc start keepalived" }`, origin);
     this.#sheet.say(`  - check: { master: ${best.party}, of: ${name} }`, origin);
   }
 

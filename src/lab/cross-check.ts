@@ -46,9 +46,9 @@ export function crossCheck(
     const related = { message: `service "${service.name}" is declared here`, path };
     for (const { name, message } of withoutLip(service, balancers)) r.wrong(['nodes', name], message, 'key', related);
     reportLips(r, service, balancers);
-    if (service.health?.probe.kind === 'own' && balancers.every((d) => d.keepalived === undefined))
+    if (service.health?.probe.kind === 'custom' && balancers.every((d) => d.keepalived === undefined))
       r.wrong(
-        [...path, 'health', 'own'],
+        [...path, 'health', 'custom'],
         'no director has a configuration of its own, whose checks these would be; add keepalived: to one, or another health check',
         'key',
       );

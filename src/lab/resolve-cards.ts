@@ -52,14 +52,14 @@ function wantedCards(r: Resolver, node: string, raw: RawNode): readonly Wanted[]
   const wanted: Wanted[] = [];
   for (const segment of r.segments.keys()) {
     if (NODE_KEYS.includes(segment) || raw[segment] === undefined) continue;
-    const name = raw.cards?.[segment];
-    const named = name === undefined ? undefined : { name, path: ['nodes', node, 'cards', segment] };
+    const name = raw.interface_names?.[segment];
+    const named = name === undefined ? undefined : { name, path: ['nodes', node, 'interface_names', segment] };
     wanted.push({ segment, value: raw[segment], path: ['nodes', node, segment], named });
   }
-  for (const [segment] of Object.entries(raw.cards ?? {}))
+  for (const [segment] of Object.entries(raw.interface_names ?? {}))
     if (!wanted.some((w) => w.segment === segment) && !r.isDropped(`segments.${segment}`))
       r.wrong(
-        ['nodes', node, 'cards', segment],
+        ['nodes', node, 'interface_names', segment],
         r.segments.has(segment)
           ? `"${node}" has no address on segment "${segment}", so no card there; add ${segment}: ADDRESS to it`
           : `there is no segment "${segment}"${didYouMean(segment, r.segments.keys())}`,

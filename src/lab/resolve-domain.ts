@@ -46,7 +46,7 @@ export function announced({ addresses }: RawDomain, services: readonly Service[]
 
 /** Returns the BFD of a domain's neighbours, if it has any. */
 export function bfdOf({ bfd }: RawDomain): { readonly bfd?: Bfd } {
-  return bfd ? { bfd: { every: ms(bfd.every ?? '300ms'), misses: bfd.misses ?? 3 } } : {};
+  return bfd ? { bfd: { every: ms(bfd.interval ?? '300ms'), misses: bfd.multiplier ?? 3 } } : {};
 }
 
 /** Returns the domains of a section that stand before one of that name. */

@@ -53,20 +53,20 @@ const CHECK_TIMEOUT = '3s';
 const CHECK_PAUSE = '1s';
 
 function healthOf(raw: RawHealth): HealthCheck {
-  const own = typeof raw.own === 'object' ? raw.own.timeout : raw.own;
+  const own = typeof raw.custom === 'object' ? raw.custom.timeout : raw.custom;
   return {
     probe: probeOf(raw),
     timeout: ms(raw.tcp ?? raw.udp ?? raw.ping ?? own ?? raw.timeout ?? CHECK_TIMEOUT),
-    every: ms(raw.every),
+    every: ms(raw.interval),
     ...(raw.port === undefined ? {} : { port: raw.port }),
     retry: raw.retry ?? 1,
-    pause: ms(raw.pause ?? CHECK_PAUSE),
+    pause: ms(raw.retry_delay ?? CHECK_PAUSE),
     ...(raw.warmup === undefined ? {} : { warmup: ms(raw.warmup) }),
     inhibit: raw.inhibit ?? false,
   };
 }
 
-function probeOf({ http, ssl, misc, dns, udp, ping, own }: RawHealth): HealthProbe {
+function probeOf({ http, ssl, misc, dns, udp, ping, custom: own }: RawHealth): HealthProbe {
   const web = http ?? ssl;
   if (web !== undefined) {
     const pages = Array.isArray(web) ? web : [web];
@@ -76,7 +76,7 @@ function probeOf({ http, ssl, misc, dns, udp, ping, own }: RawHealth): HealthPro
     return { kind: 'misc', ...(typeof misc === 'string' ? { script: misc, dynamic: false } : misc) };
   if (dns !== undefined) return { kind: 'dns', name: dns.name, type: dns.type ?? 'A' };
   if (ping !== undefined) return { kind: 'ping' };
-  if (own !== undefined) return { kind: 'own', pages: typeof own === 'object' ? own.pages : 1 };
+  if (own !== undefined) return { kind: 'custom', pages: typeof own === 'object' ? own.pages : 1 };
   return { kind: udp === undefined ? 'tcp' : 'udp' };
 }
 

@@ -240,7 +240,7 @@ function refuse(r: Resolver, name: string, raw: RawService, protocol: Protocol):
       `this check needs a TCP port, and the service is ${protocol.toUpperCase()}; add port: to the health check`,
       'key',
     );
-  const own = (['tcp', 'udp', 'ping', 'own'] as const).find((kind) => health?.[kind] !== undefined);
+  const own = (['tcp', 'udp', 'ping', 'custom'] as const).find((kind) => health?.[kind] !== undefined);
   const time = own && health?.[own];
   if (health?.timeout !== undefined && time !== undefined)
     r.wrong(
@@ -248,14 +248,14 @@ function refuse(r: Resolver, name: string, raw: RawService, protocol: Protocol):
       `${own}: ${typeof time === 'object' ? time.timeout : time} sets the time already; leave out one of the two`,
       'key',
     );
-  const portless = (['ping', 'misc', 'own'] as const).find((kind) => health?.[kind] !== undefined);
+  const portless = (['ping', 'misc', 'custom'] as const).find((kind) => health?.[kind] !== undefined);
   if (health?.port !== undefined && portless !== undefined)
     r.wrong(
       [...path, 'health', 'port'],
       {
         ping: 'a ping has no port; leave it out',
         misc: 'write the port in the command; {port} is the real server’s',
-        own: 'the directors’ own configurations say which ports they check; leave it out',
+        custom: 'the directors’ own configurations say which ports they check; leave it out',
       }[portless],
       'key',
     );

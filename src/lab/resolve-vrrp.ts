@@ -317,11 +317,11 @@ function resolveTrack(
   path: Path,
 ): VrrpTrack | undefined {
   const weight = raw.weight ?? 0;
-  for (const word of ['every', 'rise', 'fall'] as const)
+  for (const word of ['interval', 'rise', 'fall'] as const)
     if (raw.segment !== undefined && raw[word] !== undefined)
       r.wrong([...path, word], `a segment is watched continuously; \`${word}\` is for scripts only`, 'key');
   if (raw.script !== undefined) {
-    const { script, every, rise = 1, fall = 1 } = raw;
+    const { script, interval: every, rise = 1, fall = 1 } = raw;
     return { weight, script, every: ms(every ?? '1s'), rise, fall };
   }
   const { segment } = raw;

@@ -83,7 +83,7 @@ export function checkLab(
     ...(bgp.length > 0 ? { bgp } : {}),
     scenario,
     ...(builds ? { builds } : {}),
-    ...(raw.advice ? { advice: offOf(raw.advice) } : {}),
+    ...(raw.lint_ignore ? { advice: offOf(raw.lint_ignore) } : {}),
     ...(untested.length > 0 ? { untested } : {}),
     ...(timeouts ? { timeouts: { tcp: ms(timeouts.tcp), fin: ms(timeouts.fin), udp: ms(timeouts.udp) } } : {}),
   };
@@ -119,6 +119,6 @@ function resolveUntested(r: Resolver, services: readonly Service[]): readonly st
 }
 
 /** Returns the advice that a lab turns off, without the rest, whose reasons are absent. */
-function offOf(raw: NonNullable<RawLab['advice']>): NonNullable<Lab['advice']> {
+function offOf(raw: NonNullable<RawLab['lint_ignore']>): NonNullable<Lab['advice']> {
   return Object.fromEntries(Object.entries(raw).filter(([, reason]) => reason !== undefined));
 }

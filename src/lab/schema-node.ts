@@ -124,7 +124,7 @@ export const node = z
         PORTS,
       ).optional(),
       interfaces: cards.optional(),
-      cards: names.optional(),
+      interface_names: names.optional(),
       devices: z
         .record(
           text(

@@ -12,10 +12,10 @@ export const bfd = (description: string) =>
   z
     .strictObject(
       {
-        every: duration('Interval between packets (default 300ms)', '10ms', '60s').optional(),
-        misses: whole('Detection multiplier: packets missed in a row (default 3)', 2, 255).optional(),
+        interval: duration('Interval between packets (default 300ms)', '10ms', '60s').optional(),
+        multiplier: whole('Detection multiplier: packets missed in a row (default 3)', 2, 255).optional(),
       },
-      mapping('BFD: { every: 300ms, misses: 3 }'),
+      mapping('BFD: { interval: 300ms, multiplier: 3 }'),
     )
     .meta({ description });
 

@@ -122,24 +122,24 @@ const health = z
         .optional(),
       udp: duration('UDP_CHECK: no ICMP port unreachable comes back within this time', '10ms', '60m').optional(),
       ping: duration('PING_CHECK: an echo reply must come back within this time', '10ms', '60m').optional(),
-      own,
+      custom: own,
       timeout: duration(
         'Timeout of one attempt, where the check does not set it (default 3s)',
         '10ms',
         '60m',
       ).optional(),
-      every: duration('Interval between checks of a real server (delay_loop)', '10ms', '60m'),
+      interval: duration('Interval between checks of a real server (delay_loop)', '10ms', '60m'),
       port: whole('Port to check (default: the real server’s)', 1, 65535).optional(),
       retry: whole('Retries before the server counts as down (default 1)', 0, 100).optional(),
-      pause: duration('Delay before a retry (delay_before_retry, default 1s)', '0s', '60m').optional(),
+      retry_delay: duration('Delay before a retry (delay_before_retry, default 1s)', '0s', '60m').optional(),
       warmup: duration(
-        'The first check after a start waits at random, at most this long (warmup, default: `every`)',
+        'The first check after a start waits at random, at most this long (warmup, default: `interval`)',
         '0s',
         '60m',
       ).optional(),
       inhibit: yes('A server that is down stays in the table with weight 0 (inhibit_on_failure)').optional(),
     },
-    mapping('a health check: { tcp: 3s, every: 3s }'),
+    mapping('a health check: { tcp: 3s, interval: 3s }'),
   )
   .refine((h) => HEALTH_PROBES.filter((k) => h[k] !== undefined).length === 1, {
     error: `expected exactly one of ${HEALTH_PROBES.join(', ')}`,
@@ -147,8 +147,8 @@ const health = z
   .meta({
     description: 'Health check that keepalived runs against each real server',
     examples: [
-      { tcp: '1s', every: '3s' },
-      { http: { path: '/health', status: 200 }, every: '3s', retry: 2 },
+      { tcp: '1s', interval: '3s' },
+      { http: { path: '/health', status: 200 }, interval: '3s', retry: 2 },
     ],
   });
 
@@ -314,7 +314,7 @@ export const service = z
   .meta({
     description: 'A virtual service: its VIP, mode, scheduler and real servers',
     examples: [
-      { vip: '10.0.0.100', port: 80, mode: 'dr', reals: { rs1: 1, rs2: 1 }, health: { tcp: '1s', every: '3s' } },
+      { vip: '10.0.0.100', port: 80, mode: 'dr', reals: { rs1: 1, rs2: 1 }, health: { tcp: '1s', interval: '3s' } },
     ],
   });
 
@@ -327,12 +327,12 @@ const snatHealth = z
         isCommand,
       ),
       timeout: duration('Timeout of one attempt (default 3s)', '10ms', '60m').optional(),
-      every: duration('Interval between checks (delay_loop)', '10ms', '60m'),
+      interval: duration('Interval between checks (delay_loop)', '10ms', '60m'),
       retry: whole('Retries before the address counts as down (default 1)', 0, 100).optional(),
-      pause: duration('Delay before a retry (delay_before_retry, default 1s)', '0s', '60m').optional(),
+      retry_delay: duration('Delay before a retry (delay_before_retry, default 1s)', '0s', '60m').optional(),
       inhibit: yes('An address that is down stays in the table with weight 0 (inhibit_on_failure)').optional(),
     },
-    mapping('a health check: { misc: COMMAND, every: 3s }'),
+    mapping('a health check: { misc: COMMAND, interval: 3s }'),
   )
   .meta({ description: 'Health check that keepalived runs for each protocol of the rule: a command (dpvs)' });
 

@@ -11,7 +11,7 @@ const track = z
     {
       script: command('A command on the director that fails if something is wrong').optional(),
       segment: nodeName('A segment whose interface must be up').optional(),
-      every: duration('Interval between runs of the script (default 1s)', '10ms', '60m').optional(),
+      interval: duration('Interval between runs of the script (default 1s)', '10ms', '60m').optional(),
       rise: whole('Successes of the script in a row until it counts as good again (default 1)', 1, 100).optional(),
       fall: whole('Failures of the script in a row until it counts as bad (default 1)', 1, 100).optional(),
       weight: z
@@ -33,7 +33,7 @@ const track = z
     description: 'What a director’s priority depends on: `{ segment }` or `{ script }`, with its `weight`',
     examples: [
       { segment: 'wan', weight: -20 },
-      { script: 'pidof nginx', every: '2s', weight: -20 },
+      { script: 'pidof nginx', interval: '2s', weight: -20 },
     ],
   });
 

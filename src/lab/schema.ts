@@ -144,7 +144,7 @@ export const labFile = z
         .record(freeName('A domain'), bgp, mapping('BGP domains by name'))
         .meta({ description: 'BGP domains, in which all directors announce VIPs' })
         .optional(),
-      advice: advice
+      lint_ignore: advice
         .meta({ description: 'Advice to turn off, each with the reason why it does not apply (docs/advice.md)' })
         .optional(),
       scenario: z

@@ -29,7 +29,7 @@ interface ProbeOf {
   readonly udp: unknown;
   readonly ping: unknown;
   /** Checks of the directors' own configurations, which may differ between real servers; the times are those of the slowest. */
-  readonly own: {
+  readonly custom: {
     /** The most pages that one of them requests. */
     readonly pages: number;
   };

@@ -67,11 +67,11 @@ export type Askers = number | 'one-port';
 /** The properties of each kind of expectation. */
 interface ExpectationOf {
   readonly master: { readonly nodes: readonly string[]; readonly instance?: string };
-  readonly answers: { readonly service: string; readonly by: readonly string[]; readonly from?: Askers };
-  readonly silent: { readonly service: string };
+  readonly responds: { readonly service: string; readonly by: readonly string[]; readonly from?: Askers };
+  readonly unreachable: { readonly service: string };
   readonly weight: { readonly service: string; readonly node: string; readonly weight: number | 'none' };
   readonly run: { readonly run: RunCommand };
-  readonly shows: { readonly shown: ShownOutput };
+  readonly output: { readonly shown: ShownOutput };
 }
 
 /** What must hold: it must become true in `within` milliseconds, and stay true for `lasts` milliseconds. */

@@ -96,7 +96,7 @@ export type App = (typeof APPS)[number];
  * The kinds of health checks; each is one of keepalived's checkers (keepalived.conf(5)), but `own`: whatever the directors' own
  * configurations have.
  */
-export const HEALTH_PROBES = ['tcp', 'http', 'ssl', 'misc', 'dns', 'udp', 'ping', 'own'] as const;
+export const HEALTH_PROBES = ['tcp', 'http', 'ssl', 'misc', 'dns', 'udp', 'ping', 'custom'] as const;
 export type HealthProbeKind = (typeof HEALTH_PROBES)[number];
 /** Record types that a DNS check can query. */
 export const DNS_TYPES = ['A', 'AAAA', 'NS', 'SOA', 'MX', 'TXT', 'CNAME'] as const;
@@ -188,7 +188,7 @@ export type Vmac = (typeof VMACS)[number];
 export const STEPS = ['contract', 'health', 'failover', 'fault', 'check', 'persistence', 'run', 'arp', 'cut'] as const;
 export type StepWord = (typeof STEPS)[number];
 /** The kinds of expectations in a scenario. */
-export const EXPECTATIONS = ['master', 'answers', 'silent', 'weight', 'run', 'shows'] as const;
+export const EXPECTATIONS = ['master', 'responds', 'unreachable', 'weight', 'run', 'output'] as const;
 export type ExpectationKind = (typeof EXPECTATIONS)[number];
 /** The fates of connections that were open before a fault. */
 export const FLOW_FATES = ['survives', 'breaks'] as const;

@@ -10,7 +10,7 @@ export function adviceText(all: readonly Advice[]): string {
   return [
     ...each,
     ...offs.map((off) => `  \`${off}\` in the lab file turns it off`),
-    `  \`# advice ${all[0]?.id}: the reason\` on a line, or above it, turns it off there`,
+    `  \`# lint_ignore ${all[0]?.id}: the reason\` on a line, or above it, turns it off there`,
     '  docs/advice.md says why, and what to do instead',
   ].join('\n');
 }

@@ -245,7 +245,7 @@ function serverBudget(lab: Lab, service: Service, fault: Fault): Budget | undefi
   if (health.probe.kind === 'udp' && serving !== 'refuses') return undefined;
   if (serving === 'refuses') return refusedBudget(health);
   // A TCP_CHECK succeeds as long as the kernel still opens connections, and checks of the user's own may be such ones.
-  const unseen = serving === 'accepts' && ['tcp', 'own'].includes(health.probe.kind);
+  const unseen = serving === 'accepts' && ['tcp', 'custom'].includes(health.probe.kind);
   if (serving === 'open' || unseen) return undefined;
   return silentBudget(health);
 }

@@ -153,7 +153,7 @@ export class StepContext {
    */
   async #slowScript(service: Service): Promise<string | undefined> {
     const { bed } = this;
-    if (service.health?.probe.kind !== 'misc' && service.health?.probe.kind !== 'own') return undefined;
+    if (service.health?.probe.kind !== 'misc' && service.health?.probe.kind !== 'custom') return undefined;
     const passed = (bed.wire.newest - this.#began) / 1000;
     const stall = await this.stall({ least: Math.max(STALL_MS, STARVED * passed) });
     if (stall === undefined) return undefined;

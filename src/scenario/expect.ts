@@ -29,9 +29,9 @@ export function expectationWords(lab: Lab, e: Expectation): string {
   switch (e.kind) {
     case 'master':
       return `${e.nodes.join(' and ')} ${e.nodes.length > 1 ? 'are masters' : 'is master'} of ${instancesOf(lab, e).join(' and ')}`;
-    case 'answers':
+    case 'responds':
       return `${e.service} answers${askersWords(lab, e)}${e.by.length > 0 ? `, only from ${e.by.join(' and ')}` : ''}`;
-    case 'silent':
+    case 'unreachable':
       return `${e.service} does not answer`;
     case 'weight':
       return e.weight === 'none'
@@ -39,7 +39,7 @@ export function expectationWords(lab: Lab, e: Expectation): string {
         : `${e.node} has weight ${e.weight} in ${e.service}`;
     case 'run':
       return e.run.title;
-    case 'shows':
+    case 'output':
       return `\`${e.shown.command}\` on ${e.shown.node} prints what ${e.shown.file} shows`;
     default:
       return unreachable(e);
@@ -47,20 +47,20 @@ export function expectationWords(lab: Lab, e: Expectation): string {
 }
 
 /** Describes who asks, if it is not the client as always. */
-function askersWords(lab: Lab, e: Expectation & { kind: 'answers' }): string {
+function askersWords(lab: Lab, e: Expectation & { kind: 'responds' }): string {
   if (e.from === undefined) return '';
   if (e.from !== 'one-port') return ` ${e.from} client addresses`;
   return ` datagrams from one port${askingOf(lab, e).one ? ', all of them by one real server' : ''}`;
 }
 
-type Asked = Expectation & { kind: 'answers' | 'silent' };
+type Asked = Expectation & { kind: 'responds' | 'unreachable' };
 
 /**
  * Returns who asks in one look at a service, how often, and whether one real server must answer: all datagrams from one port
  * are one connection of IPVS, unless each is scheduled by itself.
  */
 function askingOf(lab: Lab, e: Asked): { from: Askers | undefined; count: number; one: boolean } {
-  const from = e.kind === 'answers' ? e.from : undefined;
+  const from = e.kind === 'responds' ? e.from : undefined;
   return {
     from,
     count: typeof from === 'number' ? from : ASKS,
@@ -136,8 +136,8 @@ function observable(lab: Lab, e: Expectation, slug: string): Observable {
         },
       };
     }
-    case 'answers':
-    case 'silent':
+    case 'responds':
+    case 'unreachable':
       return {
         id: `expect.${e.kind}`,
         subject: e.service,
@@ -146,14 +146,16 @@ function observable(lab: Lab, e: Expectation, slug: string): Observable {
           const requests = await askAs(bed, e);
           const by = requests.filter((r) => r.status === 200).map((r) => r.server);
           const strangers =
-            e.kind === 'answers' &&
+            e.kind === 'responds' &&
             e.by.length > 0 &&
             by.some((s) => !e.by.includes(s) && !e.by.includes(partsOf(s).node));
           const { count, one } = askingOf(lab, e);
           const missed = requests.filter((r) => r.status !== 200).map(missWords);
           const who = by.length > 0 ? tally(by) : 'none';
           const holds =
-            e.kind === 'silent' ? by.length === 0 : by.length === count && !strangers && !(one && new Set(by).size > 1);
+            e.kind === 'unreachable'
+              ? by.length === 0
+              : by.length === count && !strangers && !(one && new Set(by).size > 1);
           const seen = `${who} of ${requests.length} asked${missed.length > 0 ? ` (${tally(missed)})` : ''}`;
           return { ok: holds, seen: holds ? seen : [seen, ...idleWords(lab, e)].join('; ') };
         },
@@ -175,7 +177,7 @@ function observable(lab: Lab, e: Expectation, slug: string): Observable {
     }
     case 'run':
       return runObservable(e.run, slug);
-    case 'shows':
+    case 'output':
       return shownObservable(e.shown, promise, slug);
     default:
       return unreachable(e);
@@ -184,7 +186,7 @@ function observable(lab: Lab, e: Expectation, slug: string): Observable {
 
 /** Returns which real servers should answer, and get no connection by the lab file, in words. */
 function idleWords(lab: Lab, e: Asked): readonly string[] {
-  if (e.kind === 'silent') return [];
+  if (e.kind === 'unreachable') return [];
   return serviceOf(lab, e.service)
     .reals.filter((r) => r.weight === 0 && (e.by.includes(r.node) || e.by.includes(realName(r))))
     .map((r) => `${realName(r)} has weight 0 in the lab file, and so gets no new connection, even if no other is left`);

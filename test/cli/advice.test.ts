@@ -33,7 +33,7 @@ describe('advice', () => {
     const { code, stdout } = await lab(['validate', './lab.yaml'], NO_ENGINE);
     expect(code).toBe(0);
     expect(stdout).toContain(`${FOUND} stays it\n        priorities: { lb1: 90, lb2: 90 }\n`);
-    expect(stdout).toContain('`advice: { equal-priorities: "the reason" }` in the lab file turns it off');
+    expect(stdout).toContain('`lint_ignore: { equal-priorities: "the reason" }` in the lab file turns it off');
   });
 
   it('is in the JSON of validate', async () => {
@@ -48,7 +48,7 @@ describe('advice', () => {
             file: 'lab.yaml',
             place: { line: 14, column: 24, length: 2 },
             why: expect.stringContaining('RFC 5798'),
-            off: 'advice: { equal-priorities: "the reason" }',
+            off: 'lint_ignore: { equal-priorities: "the reason" }',
           },
         ],
       },

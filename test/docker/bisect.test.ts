@@ -16,12 +16,12 @@ const [ASKS, REFUSED] = ['GET %s HTTP/1', 'GET %s HTTX/1'];
 
 it('the commit with which a check begins to fail is found; one that cannot be built is skipped', async () => {
   const { services, ...rest } = fnatFile();
-  const web = { ...services['web'], health: { http: { path: '/', status: 200 }, timeout: '1s', every: '1s' } };
+  const web = { ...services['web'], health: { http: { path: '/', status: 200 }, timeout: '1s', interval: '1s' } };
   const file = writeLab(folder, {
     ...rest,
     lab: NAME,
     services: { web },
-    scenario: [{ contract: 'web' }, { check: { answers: 'web', for: '8s' } }],
+    scenario: [{ contract: 'web' }, { check: { responds: 'web', for: '8s' } }],
   });
   await labOk(['up', file]);
   const argv = ['bin/lab', 'exec', NAME, 'lb1', '--', 'cat', '/usr/sbin/keepalived'];

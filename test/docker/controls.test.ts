@@ -150,7 +150,7 @@ const CONTROLS: readonly Omit<Control, 'lab'>[] = [
     seen: /no advert of lb2/,
     node: 'lb2',
     also: ['failover.garp', 'failover.outage'],
-    scenario: [{ run: { on: 'lb2', do: 'svc stop keepalived' } }, ...FAILOVER],
+    scenario: [{ run: { on: 'lb2', command: 'svc stop keepalived' } }, ...FAILOVER],
   },
   {
     broken: 'the backup has the VIP and no service',

@@ -267,6 +267,9 @@ function twoArm() {
       },
     },
     vrrp: {},
-    scenario: [{ contract: 'web' }, { run: { on: 'client', do: DOWNLOADS, title: 'five times 60,000 bytes arrive' } }],
+    scenario: [
+      { contract: 'web' },
+      { run: { on: 'client', command: DOWNLOADS, title: 'five times 60,000 bytes arrive' } },
+    ],
   };
 }

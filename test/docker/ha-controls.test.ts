@@ -173,9 +173,9 @@ const CONTROLS: readonly Control[] = [
     node: 'lb1',
     conf: [/track_script \{[^}]*\}/, ''],
     scenario: [
-      { check: { master: 'lb1', of: 'SCRIPT', within: '10s', for: '2s' } },
-      { run: { on: 'lb1', do: 'touch /tmp/down' } },
-      { check: { master: 'lb2', of: 'SCRIPT' } },
+      { check: { master: 'lb1', instance: 'SCRIPT', within: '10s', for: '2s' } },
+      { run: { on: 'lb1', command: 'touch /tmp/down' } },
+      { check: { master: 'lb2', instance: 'SCRIPT' } },
     ],
   },
   {
@@ -186,9 +186,9 @@ const CONTROLS: readonly Control[] = [
     node: 'lb1',
     conf: [/fall 2/, 'fall 60'],
     scenario: [
-      { check: { master: 'lb1', of: 'SCRIPT', within: '10s', for: '2s' } },
-      { run: { on: 'lb1', do: 'touch /tmp/down' } },
-      { check: { master: 'lb2', of: 'SCRIPT' } },
+      { check: { master: 'lb1', instance: 'SCRIPT', within: '10s', for: '2s' } },
+      { run: { on: 'lb1', command: 'touch /tmp/down' } },
+      { check: { master: 'lb2', instance: 'SCRIPT' } },
     ],
   },
   {
@@ -198,7 +198,7 @@ const CONTROLS: readonly Control[] = [
     seen: /CARD: lb1 in/,
     node: 'lb1',
     conf: [/track_interface \{[^}]*\}/, ''],
-    scenario: [{ fault: { inject: 'cut:lb1@side', service: 'card', during: [{ master: 'lb2', of: 'CARD' }] } }],
+    scenario: [{ fault: { inject: 'cut:lb1@side', service: 'card', during: [{ master: 'lb2', instance: 'CARD' }] } }],
   },
   {
     lab: 'nat-keepalived',
@@ -226,7 +226,7 @@ const CONTROLS: readonly Control[] = [
     seen: /none of/,
     node: 'lb2',
     conf: [/virtual_server 10\.0\.96\.202 443 \{[\s\S]*/, ''],
-    scenario: [{ fault: { inject: 'kill:lb1', during: [{ answers: 'vip202-443' }] } }],
+    scenario: [{ fault: { inject: 'kill:lb1', during: [{ responds: 'vip202-443' }] } }],
   },
   {
     lab: 'tun-keepalived',
@@ -291,10 +291,10 @@ const CONTROLS: readonly Control[] = [
     node: 'lb',
     conf: [/quorum_down .*/, ''],
     scenario: [
-      { run: { on: 'lb', do: 'tail -n 1 /tmp/quorum', prints: '^up$', within: '10s' } },
-      { run: { on: 'rs1', do: 'svc stop nginx' } },
+      { run: { on: 'lb', command: 'tail -n 1 /tmp/quorum', matches: '^up$', within: '10s' } },
+      { run: { on: 'rs1', command: 'svc stop nginx' } },
       { check: { weight: 'none', real: 'rs1', service: 'quorate' } },
-      { run: { on: 'lb', do: 'tail -n 1 /tmp/quorum', prints: '^down$', within: '2s' } },
+      { run: { on: 'lb', command: 'tail -n 1 /tmp/quorum', matches: '^down$', within: '2s' } },
     ],
   },
   {
@@ -305,9 +305,9 @@ const CONTROLS: readonly Control[] = [
     node: 'lb',
     conf: [/sorry_server .*/, ''],
     scenario: [
-      { run: { on: 'rs1', do: 'svc stop nginx' } },
-      { run: { on: 'rs2', do: 'svc stop nginx' } },
-      { check: { answers: 'quorate', by: 'sorry', within: '6s' } },
+      { run: { on: 'rs1', command: 'svc stop nginx' } },
+      { run: { on: 'rs2', command: 'svc stop nginx' } },
+      { check: { responds: 'quorate', by: 'sorry', within: '6s' } },
     ],
   },
   {
@@ -375,7 +375,7 @@ const CONTROLS: readonly Control[] = [
     seen: /^[1-9]\d* of 32 were sent to another real server/,
     node: 'lb1',
     conf: [/lvs_sync_daemon .*/, ''],
-    scenario: [{ fault: { inject: 'kill:lb1', service: 'sticky', sticks: true } }],
+    scenario: [{ fault: { inject: 'kill:lb1', service: 'sticky', sticky: true } }],
   },
   {
     lab: 'long-connections',

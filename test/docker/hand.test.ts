@@ -174,7 +174,7 @@ describe('lab test --retries', () => {
   it('tests a lab once more where a node stood still, and not where a check failed', async () => {
     // What must hold at once may be broken by a stall.
     const command = 'sleep 2; false';
-    const scenario = [{ check: { run: { on: 'client', do: command, within: '0s' } } }];
+    const scenario = [{ check: { run: { on: 'client', command: command, within: '0s' } } }];
     const path = writeLab(folder, { ...fnatFile(), lab: 'still', scenario });
     const report = join(folder, 'still-report');
     const { child, done } = startLab(['test', path, '--retries', '5', '--report', report], { env: TELLS_COMMANDS });

@@ -117,7 +117,7 @@ beforeAll(async () => {
       lab: 'hostile',
       segments: { lan: '10.0.0.0/24' },
       nodes: { ...nodes, etc: { kind: 'host', lan: '10.0.0.100', serve: ['80/tcp'] } },
-      scenario: [{ run: { on: 'link', do: 'true', title: 'it runs' } }],
+      scenario: [{ run: { on: 'link', command: 'true', title: 'it runs' } }],
     } as never,
     { ...Object.fromEntries(Object.entries(SCRIPTS).map(([name, text]) => [`${name}.sh`, `${text}\n`])), x: 'ours\n' },
   );
@@ -196,7 +196,7 @@ describe('a node that means ill', () => {
           rs: { kind: 'realserver', lan: '10.0.0.3' },
         },
         services: {
-          web: { vip: '10.0.0.9', port: 80, mode: 'dr', reals: { rs: 1 }, health: { tcp: '1s', every: '1s' } },
+          web: { vip: '10.0.0.9', port: 80, mode: 'dr', reals: { rs: 1 }, health: { tcp: '1s', interval: '1s' } },
         },
         scenario: [{ contract: 'web' }],
       } as never);

@@ -206,7 +206,12 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     scenario: [
       {
         check: {
-          shows: { on: 'c2', do: 'ipvsadm -Ln', file: 'ipvsadm-Ln.txt', called: { '10.1.1.245:80': '10.1.1.246:80' } },
+          output: {
+            on: 'c2',
+            command: 'ipvsadm -Ln',
+            file: 'ipvsadm-Ln.txt',
+            rename: { '10.1.1.245:80': '10.1.1.246:80' },
+          },
         },
       },
     ],
@@ -218,7 +223,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     seen: /missing: .*10\.1\.1\.245:80 Route 1"; not in the document: .*10\.1\.1\.245:80 Route 5"/,
     node: 'c2',
     setup: 'sh /root/vs.sh start\nipvsadm -e -t 10.0.0.100:80 -r 10.1.1.245 -g -w 5',
-    scenario: [{ check: { shows: { on: 'c2', do: 'ipvsadm -Ln', file: 'ipvsadm-Ln.txt' } } }],
+    scenario: [{ check: { output: { on: 'c2', command: 'ipvsadm -Ln', file: 'ipvsadm-Ln.txt' } } }],
   },
   // DR
   {
@@ -463,14 +468,14 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     broken: 'the program of one of two servers of a persistent service is stopped',
     caughtBy: 'service.servers',
     seen: /from 2 more client addresses: rs2 ×1 of 2|directly: nothing of 3/, // whom the client itself comes to is open
-    scenario: [{ run: { on: 'rs1', do: 'svc stop nginx' } }, { contract: 'web' }],
+    scenario: [{ run: { on: 'rs1', command: 'svc stop nginx' } }, { contract: 'web' }],
   },
   {
     lab: 'tun-keepalived',
     broken: 'the tunnel of one of two servers of a persistent service is down',
     caughtBy: 'tun.bypass',
     seen: /rs1 was asked and sent nothing/,
-    scenario: [{ run: { on: 'rs1', do: 'ip link set tunl0 down' } }, { contract: 'web' }],
+    scenario: [{ run: { on: 'rs1', command: 'ip link set tunl0 down' } }, { contract: 'web' }],
   },
   {
     lab: 'persistence',
@@ -503,7 +508,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     broken: 'nobody listens on rs1',
     caughtBy: 'traffic.errors',
     seen: /reset from rs1: 10\.140\.18\.33:80 to 192\.168\.0\.100/,
-    scenario: [{ run: { on: 'rs1', do: 'svc stop nginx' } }, { contract: 'web' }],
+    scenario: [{ run: { on: 'rs1', command: 'svc stop nginx' } }, { contract: 'web' }],
   },
   {
     lab: 'pmtu',
@@ -521,7 +526,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     seen: /exit code [12]/,
     node: 'rs1',
     setup: 'ip link set eth0 mtu 1500',
-    scenario: [{ run: { on: 'near', do: 'ping -M do -c 1 -W 1 -s 8972 10.20.0.2' } }],
+    scenario: [{ run: { on: 'near', command: 'ping -M do -c 1 -W 1 -s 8972 10.20.0.2' } }],
   },
   {
     lab: 'dr-one-arm',
@@ -684,7 +689,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     caughtBy: 'table.services',
     seen: /lb has fwm 7, which the lab does not have/,
     scenario: [
-      { run: { on: 'lb', do: 'ipvsadm -Ln | grep Masq && ipvsadm -A -f 7 -s rr', within: '5s' } },
+      { run: { on: 'lb', command: 'ipvsadm -Ln | grep Masq && ipvsadm -A -f 7 -s rr', within: '5s' } },
       { contract: 'web' },
     ],
   },
@@ -709,14 +714,14 @@ ip link set dpdk0.100 up`,
     seen: /none of/,
     node: 'lb',
     setup: 'ip link set eth1 nomaster',
-    scenario: [{ cut: { service: 'web', node: 'lb', links: ['dpdk0'], expect: 'answers' } }],
+    scenario: [{ cut: { service: 'web', node: 'lb', links: ['dpdk0'], expect: 'responds' } }],
   },
   {
     lab: 'fnat-bond',
     broken: 'one of two wires is cut where silence is expected',
     caughtBy: 'cut.unreachable',
     seen: /rs[12] ×\d/,
-    scenario: [{ cut: { service: 'web', node: 'lb', links: ['dpdk0'], expect: 'silent' } }],
+    scenario: [{ cut: { service: 'web', node: 'lb', links: ['dpdk0'], expect: 'unreachable' } }],
   },
   {
     lab: 'fnat-bond',
@@ -725,7 +730,7 @@ ip link set dpdk0.100 up`,
     seen: /none of/,
     node: 'lb',
     setup: `(while ! grep -A1 'Slave Interface: eth0' /proc/net/bonding/bond1 | grep -q 'MII Status: down'; do sleep 0.05; done; ipvsadm -C) > /dev/null 2>&1 &`,
-    scenario: [{ cut: { service: 'web', node: 'lb', links: ['dpdk0', 'dpdk1'], expect: 'silent' } }],
+    scenario: [{ cut: { service: 'web', node: 'lb', links: ['dpdk0', 'dpdk1'], expect: 'unreachable' } }],
   },
   {
     lab: 'arp-problem',
@@ -734,14 +739,14 @@ ip link set dpdk0.100 up`,
     seen: /^1: pc/,
     node: 'pc',
     sysctls: { 'net.ipv4.conf.all.arp_ignore': 1 },
-    scenario: [{ arp: { of: '192.168.18.1', from: 'client', replies: 3 } }],
+    scenario: [{ arp: { address: '192.168.18.1', from: 'client', replies: 3 } }],
   },
   {
     lab: 'arp-problem',
     broken: 'a command prints something else',
     caughtBy: 'run',
     seen: /exit code 0: this/,
-    scenario: [{ run: { on: 'pc', do: 'echo this', prints: 'that' } }],
+    scenario: [{ run: { on: 'pc', command: 'echo this', matches: 'that' } }],
   },
   // persistence
   {
@@ -843,7 +848,7 @@ describe('a server that does not answer, or should get nothing', () => {
     if (!made.ok) throw new Error('labs/schedulers is wrong');
     const file = parse(readFileSync('labs/schedulers/lab.yaml', 'utf8')) as LabFile;
     file.lab = 'no-answer';
-    const stop = { run: { on: 'rs3', do: 'svc stop nginx' } };
+    const stop = { run: { on: 'rs3', command: 'svc stop nginx' } };
     file.scenario = [stop, ...[...keeping, 'wrr'].map((contract) => ({ contract }))];
     Object.assign(file.nodes['lb'] as object, { keepalived: './keepalived.conf' });
     const services = file['services'] as Record<string, { reals: { rs1: { weight: number } } }>;
@@ -868,7 +873,7 @@ describe('lab test --bail', () => {
   it(
     'ends with the first step in which a check fails',
     async () => {
-      const scenario = ['true', 'false', 'true'].map((command) => ({ run: { on: 'pc', do: command } }));
+      const scenario = ['true', 'false', 'true'].map((command) => ({ run: { on: 'pc', command: command } }));
       const control = { lab: 'arp-problem', broken: '', caughtBy: 'run', seen: /./, scenario };
       const path = broken(folder, control, 'no-bail');
       const verdicts = async (...more: string[]) => {

@@ -29,15 +29,15 @@ async function tested(before: readonly unknown[]): Promise<readonly string[]> {
 }
 
 it('a fault takes the same from a director whoever was master before it, also where nobody preempts', async () => {
-  const best = await tested([{ check: { master: 'lb1', of: 'QUICK', for: '1s' } }]);
+  const best = await tested([{ check: { master: 'lb1', instance: 'QUICK', for: '1s' } }]);
   // keepalived begins anew on lb1, and so STAYS is with lb2, and stays there.
   const other = await tested([
-    { check: { master: 'lb1', of: 'QUICK', for: '1s' } },
-    { run: { on: 'lb1', do: 'svc stop keepalived' } },
-    { check: { master: 'lb2', of: 'STAYS' } },
-    { run: { on: 'lb1', do: 'svc start keepalived' } },
-    { check: { master: 'lb1', of: 'QUICK' } },
-    { check: { master: 'lb2', of: 'STAYS', for: '1s' } },
+    { check: { master: 'lb1', instance: 'QUICK', for: '1s' } },
+    { run: { on: 'lb1', command: 'svc stop keepalived' } },
+    { check: { master: 'lb2', instance: 'STAYS' } },
+    { run: { on: 'lb1', command: 'svc start keepalived' } },
+    { check: { master: 'lb1', instance: 'QUICK' } },
+    { check: { master: 'lb2', instance: 'STAYS', for: '1s' } },
   ]);
   expect(other).toEqual(best);
   expect(best).toContain('failover.master STAYS');
@@ -45,7 +45,7 @@ it('a fault takes the same from a director whoever was master before it, also wh
 
 it('a lab that passes in one run and fails in the next is flaky, and --until-failure and --fail-fast end there', async () => {
   const { nodes, segments } = fnatFile();
-  const once = { on: 'client', do: 'test ! -e /run/seen && touch /run/seen' };
+  const once = { on: 'client', command: 'test ! -e /run/seen && touch /run/seen' };
   const path = writeLab(folder, {
     lab: FLAKY,
     segments,

@@ -14,7 +14,7 @@ const nodes = (kind: string) => ({
   b: { kind, lan: '10.0.0.2' },
 });
 const FILE = { lab: NAME, segments: { lan: '10.0.0.0/24' }, services: {}, vrrp: {} };
-const REACHES = { on: 'a', do: 'ping -c 1 -W 5 10.0.0.2', title: 'a reaches b' };
+const REACHES = { on: 'a', command: 'ping -c 1 -W 5 10.0.0.2', title: 'a reaches b' };
 const path = writeLab(folder, { ...FILE, nodes: nodes('host'), scenario: [{ run: REACHES }] } as never);
 // A busy machine may take long; who waits for whom is what is tested.
 const UP = ['up', path, '--timeout', '300s'];
@@ -47,7 +47,7 @@ const says = (outcome: Outcome, what: string) => outcome.stderr.includes(`${NAME
 const STEPS = [1, 2, 3, 4, 5, 6, 7, 8];
 
 describe('lab test, two at once', () => {
-  const alone = { on: 'b', do: 'mkdir /tmp/tested && sleep 2 && rmdir /tmp/tested', title: 'nobody else tests' };
+  const alone = { on: 'b', command: 'mkdir /tmp/tested && sleep 2 && rmdir /tmp/tested', title: 'nobody else tests' };
   const tested = writeLab(`${folder}/tested`, { ...FILE, nodes: nodes('host'), scenario: [{ run: alone }] } as never);
 
   it.each(['runs', 'does not run'])('of a lab that %s: one waits for the other', async (state) => {

@@ -104,10 +104,10 @@ const STEPS: readonly (readonly [LabFile, readonly (readonly RegExp[])[]])[] = [
     [[making('ipvsadm -e'), ASKS]],
   ],
   [{ ...catalogued('persistence'), lab: 'undo-persistence', scenario: [{ persistence: 'alone' }] }, [[ASKS]]],
-  [withService('undo-arp', {}, [{ arp: { of: '192.168.100.254', from: 'client', replies: 1 } }]), [[/ arping /]]],
-  [withService('undo-check', {}, [{ check: { answers: 'web', within: '30s' } }]), [[ASKS]]],
+  [withService('undo-arp', {}, [{ arp: { address: '192.168.100.254', from: 'client', replies: 1 } }]), [[/ arping /]]],
+  [withService('undo-check', {}, [{ check: { responds: 'web', within: '30s' } }]), [[ASKS]]],
   [
-    withService('undo-cut', {}, [{ cut: { service: 'web', node: 'client', links: ['lan'], expect: 'silent' } }]),
+    withService('undo-cut', {}, [{ cut: { service: 'web', node: 'client', links: ['lan'], expect: 'unreachable' } }]),
     [[making('link set')], [making('link set'), ASKS]],
   ],
   [
@@ -138,7 +138,7 @@ describe('a command of the user’s in a step that is interrupted', () => {
   const NAME = 'undo-run';
 
   it('ends with what it has started', async () => {
-    const scenario = [{ run: { on: 'rs1', do: '(sleep 300; svc stop nginx); true' } }];
+    const scenario = [{ run: { on: 'rs1', command: '(sleep 300; svc stop nginx); true' } }];
     await labOk(['up', writeLab(folder, withService(NAME, {}, scenario)), '--no-wait']);
     for (const signal of ['SIGINT', 'SIGKILL'] as const) await undone(NAME, ['test', NAME], signal, [/sleep 300/]);
     await labOk(['down', NAME]);
@@ -186,7 +186,7 @@ describe('a fault', () => {
 
 describe('a failure while a report is made', () => {
   const NAME = 'undo-report';
-  const scenario = [{ check: { answers: 'web', within: '30s' } }];
+  const scenario = [{ check: { responds: 'web', within: '30s' } }];
 
   it('of which the folder is gone never leaves a lab up', async () => {
     const path = writeLab(folder, { ...fnatFile(), lab: NAME, scenario });

@@ -57,7 +57,7 @@ ${rest}`,
 const own = (instance: string, rest = '') => advised(pair({ lb2: KEEPALIVED }), conf(instance, rest));
 /** A pair over IPv6, one of which has a keepalived.conf with this VIP. */
 const six = (vip: string, mode = 'dr'): [string, Record<string, string>] => [
-  pair({ lb2: KEEPALIVED, service: ', health: { tcp: 1s, every: 1s }' })
+  pair({ lb2: KEEPALIVED, service: ', health: { tcp: 1s, interval: 1s }' })
     .replace('mode: dr', `mode: ${mode}`)
     .replaceAll('10.0.0.0/24', '"fd00::/64"')
     .replace(/10\.0\.0\.(\d+)/g, '"fd00::$1"'),
@@ -166,22 +166,23 @@ services:
 `;
 
 /** A health check of a page that redirects. */
-const redirects = pair({ service: ', health: { http: { path: /, status: 301 }, every: 1s, timeout: 10ms }' });
+const redirects = pair({ service: ', health: { http: { path: /, status: 301 }, interval: 1s, timeout: 10ms }' });
 
 /** A service with a sorry server, and with a command for a lost quorum. */
 const excusing = (down: string) =>
-  pool('rr', `{ rs1: 1, rs2: 1 }, sorry: rs2, health: { tcp: 1s, every: 1s }, quorum: { weight: 1, down: ${down} }`);
+  pool('rr', `{ rs1: 1, rs2: 1 }, sorry: rs2, health: { tcp: 1s, interval: 1s }, quorum: { weight: 1, down: ${down} }`);
 /** A pair of which the master is killed, and what is expected of its clients. */
 const failover = (expected: string, parts: Parameters<typeof pair>[0] = {}) =>
   pair({ ...parts, more: `scenario:\n  - fault: { inject: kill:lb1, ${expected} }\n` });
 /** A persistent service whose dead real servers stay in the table. */
 const stranding = (director: string) =>
-  pool('rr', '{ rs1: 1, rs2: 1 }, persistence: 60s, health: { tcp: 1s, every: 1s, inhibit: true }').replace(
+  pool('rr', '{ rs1: 1, rs2: 1 }, persistence: 60s, health: { tcp: 1s, interval: 1s, inhibit: true }').replace(
     'lan: 10.0.0.1 }',
     `lan: 10.0.0.1${director} }`,
   );
 /** A service over UDP with a health check. */
-const datagrams = (check: string) => pool('rr', `{ rs1: 1, rs2: 1 }, protocol: udp, health: { ${check}, every: 1s }`);
+const datagrams = (check: string) =>
+  pool('rr', `{ rs1: 1, rs2: 1 }, protocol: udp, health: { ${check}, interval: 1s }`);
 /** Two directors between which routers spread connections, and a real server behind the first one. */
 const spread = (mode: string, gateway = '172.16.0.1') => `lab: x
 segments: { net: 10.0.0.0/24, l1: 10.1.0.0/30, l2: 10.2.0.0/30, lan: 172.16.0.0/24 }
@@ -360,10 +361,10 @@ const CASES: Readonly<
   },
   'slow-health': {
     speaks: [
-      [() => advised(pair({ service: ', health: { tcp: 3s, every: 1s }' })), 'lab.yaml:9 health'],
+      [() => advised(pair({ service: ', health: { tcp: 3s, interval: 1s }' })), 'lab.yaml:9 health'],
       [() => checked(' 80', 'connect_timeout 3'), 'k.conf:10 TCP_CHECK {'],
     ],
-    silent: [() => advised(pair({ service: ', health: { tcp: 500ms, every: 1s, retry: 0 }' }))],
+    silent: [() => advised(pair({ service: ', health: { tcp: 500ms, interval: 1s, retry: 0 }' }))],
   },
   'config-mismatch': {
     speaks: [
@@ -398,13 +399,13 @@ const CASES: Readonly<
         },
         'k.conf:1 vrrp_instance OTHER {',
       ],
-      [() => checkedAs('every: 1s', 'delay_loop 5'), 'k.conf:7 virtual_server 10.0.0.100 80 {'],
-      [() => checkedAs('every: 1s', 'delay_loop 1\n  warmup 12'), 'k.conf:7 virtual_server 10.0.0.100 80 {'],
-      [() => checkedAs('every: 1s', ''), 'k.conf:7 virtual_server 10.0.0.100 80 {'],
+      [() => checkedAs('interval: 1s', 'delay_loop 5'), 'k.conf:7 virtual_server 10.0.0.100 80 {'],
+      [() => checkedAs('interval: 1s', 'delay_loop 1\n  warmup 12'), 'k.conf:7 virtual_server 10.0.0.100 80 {'],
+      [() => checkedAs('interval: 1s', ''), 'k.conf:7 virtual_server 10.0.0.100 80 {'],
       ...['inhibit: true', '}, alpha: true, quorum: { weight: 1', '}, quorum: { weight: 1, up: x'].map(
         (more) =>
           [
-            () => checkedAs(`every: 1s, ${more}`.replace(', }', ' }'), 'delay_loop 1'),
+            () => checkedAs(`interval: 1s, ${more}`.replace(', }', ' }'), 'delay_loop 1'),
             'k.conf:7 virtual_server 10.0.0.100 80 {',
           ] as const,
       ),
@@ -425,16 +426,16 @@ const CASES: Readonly<
       ),
     ],
     silent: [
-      () => checkedAs('every: 1s, inhibit: true', 'delay_loop 1\n  inhibit_on_failure'),
-      () => checkedAs('every: 1s }, alpha: true, quorum: { weight: 1', 'delay_loop 1\n  alpha'),
+      () => checkedAs('interval: 1s, inhibit: true', 'delay_loop 1\n  inhibit_on_failure'),
+      () => checkedAs('interval: 1s }, alpha: true, quorum: { weight: 1', 'delay_loop 1\n  alpha'),
       () =>
         advised(
           pair({ lb2: KEEPALIVED, vrrp: ', syncdaemon: true, vmac: true, preempt: 5s' }),
           conf('priority 80\n  use_vmac\n  preempt_delay 5\n  lvs_sync_daemon_interface eth0'),
         ),
-      () => checkedAs('every: 5s', 'delay_loop 5'),
-      () => checkedAs('every: 6s', 'delay_loop 5'),
-      () => checkedAs('every: 1s, warmup: 12s', 'delay_loop 1\n  warmup 12'),
+      () => checkedAs('interval: 5s', 'delay_loop 5'),
+      () => checkedAs('interval: 6s', 'delay_loop 5'),
+      () => checkedAs('interval: 1s, warmup: 12s', 'delay_loop 1\n  warmup 12'),
       () => own('priority 80\n  nopreempt'),
       // Adverts do not name it, and it moves all the same.
       () =>
@@ -541,7 +542,7 @@ const CASES: Readonly<
   unsynced: {
     speaks: [
       [() => advised(failover('flow: survives')), 'lab.yaml:13 flow'],
-      [() => advised(failover('sticks: true', { service: ', persistence: 60s' })), 'lab.yaml:13 sticks'],
+      [() => advised(failover('sticky: true', { service: ', persistence: 60s' })), 'lab.yaml:13 sticky'],
       // The other director has never seen these connections begin.
       [() => advised(failover('flow: survives', { service: ', scheduler: mh' })), 'lab.yaml:13 flow'],
     ],
@@ -617,7 +618,7 @@ const CASES: Readonly<
   'not-served': {
     speaks: [
       [
-        () => advised(pair({ service: ', health: { http: /, port: 8080, every: 1s, timeout: 10ms }' })),
+        () => advised(pair({ service: ', health: { http: /, port: 8080, interval: 1s, timeout: 10ms }' })),
         'lab.yaml:9 8080',
       ],
       [() => advised(pair({ service: ', app: banner' })), 'lab.yaml:9 banner'],
@@ -631,14 +632,17 @@ const CASES: Readonly<
         }),
       () =>
         advised(
-          pair({ service: ', health: { http: /, port: 8080, every: 1s, timeout: 10ms }' }).replace(
+          pair({ service: ', health: { http: /, port: 8080, interval: 1s, timeout: 10ms }' }).replace(
             'kind: realserver',
             'kind: realserver, serve: [8080/tcp]',
           ),
         ),
       () =>
         advised(
-          pair({ service: ', app: banner', more: 'scenario: [{ run: { on: rs, do: sshd } }, { contract: web }]\n' }),
+          pair({
+            service: ', app: banner',
+            more: 'scenario: [{ run: { on: rs, command: sshd } }, { contract: web }]\n',
+          }),
         ),
       () =>
         advised(pair({ service: ', app: banner' }).replace('kind: realserver', 'kind: realserver, setup: ./sshd.sh'), {
@@ -685,13 +689,13 @@ const CASES: Readonly<
       () => own('', suspended('alpha')),
       () =>
         advised(
-          pair({ lb2: KEEPALIVED, service: ', health: { tcp: 10ms, every: 1s }, suspend: true' }),
+          pair({ lb2: KEEPALIVED, service: ', health: { tcp: 10ms, interval: 1s }, suspend: true' }),
           conf('', suspended('ha_suspend')),
         ),
       // every port
       () =>
         advised(
-          pair({ lb2: KEEPALIVED, service: ', health: { tcp: 10ms, every: 1s, port: 80 }, suspend: true' }).replace(
+          pair({ lb2: KEEPALIVED, service: ', health: { tcp: 10ms, interval: 1s, port: 80 }, suspend: true' }).replace(
             'port: 80, mode',
             'port: 0, persistence: 1m, mode',
           ),
@@ -736,23 +740,29 @@ describe.each(ADVICE)('advice %s', (id) => {
 
 describe('advice', () => {
   it('is turned off with a reason, and only what is named', () => {
-    const off = 'advice: { equal-priorities: whoever is master stays it }\n';
-    const yaml = pair({ priorities: '{ lb1: 90, lb2: 90 }', service: ', health: { tcp: 3s, every: 1s }', more: off });
+    const off = 'lint_ignore: { equal-priorities: whoever is master stays it }\n';
+    const yaml = pair({
+      priorities: '{ lb1: 90, lb2: 90 }',
+      service: ', health: { tcp: 3s, interval: 1s }',
+      more: off,
+    });
     expect(advised(yaml)).toEqual(['slow-health lab.yaml:9 health']);
   });
 
   it('is turned off at one place by a comment with the reason, on its line or above it', () => {
     const yaml = (above = '') =>
-      pair({ priorities: '{ lb1: 90, lb2: 90 }', service: `, health: { tcp: 3s, every: 1s }` }).replace(
+      pair({ priorities: '{ lb1: 90, lb2: 90 }', service: `, health: { tcp: 3s, interval: 1s }` }).replace(
         '  web:',
         `${above}  web:`,
       );
     const [slow, equal] = ['slow-health lab.yaml:9 health', 'equal-priorities lab.yaml:11 90'];
-    expect(advised(yaml().replace(' }\nvrrp', ' } # advice slow-health: never silent\nvrrp'))).toEqual([equal]);
-    expect(advised(yaml('  # advice slow-health: never\n  # silent\n'))).toEqual(['equal-priorities lab.yaml:13 90']);
-    expect(advised(yaml('  # advice slow-health:\n'))).toHaveLength(2);
-    expect(advised(yaml().replace(' }\nvrrp', ' } # advice mapped-port: no\nvrrp'))).toEqual([equal, slow]);
-    const yields = 'priority 100 # advice equal-priorities: whoever is master stays it';
+    expect(advised(yaml().replace(' }\nvrrp', ' } # lint_ignore slow-health: never silent\nvrrp'))).toEqual([equal]);
+    expect(advised(yaml('  # lint_ignore slow-health: never\n  # silent\n'))).toEqual([
+      'equal-priorities lab.yaml:13 90',
+    ]);
+    expect(advised(yaml('  # lint_ignore slow-health:\n'))).toHaveLength(2);
+    expect(advised(yaml().replace(' }\nvrrp', ' } # lint_ignore mapped-port: no\nvrrp'))).toEqual([equal, slow]);
+    const yields = 'priority 100 # lint_ignore equal-priorities: whoever is master stays it';
     expect(own(yields)).toEqual([]);
   });
 
@@ -760,7 +770,7 @@ describe('advice', () => {
     ['equal-priority: x', 'unknown key "equal-priority"; did you mean "equal-priorities"?'],
     ['equal-priorities: ""', 'expected the reason, in words'],
   ])('that is turned off wrongly is a mistake: %s', (text, message) =>
-    expect(() => advised(pair({ more: `advice: { ${text} }\n` }))).toThrow(message),
+    expect(() => advised(pair({ more: `lint_ignore: { ${text} }\n` }))).toThrow(message),
   );
 
   it('reads what the configuration includes of the node’s files', () => {

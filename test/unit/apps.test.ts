@@ -108,11 +108,11 @@ describe('an app', () => {
   });
   it('is that to which the health check speaks, if it checks the same port', () => {
     const dns = 'dns: { name: www.lab }';
-    expect(appsWith('port: 443, health: { ssl: /, every: 1s }')).toEqual(['https']);
-    expect(appsWith('port: 443, health: { ssl: /, port: 8443, every: 1s }')).toEqual(['http']);
-    expect(appsWith('port: 443, health: { http: /, every: 1s }', 'port: 443')).toEqual(['http', 'http']);
-    expect(appsWith(`port: 53, protocol: udp, health: { ${dns}, every: 1s }`)).toEqual(['dns']);
-    expect(appsWith(`port: 53, health: { ${dns}, every: 1s }`)).toEqual(['dns']);
+    expect(appsWith('port: 443, health: { ssl: /, interval: 1s }')).toEqual(['https']);
+    expect(appsWith('port: 443, health: { ssl: /, port: 8443, interval: 1s }')).toEqual(['http']);
+    expect(appsWith('port: 443, health: { http: /, interval: 1s }', 'port: 443')).toEqual(['http', 'http']);
+    expect(appsWith(`port: 53, protocol: udp, health: { ${dns}, interval: 1s }`)).toEqual(['dns']);
+    expect(appsWith(`port: 53, health: { ${dns}, interval: 1s }`)).toEqual(['dns']);
   });
   it('shares a server with another one, and no port', () => {
     expect(
@@ -129,8 +129,8 @@ describe('an app', () => {
     );
   });
   it.each([
-    ['app: http, health: { ssl: /, every: 1s }', /ssl speaks TLS, and .* answer http on that port; use app: https/],
-    ['app: https, health: { http: /, every: 1s }', /http speaks plain HTTP, and .* answer https .* use app: http\b/],
+    ['app: http, health: { ssl: /, interval: 1s }', /ssl speaks TLS, and .* answer http on that port; use app: https/],
+    ['app: https, health: { http: /, interval: 1s }', /http speaks plain HTTP, and .* answer https .* use app: http\b/],
     ['app: https, protocol: udp', /https needs TCP/],
   ])('that the health check can never find healthy is a mistake: %s', (service, what) =>
     expect(mistakesOf(withServices([`port: 443, ${service}`])).join('\n')).toMatch(what),

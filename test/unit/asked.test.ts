@@ -19,7 +19,7 @@ nodes:
 services:
   db: { vip: 10.0.0.100, port: 3306, app: mysql, mode: dr, reals: { db1: 1, db2: 1 }, health: ${health} }
 ${more}`;
-const BESIDE = '{ http: /, port: 9200, every: 1s }';
+const BESIDE = '{ http: /, port: 9200, interval: 1s }';
 
 function budget(text: string, health: string, of = outageBudget): number | undefined {
   return limitIn(labOf(database(health)), text, of);
@@ -33,18 +33,20 @@ function limitIn(lab: Lab, text: string, of = outageBudget): number | undefined 
 
 it('a health check of another program does not notice that the service’s own has stopped', () => {
   expect(budget('stop:db1/mariadbd', BESIDE)).toBeUndefined();
-  expect(budget('stop:db1/mariadbd', '{ tcp: 1s, every: 1s }')).toBe(2000);
+  expect(budget('stop:db1/mariadbd', '{ tcp: 1s, interval: 1s }')).toBe(2000);
   expect(budget('kill:db1', BESIDE)).toBe(2000 + 2 * 3000);
 });
 
 it('a check by datagrams notices a program that has ended, and no machine that is off', () => {
-  const lab = labOf(database('{ udp: 1s, every: 1s }').replace('port: 3306, app: mysql', 'port: 123, protocol: udp'));
+  const lab = labOf(
+    database('{ udp: 1s, interval: 1s }').replace('port: 3306, app: mysql', 'port: 123, protocol: udp'),
+  );
   expect(limitIn(lab, 'kill:db1')).toBeUndefined();
   expect(limitIn(lab, 'stop:db1/answer')).toBe(2000);
 });
 
 it('a dead real server that stays in the table keeps its persistent clients, for no known time', () => {
-  const inhibits = '{ tcp: 1s, every: 1s, inhibit: true }';
+  const inhibits = '{ tcp: 1s, interval: 1s, inhibit: true }';
   expect(budget('kill:db1', inhibits)).toBe(2000 + 2 * 1000);
   expect(budget('kill:db1', `${inhibits}, persistence: 60s`)).toBeUndefined();
   expect(budget('stop:db1/mariadbd', `${inhibits}, persistence: 60s`)).toBeUndefined();
@@ -55,7 +57,7 @@ it('a dead real server that stays in the table keeps its persistent clients, for
 it('a step that expects it to notice is a mistake, which names both programs', () => {
   const step = 'scenario: [{ health: { service: db, stop: db1 } }]';
   expect(mistakesOf(database(BESIDE, step)).join()).toMatch(/port 9200, where nginx answers on db1 also without maria/);
-  expect(mistakesOf(database('{ tcp: 1s, every: 1s }', step))).toEqual([]);
+  expect(mistakesOf(database('{ tcp: 1s, interval: 1s }', step))).toEqual([]);
   expect(mistakesOf(database(BESIDE, step).replaceAll('mysql', 'http'))).toEqual([]);
 });
 

@@ -45,7 +45,7 @@ async function looked(step: string, servers: readonly string[], ops = '', file =
 
 describe('who asks a service', () => {
   it('is a client that keeps its port, whose datagrams go to one real server', async () => {
-    const kept = '{ answers: log, from: one-port }';
+    const kept = '{ responds: log, from: one-port }';
     expect(await looked(kept, ['rs1'])).toMatchObject({
       ok: true,
       command: expect.stringContaining(' -o '),
@@ -56,14 +56,14 @@ describe('who asks a service', () => {
   });
 
   it('is as many client addresses as it says', async () => {
-    const many = await looked('{ answers: web, from: 12 }', ['rs1', 'rs2']);
+    const many = await looked('{ responds: web, from: 12 }', ['rs1', 'rs2']);
     expect(many).toMatchObject({ ok: true, promise: expect.stringContaining('web answers 12 client addresses') });
     expect(many.command.match(/ -s 10\.0\.0\.\d+/g)).toHaveLength(12);
-    expect(await looked('{ answers: web, from: 12, by: rs1 }', ['rs1', 'rs2'])).toMatchObject({ ok: false });
+    expect(await looked('{ responds: web, from: 12, by: rs1 }', ['rs1', 'rs2'])).toMatchObject({ ok: false });
   });
 
   it('finds a real server that gets no connection by its weight', async () => {
-    const step = '{ answers: web, by: rs2 }';
+    const step = '{ responds: web, by: rs2 }';
     const idle = yaml('', step).replaceAll('rs2: 1', 'rs2: 0');
     expect((await looked(step, ['rs1'], '', idle)).seen).toMatch(
       /^rs1 ×6 of 6 asked; rs2 has weight 0 in the lab file/,
@@ -72,8 +72,8 @@ describe('who asks a service', () => {
   });
 
   it.each([
-    ['{ answers: web, from: one-port }', '"web" is no UDP service'],
-    ['{ answers: web, from: 1 }', 'expected a whole number from 2 to 32, not 1'],
-    ['{ silent: web, from: 2 }', '"from" belongs to answers'],
+    ['{ responds: web, from: one-port }', '"web" is no UDP service'],
+    ['{ responds: web, from: 1 }', 'expected a whole number from 2 to 32, not 1'],
+    ['{ unreachable: web, from: 2 }', '"from" belongs to responds'],
   ])('is refused where it cannot be: %s', (step, why) => expect(mistakesOf(yaml('', step)).join('\n')).toContain(why));
 });

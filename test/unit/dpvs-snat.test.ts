@@ -47,7 +47,7 @@ const commandsOf = (lab: Lab) =>
     .filter((c) => c.startsWith('ipvsadm'));
 
 const RULE = 'from: 192.168.100.0/24, to: 123.1.2.3, out: wan';
-const HEALTH = 'health: { misc: "true", every: 3s }';
+const HEALTH = 'health: { misc: "true", interval: 3s }';
 
 describe('keepalived.conf of SNAT', () => {
   const snat = readLab('labs/snat-keepalived/lab.yaml', {});
@@ -114,7 +114,7 @@ ${service('out1-tcp', 'TCP', '')}${service('out1-udp', 'UDP', '')}${service(
 
   it('has the key words only where the lab file has them', () => {
     const conf = confOf(
-      written(`  o: { ${RULE}, protocols: [tcp], health: { misc: "true", every: 1s, inhibit: true } }`),
+      written(`  o: { ${RULE}, protocols: [tcp], health: { misc: "true", interval: 1s, inhibit: true } }`),
     );
     expect(conf).not.toMatch(/alpha|omega|quorum|dst-range|iif/);
     expect(conf).toContain('        weight 100\n        inhibit_on_failure\n        MISC_CHECK {\n');
@@ -174,7 +174,7 @@ describe('an SNAT rule that cannot be', () => {
   it.each<[string, string, RegExp]>([
     [
       'a check by TCP',
-      `  o: { ${RULE}, health: { tcp: 3s, every: 3s } }`,
+      `  o: { ${RULE}, health: { tcp: 3s, interval: 3s } }`,
       /snat\.o\.health" has no "misc".*SNAT has no port/,
     ],
     [

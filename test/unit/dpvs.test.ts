@@ -474,7 +474,7 @@ virtual_server group 192.168.100.254-80 {
 
   it('has persistence, and names a UDP service apart from a TCP one', () => {
     const lab = written(
-      'services: { web: { vip: 10.0.0.100, port: 53, protocol: udp, mode: fnat, reals: { rs4: 1 }, health: { udp: 1s, every: 1s }, persistence: { time: 5s, mask: 24 } } }',
+      'services: { web: { vip: 10.0.0.100, port: 53, protocol: udp, mode: fnat, reals: { rs4: 1 }, health: { udp: 1s, interval: 1s }, persistence: { time: 5s, mask: 24 } } }',
       LIP4,
     );
     const conf = fileOf(lab, 'lb', KEEPALIVED_CONF);
@@ -488,7 +488,7 @@ virtual_server group 192.168.100.254-80 {
     const lab = written(
       `services:
   plain: { vip: 10.0.0.100, port: 80, mode: fnat, reals: { rs4: 1 } }
-  checked: { vip: 10.0.0.101, port: 80, mode: fnat, reals: { rs4: 1 }, health: { tcp: 1s, every: 1s } }`,
+  checked: { vip: 10.0.0.101, port: 80, mode: fnat, reals: { rs4: 1 }, health: { tcp: 1s, interval: 1s } }`,
       LIP4,
     );
     const conf = fileOf(lab, 'lb', KEEPALIVED_CONF);
@@ -589,13 +589,13 @@ describe('what DPVS cannot do', () => {
   it.each([
     [
       'mode nat beside keepalived',
-      'services: { web: { vip: 10.0.0.100, port: 80, mode: nat, reals: { rs4: 1 }, health: { tcp: 1s, every: 1s } } }',
+      'services: { web: { vip: 10.0.0.100, port: 80, mode: nat, reals: { rs4: 1 }, health: { tcp: 1s, interval: 1s } } }',
       undefined,
       /nat needs them in DPVS; use fnat/,
     ],
     [
       'SNAT beside keepalived',
-      'services: { web: { vip: 10.0.0.100, port: 80, mode: fnat, reals: { rs4: 1 }, health: { tcp: 1s, every: 1s } } }\nsnat: { out: { from: 192.168.100.0/24, to: 10.0.0.1, out: wan, inside: rs4, outside: c } }',
+      'services: { web: { vip: 10.0.0.100, port: 80, mode: fnat, reals: { rs4: 1 }, health: { tcp: 1s, interval: 1s } } }\nsnat: { out: { from: 192.168.100.0/24, to: 10.0.0.1, out: wan, inside: rs4, outside: c } }',
       'lan: 192.168.100.1, wan: 10.0.0.1, lips: [192.168.100.200]',
       /SNAT needs them in DPVS/,
     ],

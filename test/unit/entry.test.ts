@@ -106,7 +106,7 @@ describe('services with one mark', () => {
     );
   });
   it('may have one sorry server, which answers on the port of each', () => {
-    const watched = 'mode: dr, reals: { rs1: 1 }, health: { tcp: 1s, every: 1s, port: 80 }, sorry: rs2';
+    const watched = 'mode: dr, reals: { rs1: 1 }, health: { tcp: 1s, interval: 1s, port: 80 }, sorry: rs2';
     const both = labOf(site('a', 80, watched) + site('b', 81, watched), '', ', serve: [80/tcp, 81/tcp]');
     expect(conf(both)).toContain('sorry_server 10.0.0.3 0');
   });
@@ -192,13 +192,13 @@ describe('the entry that takes connections', () => {
 
 describe('the health check of a mark', () => {
   it('is one for all its services, and probes the port of the first', () => {
-    const checked = `mode: dr, persistence: 60s, health: { tcp: 1s, every: 1s }, ${REALS}`;
+    const checked = `mode: dr, persistence: 60s, health: { tcp: 1s, interval: 1s }, ${REALS}`;
     const lab = labOf(site('a', 80, checked) + site('b', 443, checked));
     expect(lab.services.map((s) => s.health?.port)).toEqual([undefined, 80]);
   });
   it('probes the port of each real server that the table lists', () => {
     const reals = 'reals: { rs1: { weight: 1, port: 8001 }, rs2: { weight: 1, port: 8002 } }';
-    const checked = `mode: nat, health: { tcp: 1s, every: 1s }, ${reals}`;
+    const checked = `mode: nat, health: { tcp: 1s, interval: 1s }, ${reals}`;
     const [, second] = labOf(site('a', 80, checked) + site('b', 443, checked)).services;
     expect(second?.reals.map((r) => second.health && checkedPort(second.health, r))).toEqual([8001, 8002]);
   });

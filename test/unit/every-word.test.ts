@@ -55,7 +55,7 @@ services:
   fnat: { vip: 10.0.0.100, port: 80, mode: fnat, reals: { rs: 1 } }
   web: { vip: 10.0.0.99, port: 81, mode: nat, ${p.service ?? 'reals: { rs: 1, rs2: 1 }'} }
   two: { vip: 10.0.0.97, port: 83, mode: dr, persistence: 200s, reals: { rs: 1, rs2: 1 } }
-  sum: { vip: 10.0.0.98, port: 82, mode: dr, persistence: 3s, reals: { rs: 1 }, health: { tcp: 1s, every: 1s } }
+  sum: { vip: 10.0.0.98, port: 82, mode: dr, persistence: 3s, reals: { rs: 1 }, health: { tcp: 1s, interval: 1s } }
 snat:
   out: { from: 10.0.0.0/24, to: 172.16.0.1, out: wan${p.snat ?? ''} }
 vrrp:
@@ -96,21 +96,21 @@ type Pair = readonly [part: keyof Parts, without: string | undefined, wanted: st
 const LIPS = ', lips: [10.0.0.200]';
 const health = (without: string, wanted: string): Pair => [
   'service',
-  `reals: { rs: 1, rs2: 1 }, health: { every: 1s, ${without} }`,
-  `reals: { rs: 1, rs2: 1 }, health: { every: 1s, ${wanted} }`,
+  `reals: { rs: 1, rs2: 1 }, health: { interval: 1s, ${without} }`,
+  `reals: { rs: 1, rs2: 1 }, health: { interval: 1s, ${wanted} }`,
 ];
 const service = (wanted: string, without = 'reals: { rs: 1, rs2: 1 }'): Pair => [
   'service',
   without,
   `${without}, ${wanted}`,
 ];
-const QUORATE = 'reals: { rs: 1, rs2: 1 }, health: { every: 1s, tcp: 1s }';
+const QUORATE = 'reals: { rs: 1, rs2: 1 }, health: { interval: 1s, tcp: 1s }';
 
 /** A lab in which one of two directors has a configuration of its own. */
 const withOwnChecks = (check: string) =>
   everything({
     lb: `${LIPS}, keepalived: ./x.conf`,
-    service: `reals: { rs: 1, rs2: 1 }, health: { every: 1s, ${check} }`,
+    service: `reals: { rs: 1, rs2: 1 }, health: { interval: 1s, ${check} }`,
   });
 
 /** A lab in which keepalived sets up SNAT: it cannot stand beside VRRP. */
@@ -124,12 +124,12 @@ nodes:
 snat:
   out: { from: 10.0.0.0/24, to: 172.16.0.1, out: wan, ${rule} }
 `;
-const CHECKED = 'health: { misc: "true", every: 1s }';
+const CHECKED = 'health: { misc: "true", interval: 1s }';
 const keeping = (wanted: string, without = CHECKED): Pair => ['whole', kept(without), kept(`${without}, ${wanted}`)];
 const checking = (wanted: string): Pair => [
   'whole',
   kept(CHECKED),
-  kept(CHECKED.replace('every: 1s', `every: 1s, ${wanted}`)),
+  kept(CHECKED.replace('interval: 1s', `interval: 1s, ${wanted}`)),
 ];
 /** A lab of a Full-NAT service, of a director with two LIPs, all of which another service uses, too. */
 const withLips = (more: string) => `lab: x
@@ -148,7 +148,7 @@ const MADE: Readonly<Record<string, Pair>> = {
   driver: ['lab', 'driver: ipvs\n', 'driver: dpvs\n'],
   'nodes.*.interfaces': ['rs', '', ', interfaces: [{ on: lan }]'],
   'nodes.*.interfaces[].name': ['rs', ', interfaces: [{ on: lan }]', ', interfaces: [{ on: lan, name: ens9 }]'],
-  'nodes.*.cards': ['rs', '', ', cards: { lan: ens192 }'],
+  'nodes.*.interface_names': ['rs', '', ', interface_names: { lan: ens192 }'],
   'nodes.*.interfaces[].address': [
     'rs',
     ', interfaces: [{ on: lan }]',
@@ -223,7 +223,7 @@ const MADE: Readonly<Record<string, Pair>> = {
   'services.*.reals.*.port': ['service', 'reals: { rs: 1 }', 'reals: { rs: { weight: 1, port: 8081 } }'],
   'services.*.reals.*.address': ['service', 'reals: { rs: 1 }', 'reals: { rs: { weight: 1, address: 10.0.0.12 } }'],
   'services.*.persistence': service('persistence: 9s'),
-  'services.*.health': service('health: { tcp: 1s, every: 1s }'),
+  'services.*.health': service('health: { tcp: 1s, interval: 1s }'),
   'services.*.health.tcp': health('udp: 1s, port: 99', 'tcp: 1s, port: 99'),
   'services.*.health.http': health('ssl: /', 'http: /'),
   'services.*.health.http.host': health('http: { path: / }', 'http: { path: /, host: shop.example.com }'),
@@ -256,11 +256,11 @@ const MADE: Readonly<Record<string, Pair>> = {
   'services.*.health.dns.type': health('dns: { name: www.lab }', 'dns: { name: www.lab, type: MX }'),
   'services.*.health.udp': health('tcp: 1s', 'udp: 1s'),
   'services.*.health.ping': health('tcp: 1s', 'ping: 1s'),
-  'services.*.health.own': ['whole', withOwnChecks('ping: 1s'), withOwnChecks('own: 1s')],
+  'services.*.health.custom': ['whole', withOwnChecks('ping: 1s'), withOwnChecks('custom: 1s')],
   'services.*.health.timeout': health('http: /', 'http: /, timeout: 2s'),
   'services.*.health.port': health('tcp: 1s', 'tcp: 1s, port: 99'),
   'services.*.health.retry': health('tcp: 1s', 'tcp: 1s, retry: 3'),
-  'services.*.health.pause': health('tcp: 1s', 'tcp: 1s, pause: 2s'),
+  'services.*.health.retry_delay': health('tcp: 1s', 'tcp: 1s, retry_delay: 2s'),
   'services.*.health.warmup': health('tcp: 1s', 'tcp: 1s, warmup: 9s'),
   'services.*.health.inhibit': health('tcp: 1s', 'tcp: 1s, inhibit: true'),
   'services.*.quorum': service('quorum: { weight: 2 }', QUORATE),
@@ -287,7 +287,7 @@ const MADE: Readonly<Record<string, Pair>> = {
   'snat.*.health': keeping(CHECKED, 'protocols: [tcp]'),
   'snat.*.health.timeout': checking('timeout: 2s'),
   'snat.*.health.retry': checking('retry: 3'),
-  'snat.*.health.pause': checking('pause: 2s'),
+  'snat.*.health.retry_delay': checking('retry_delay: 2s'),
   'snat.*.health.inhibit': checking('inhibit: true'),
   'snat.*.quorum': keeping('quorum: { weight: 2 }'),
   'snat.*.quorum.up': keeping('quorum: { weight: 1, up: "true" }'),
@@ -312,7 +312,7 @@ const MADE: Readonly<Record<string, Pair>> = {
   'vrrp.*.track': ['vrrp', '', ', track: [{ segment: wan }]'],
   'vrrp.*.track[].script': ['vrrp', ', track: [{ segment: wan }]', ', track: [{ script: "true" }]'],
   'vrrp.*.track[].segment': ['vrrp', ', track: [{ script: "true" }]', ', track: [{ segment: wan }]'],
-  'vrrp.*.track[].every': ['vrrp', ', track: [{ script: "true" }]', ', track: [{ script: "true", every: 2s }]'],
+  'vrrp.*.track[].interval': ['vrrp', ', track: [{ script: "true" }]', ', track: [{ script: "true", interval: 2s }]'],
   'vrrp.*.track[].rise': ['vrrp', ', track: [{ script: "true" }]', ', track: [{ script: "true", rise: 2 }]'],
   'vrrp.*.track[].fall': ['vrrp', ', track: [{ script: "true" }]', ', track: [{ script: "true", fall: 2 }]'],
   'vrrp.*.track[].weight': ['vrrp', ', track: [{ segment: wan }]', ', track: [{ segment: wan, weight: -5 }]'],
@@ -321,15 +321,15 @@ const MADE: Readonly<Record<string, Pair>> = {
   'bgp.*.hold': ['bgp', '', ', hold: 9s'],
   'bgp.*.keepalive': ['bgp', '', ', keepalive: 5s'],
   'bgp.*.bfd': ['bgp', '', ', bfd: {}'],
-  'bgp.*.bfd.every': ['bgp', ', bfd: {}', ', bfd: { every: 100ms }'],
-  'bgp.*.bfd.misses': ['bgp', ', bfd: {}', ', bfd: { misses: 5 }'],
+  'bgp.*.bfd.interval': ['bgp', ', bfd: {}', ', bfd: { interval: 100ms }'],
+  'bgp.*.bfd.multiplier': ['bgp', ', bfd: {}', ', bfd: { multiplier: 5 }'],
   ospf: ['ospf', undefined, ', hello: 5s'],
   'ospf.*.area': ['ospf', '', ', area: 0.0.0.7'],
   'ospf.*.hello': ['ospf', '', ', hello: 5s'],
   'ospf.*.dead': ['ospf', '', ', dead: 50s'],
   'ospf.*.bfd': ['ospf', '', ', bfd: {}'],
-  'ospf.*.bfd.every': ['ospf', ', bfd: {}', ', bfd: { every: 100ms }'],
-  'ospf.*.bfd.misses': ['ospf', ', bfd: {}', ', bfd: { misses: 5 }'],
+  'ospf.*.bfd.interval': ['ospf', ', bfd: {}', ', bfd: { interval: 100ms }'],
+  'ospf.*.bfd.multiplier': ['ospf', ', bfd: {}', ', bfd: { multiplier: 5 }'],
   'ospf.*.throttle': ['ospf', '', ', throttle: 1s'],
 };
 
@@ -354,34 +354,34 @@ scenario:
 
 /** Of what must hold: without and with, as it stands inside the braces of an expectation. */
 const EXPECTED: Readonly<Record<string, readonly [without: string, wanted: string]>> = {
-  master: ['answers: web', 'master: lb'],
-  of: ['master: lb', 'master: lb, of: V'],
-  answers: ['silent: web', 'answers: web'],
-  by: ['answers: web', 'answers: web, by: rs'],
-  from: ['answers: web', 'answers: web, from: 9'],
-  silent: ['answers: web', 'silent: web'],
+  master: ['responds: web', 'master: lb'],
+  instance: ['master: lb', 'master: lb, instance: V'],
+  responds: ['unreachable: web', 'responds: web'],
+  by: ['responds: web', 'responds: web, by: rs'],
+  from: ['responds: web', 'responds: web, from: 9'],
+  unreachable: ['responds: web', 'unreachable: web'],
   weight: ['weight: 0, real: rs', 'weight: 1, real: rs'],
   real: ['weight: 0, real: rs, service: web', 'weight: 0, real: rs2, service: web'],
   service: ['weight: 0, real: rs', 'weight: 0, real: rs, service: web'],
-  run: ['answers: web', 'run: { on: c, do: x }'],
-  shows: ['answers: web', 'shows: { on: lb, do: x, file: y }'],
-  within: ['answers: web', 'answers: web, within: 9s'],
-  every: ['answers: web', 'answers: web, every: 1s'],
-  for: ['answers: web', 'answers: web, for: 1s'],
+  run: ['responds: web', 'run: { on: c, command: x }'],
+  output: ['responds: web', 'output: { on: lb, command: x, file: y }'],
+  within: ['responds: web', 'responds: web, within: 9s'],
+  interval: ['responds: web', 'responds: web, interval: 1s'],
+  for: ['responds: web', 'responds: web, for: 1s'],
 };
 /** The same of a command that is run. */
 const RUN: Readonly<Record<string, string>> = {
   title: 'title: T',
-  exits: 'exits: 1',
-  prints: 'prints: P',
+  exit_code: 'exit_code: 1',
+  matches: 'matches: P',
   within: 'within: 1s',
 };
 
 /** The same of what a document shows; the content of every file is `content of NAME`. */
 const SHOWS: Readonly<Record<string, string>> = {
-  called: 'called: { content: text }',
-  without: 'without: content of y',
-  besides: 'besides: more',
+  rename: 'rename: { content: text }',
+  missing_lines: 'missing_lines: content of y',
+  extra_lines: 'extra_lines: more',
   driver: 'driver: dpvs',
 };
 
@@ -399,9 +399,12 @@ const PROMISED: Readonly<Record<string, Pair>> = {
   'services.*.masquerade': service('masquerade: true'),
   'snat.*.inside': ['snat', '', ', inside: rs'],
   'snat.*.outside': ['snat', '', ', outside: www2'],
-  advice: ['lab', '', 'advice: {}\n'],
+  lint_ignore: ['lab', '', 'lint_ignore: {}\n'],
   ...Object.fromEntries(
-    ADVICE.map((id): [string, Pair] => [`advice.${id}`, ['lab', 'advice: {}\n', `advice: { ${id}: why }\n`]]),
+    ADVICE.map((id): [string, Pair] => [
+      `lint_ignore.${id}`,
+      ['lab', 'lint_ignore: {}\n', `lint_ignore: { ${id}: why }\n`],
+    ]),
   ),
   scenario: ['steps', undefined, '{ contract: web }'],
   'scenario[].contract': ['steps', '{ fault: kill:lb }', '{ contract: web }'],
@@ -415,24 +418,28 @@ const PROMISED: Readonly<Record<string, Pair>> = {
   ],
   'scenario[].fault.service': fault('service: web'),
   'scenario[].fault.vip': ['whole', heldOnly('172.16.0.99'), heldOnly('172.16.0.98')],
-  'scenario[].fault.outage': fault('outage: lasts'),
+  'scenario[].fault.outage': fault('outage: until-healed'),
   'scenario[].fault.clients': fault('clients: c2'),
   'scenario[].fault.flows': fault('flows: 9'),
   'scenario[].fault.flow': fault('flow: breaks'),
-  'scenario[].fault.sticks': [
+  'scenario[].fault.sticky': [
     'steps',
     '{ fault: { inject: kill:lb, service: sum } }',
-    '{ fault: { inject: kill:lb, service: sum, sticks: true } }',
+    '{ fault: { inject: kill:lb, service: sum, sticky: true } }',
   ],
-  'scenario[].fault.during': fault('during: [{ silent: web }]'),
-  'scenario[].fault.healed': fault('healed: [{ answers: web }]'),
+  'scenario[].fault.during': fault('during: [{ unreachable: web }]'),
+  'scenario[].fault.healed': fault('healed: [{ responds: web }]'),
   'scenario[].fault.repeat': fault('repeat: 2'),
-  'scenario[].check': ['steps', '{ contract: web }', '{ check: { answers: web } }'],
+  'scenario[].check': ['steps', '{ contract: web }', '{ check: { responds: web } }'],
   'scenario[].covers': ['steps', '{ contract: web }', '{ contract: web, covers: it }'],
   'scenario[].persistence': ['steps', '{ contract: two }', '{ persistence: two }'],
-  'scenario[].run': ['steps', '{ contract: web }', '{ run: { on: c, do: x } }'],
-  'scenario[].arp': ['steps', '{ contract: web }', '{ arp: { of: 10.0.0.2, from: c, replies: 1 } }'],
-  'scenario[].cut': ['steps', '{ contract: web }', '{ cut: { service: web, node: rs, links: [lan], expect: silent } }'],
+  'scenario[].run': ['steps', '{ contract: web }', '{ run: { on: c, command: x } }'],
+  'scenario[].arp': ['steps', '{ contract: web }', '{ arp: { address: 10.0.0.2, from: c, replies: 1 } }'],
+  'scenario[].cut': [
+    'steps',
+    '{ contract: web }',
+    '{ cut: { service: web, node: rs, links: [lan], expect: unreachable } }',
+  ],
   ...Object.fromEntries(
     (
       [
@@ -447,18 +454,22 @@ const PROMISED: Readonly<Record<string, Pair>> = {
       ]),
       ...Object.entries(RUN).map(([key, wanted]): [string, Pair] => [
         `${prefix}.run.${key}`,
-        ['steps', step('run: { on: c, do: x }'), step(`run: { on: c, do: x, ${wanted} }`)],
+        ['steps', step('run: { on: c, command: x }'), step(`run: { on: c, command: x, ${wanted} }`)],
       ]),
       ...Object.entries(SHOWS).map(([key, wanted]): [string, Pair] => [
-        `${prefix}.shows.${key}`,
-        ['steps', step('shows: { on: lb, do: x, file: y }'), step(`shows: { on: lb, do: x, file: y, ${wanted} }`)],
+        `${prefix}.output.${key}`,
+        [
+          'steps',
+          step('output: { on: lb, command: x, file: y }'),
+          step(`output: { on: lb, command: x, file: y, ${wanted} }`),
+        ],
       ]),
     ]),
   ),
   ...Object.fromEntries(
     Object.entries(RUN).map(([key, wanted]): [string, Pair] => [
       `scenario[].run.${key}`,
-      ['steps', '{ run: { on: c, do: x } }', `{ run: { on: c, do: x, ${wanted} } }`],
+      ['steps', '{ run: { on: c, command: x } }', `{ run: { on: c, command: x, ${wanted} } }`],
     ]),
   ),
 };

@@ -267,7 +267,7 @@ describe('a health check on the wire', () => {
     ['2 × every 1.00 s', 1000, 1000, { kind: 'http', pages: [{ path: '/' }] }],
     ['4 × every 1.00 s', 1000, 1000, { kind: 'ssl', pages: [{ path: '/' }, { path: '/a' }, { path: '/b' }] }],
     ['pause 3.00 s + every 1.00 s', 1000, 3000, { kind: 'http', pages: [{ path: '/' }] }],
-    ['pause 3.00 s + 2 × every 1.00 s', 1000, 3000, { kind: 'own', pages: 2 }],
+    ['pause 3.00 s + 2 × every 1.00 s', 1000, 3000, { kind: 'custom', pages: 2 }],
   ] as const)('adds a server again after %s', (words, every, pause, probe) => {
     expect(returning({ ...check(probe), every, pause }).words).toBe(words);
   });
@@ -276,7 +276,7 @@ describe('a health check on the wire', () => {
     expect(settleBudget(late) - settleBudget(check({ kind: 'tcp' }))).toBe(11_000);
     expect(settleBudget({ ...late, warmup: 0 })).toBe(settleBudget(check({ kind: 'tcp' })));
     const within = (more: string) => {
-      const lab = oneServerLab(`alpha: true, health: { tcp: 1s, every: 1s${more} }`);
+      const lab = oneServerLab(`alpha: true, health: { tcp: 1s, interval: 1s${more} }`);
       const web = serviceOf(lab, 'web');
       return [healthTrafficChecks(lab, web)[0]?.within ?? 0, firstCheck(web)?.ms ?? 0];
     };

@@ -173,7 +173,7 @@ describe('what clients may go without', () => {
       const services = lab.services.map((s) => ({ ...s, ...(s.health ? { health: { ...s.health, probe } } : {}) }));
       return budget('hang:rs1/nginx', { ...lab, services })?.ms;
     };
-    expect([asked({ kind: 'http', pages: [{ path: '/' }] }), asked({ kind: 'own', pages: 1 })]).toEqual([
+    expect([asked({ kind: 'http', pages: [{ path: '/' }] }), asked({ kind: 'custom', pages: 1 })]).toEqual([
       3000 + 2 * 1000 + 3 * 3000,
       undefined,
     ]);

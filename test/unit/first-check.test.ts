@@ -4,7 +4,7 @@ import { serviceOf } from '../../src/model/lookup.ts';
 import { serversAreChecked } from '../../src/scenario/ready.ts';
 import { oneServerLab } from './lab.ts';
 
-const lab = oneServerLab('health: { tcp: 2s, every: 3s }');
+const lab = oneServerLab('health: { tcp: 2s, interval: 3s }');
 
 it('a director that is to be cut off has checked its real servers once: until then, one check without an answer removes them', async () => {
   // Seconds for which the processes of keepalived run, as `ps` prints them.

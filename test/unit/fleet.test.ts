@@ -293,7 +293,7 @@ describe('captures of a swarm’s tasks', () => {
     expect(services.map((s) => [s.command[1], s.secret, s.env['LAB_STORE']])).toEqual([
       ['run', secret, SECRET],
       ['run', secret, SECRET],
-      ['look', undefined, undefined],
+      ['preflight', undefined, undefined],
     ]);
     expect(JSON.stringify(services)).not.toMatch(/somebody|a-secret/);
     const file = join(folder, 'secret');

@@ -18,7 +18,7 @@ nodes:
   edge: { kind: switch, inet: 10.99.0.2, far: 10.22.0.254 }
   rs: { kind: realserver, far: 10.22.0.2, routes: { default: 10.22.0.254 } }
 services:
-  web: { vip: 10.21.0.100, port: 80, mode: nat, reals: { rs: 1 }, health: { tcp: 1s, every: 1s } }
+  web: { vip: 10.21.0.100, port: 80, mode: nat, reals: { rs: 1 }, health: { tcp: 1s, interval: 1s } }
 `);
   const card = nodeOf(lab, 'lb').interfaces.find((i) => i.segment === 'inet');
   const tcp = { kind: 'tcp', at: 1, segment: 'inet', rst: false, syn: true };

@@ -167,7 +167,7 @@ ${reals.join('\n')}
 }`;
     const { lab, lost } = made({ 'a.conf': text });
     expect(lab.services[0]).toMatchObject({
-      health: { probe: { kind: 'own' }, every: 5000, timeout: 2000, retry: 4, pause: 2000 },
+      health: { probe: { kind: 'custom' }, every: 5000, timeout: 2000, retry: 4, pause: 2000 },
       alpha: true,
       sorry: { address: '10.2.0.9' },
     });

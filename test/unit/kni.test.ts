@@ -86,7 +86,7 @@ describe('KNI addresses that cannot be', () => {
     expect(
       mistakesWith(
         'lan: 10.0.0.1, lips: [10.0.0.200], kni: [10.0.0.20]',
-        'services: { web: { vip: 10.0.0.100, port: 80, mode: fnat, reals: { rs: 1 }, health: { tcp: 1s, every: 1s } } }',
+        'services: { web: { vip: 10.0.0.100, port: 80, mode: fnat, reals: { rs: 1 }, health: { tcp: 1s, interval: 1s } } }',
       ),
     ).toMatch(/beside keepalived or OSPF the kernel has the cards’ own addresses/));
   it('are those of another node', () =>

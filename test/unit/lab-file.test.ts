@@ -200,7 +200,7 @@ describe('a lab file', () => {
       '  - contract:web\n',
       '\\d+:5 expected a step: .*"contract:web"; .* a space: "contract: web"',
     ],
-    ['every: 3s', 'every: 3s, port:8080', '22:\\d+ unknown key "port:8080"; .* a space: "port: 8080"'],
+    ['interval: 3s', 'interval: 3s, port:8080', '22:\\d+ unknown key "port:8080"; .* a space: "port: 8080"'],
     ['lan: 192.168.100.146', 'lan: 192.168.101.146', '9:\\d+ 192.168.101.146 is outside segment "lan"'],
     ['lan: 192.168.100.0/24', 'lan: 192.168.100.0', '6:8 expected a subnet'],
   ])('with "%s" as "%s" has one mistake, at its place', (from, to, expected) => {
@@ -282,7 +282,9 @@ ${more}`;
     ],
     [
       'a TCP check of a UDP service',
-      lab('{ vip: 10.0.0.100, port: 53, protocol: udp, mode: nat, reals: { rs1: 1 }, health: { tcp: 1s, every: 1s } }'),
+      lab(
+        '{ vip: 10.0.0.100, port: 53, protocol: udp, mode: nat, reals: { rs1: 1 }, health: { tcp: 1s, interval: 1s } }',
+      ),
       /needs a TCP port/,
     ],
     [
@@ -363,7 +365,7 @@ ${more}`;
       'a step that cuts a wire that is not there',
       lab(
         '{ vip: 10.0.0.100, port: 80, mode: nat, reals: { rs1: 1 } }',
-        'scenario: [{ cut: { service: web, node: rs1, links: [wan], expect: silent } }]',
+        'scenario: [{ cut: { service: web, node: rs1, links: [wan], expect: unreachable } }]',
       ),
       /"rs1" has no card on segment "wan"/,
     ],
@@ -371,7 +373,7 @@ ${more}`;
       'a regular expression that is none',
       lab(
         '{ vip: 10.0.0.100, port: 80, mode: nat, reals: { rs1: 1 } }',
-        'scenario: [{ run: { on: rs1, do: x, prints: "(" } }]',
+        'scenario: [{ run: { on: rs1, command: x, matches: "(" } }]',
       ),
       /expected a regular expression/,
     ],
@@ -397,7 +399,7 @@ ${more}`;
     `vrrp:\n  V: { on: lan, id: 1, priorities: { lb1: 100, lb2: 80 }, addresses: ${addresses}${more} }\n  S: { on: lan, id: 2, priorities: { lb1: 100, lb2: 80 }, addresses: [six] }\n`;
   const step = (text: string) => `${vrrp('')}scenario: [${text}]\n`;
   it('has room for the clients that a step takes', () => {
-    const asking = lab(step('{ check: { answers: web, from: 32 } }'));
+    const asking = lab(step('{ check: { responds: web, from: 32 } }'));
     expect(mistakes(asking)).toEqual([]);
     const small = asking.replaceAll(
       /192\.168\.100\.(0\/24|254)/g,
@@ -441,14 +443,14 @@ ${more}`;
       'a health check of a server of another service',
       `${vrrp('').replace(
         'vrrp:',
-        `  b: { vip: 192.168.100.253, port: 80, mode: dr, reals: { rs2: 1 }, health: { tcp: 1s, every: 1s } }
+        `  b: { vip: 192.168.100.253, port: 80, mode: dr, reals: { rs2: 1 }, health: { tcp: 1s, interval: 1s } }
 vrrp:`,
       )}scenario: [{ health: { service: b, stop: rs1 } }]\n`,
       /"rs1" is no real server of "b"; did you mean "rs2"\?$/m,
     ],
     [
       'ARP for an IPv6 address',
-      step('{ arp: { of: "2001:db8::254", from: c, replies: 1 } }'),
+      step('{ arp: { address: "2001:db8::254", from: c, replies: 1 } }'),
       /ARP is for IPv4 addresses/,
     ],
     [
@@ -475,12 +477,12 @@ vrrp:`,
     ],
     [
       'two expectations in one',
-      step('{ check: { silent: web, answers: web } }'),
-      /expected exactly one of master, answers/,
+      step('{ check: { unreachable: web, responds: web } }'),
+      /expected exactly one of master, responds/,
     ],
     [
       'clients that stay where nothing keeps them',
-      step('{ fault: { inject: kill:lb1, sticks: true } }'),
+      step('{ fault: { inject: kill:lb1, sticky: true } }'),
       /service "web" has neither persistence nor a hashing scheduler/,
     ],
     [
@@ -519,7 +521,11 @@ vrrp:`,
     ],
     ['a weight of nobody', step('{ check: { weight: 0 } }'), /the real server is missing; add real/],
     ['a master that takes no part', step('{ check: { master: rs1 } }'), /"rs1" is a realserver; expected a director/],
-    ['an instance that is not there', step('{ check: { master: lb1, of: VI } }'), /there is no VRRP instance "VI"/],
+    [
+      'an instance that is not there',
+      step('{ check: { master: lb1, instance: VI } }'),
+      /there is no VRRP instance "VI"/,
+    ],
     [
       'an OSPF domain without a router',
       `${vrrp('')}ospf: { o: { on: [link], addresses: [web] } }`,
@@ -527,7 +533,7 @@ vrrp:`,
     ],
     [
       'open connections through an outage that lasts',
-      `${vrrp('')}scenario: [{ fault: { inject: kill:rs1, service: web, outage: lasts, flow: breaks } }]`,
+      `${vrrp('')}scenario: [{ fault: { inject: kill:rs1, service: web, outage: until-healed, flow: breaks } }]`,
       /open connections are not looked at; leave out flow/,
     ],
     [
@@ -539,7 +545,7 @@ vrrp:`,
       'two health checks in one',
       vrrp('').replace(
         'vrrp:',
-        '  b: { vip: 192.168.100.253, port: 80, mode: dr, reals: { rs1: 1 }, health: { tcp: 1s, http: /, every: 1s } }\nvrrp:',
+        '  b: { vip: 192.168.100.253, port: 80, mode: dr, reals: { rs1: 1 }, health: { tcp: 1s, http: /, interval: 1s } }\nvrrp:',
       ),
       /expected exactly one of tcp, http, ssl, misc, dns, udp/,
     ],

@@ -20,7 +20,7 @@ scenario:
   return step?.kind === 'fault' ? step.outage : undefined;
 }
 
-it.each(['kill:rs1', 'cut:rs1', 'stop:rs1/nginx', 'drain:rs1', '{ inject: kill:rs1, outage: lasts }'])(
+it.each(['kill:rs1', 'cut:rs1', 'stop:rs1/nginx', 'drain:rs1', '{ inject: kill:rs1, outage: until-healed }'])(
   '%s takes the only real server, so the service fails until it is healed',
   (fault) => expect(allowed(fault)).toBe('lasts'),
 );
@@ -28,6 +28,6 @@ it.each(['kill:rs1', 'cut:rs1', 'stop:rs1/nginx', 'drain:rs1', '{ inject: kill:r
 it('is otherwise derived from timers, unless the lab says how long', () => {
   for (const fault of ['kill:rs2', 'kill:lb', 'slow:rs1', 'kill:lb/keepalived']) expect(allowed(fault)).toBe('budget');
   expect(allowed('kill:rs1', { reals: '{ rs1: 1, rs2: 1 }' })).toBe('budget');
-  expect(allowed('kill:rs1', { more: ', health: { tcp: 1s, every: 1s }, sorry: sorry' })).toBe('budget');
+  expect(allowed('kill:rs1', { more: ', health: { tcp: 1s, interval: 1s }, sorry: sorry' })).toBe('budget');
   expect(allowed('{ inject: kill:rs1, outage: 3s }')).toBe(3000);
 });

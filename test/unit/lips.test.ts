@@ -11,7 +11,7 @@ import { nodeOf } from '../../src/model/lookup.ts';
 import { promisesOf } from '../../src/scenario/run.ts';
 import { mistakesOf, NO_FILES } from './lab.ts';
 
-const FNAT = 'port: 80, mode: fnat, health: { tcp: 3s, every: 3s }';
+const FNAT = 'port: 80, mode: fnat, health: { tcp: 3s, interval: 3s }';
 
 /** A pair of directors, each with LIPs on two segments, before these services. */
 function text(services: string, driver = 'dpvs'): string {

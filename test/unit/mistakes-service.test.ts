@@ -22,11 +22,11 @@ function read(text: string): Lab {
 
 /** A key in every place that has a time, as it stands in a lab; `T` is the time. */
 const TIMES: readonly (readonly [where: string, text: string, least: string, most: string])[] = [
-  ['health.tcp', 'health: { tcp: T, every: 1s }', '10ms', '60m'],
-  ['health.udp', 'health: { udp: T, every: 1s }', '10ms', '60m'],
-  ['health.timeout', 'health: { http: /, timeout: T, every: 1s }', '10ms', '60m'],
-  ['health.every', 'health: { http: /, every: T }', '10ms', '60m'],
-  ['health.pause', 'health: { http: /, every: 1s, pause: T }', '0s', '60m'],
+  ['health.tcp', 'health: { tcp: T, interval: 1s }', '10ms', '60m'],
+  ['health.udp', 'health: { udp: T, interval: 1s }', '10ms', '60m'],
+  ['health.timeout', 'health: { http: /, timeout: T, interval: 1s }', '10ms', '60m'],
+  ['health.every', 'health: { http: /, interval: T }', '10ms', '60m'],
+  ['health.pause', 'health: { http: /, interval: 1s, retry_delay: T }', '0s', '60m'],
   ['persistence', 'persistence: T', '1s', '44640m'],
   ['persistence.time', 'persistence: { time: T, mask: 24 }', '1s', '44640m'],
 ];
@@ -51,10 +51,10 @@ describe('a time', () => {
   );
   it.each([
     ['persistence: 1.5s', /in steps of 1s/],
-    ['health: { tcp: 1s, timeout: 2s, every: 1s }', /tcp: 1s sets the time already/],
-    ['health: { http: [], every: 1s }', /expected one to 100 pages/],
-    ['health: { own: 1s, every: 1s }', /no director has a configuration of its own, whose checks these would be/],
-    ['health: { own: 1s, every: 1s, port: 81 }', /own configurations say which ports they check; leave it out/],
+    ['health: { tcp: 1s, timeout: 2s, interval: 1s }', /tcp: 1s sets the time already/],
+    ['health: { http: [], interval: 1s }', /expected one to 100 pages/],
+    ['health: { custom: 1s, interval: 1s }', /no director has a configuration of its own, whose checks these would be/],
+    ['health: { custom: 1s, interval: 1s, port: 81 }', /own configurations say which ports they check; leave it out/],
   ])('%s', (text, what) => expect(service(text)).toMatch(what));
 });
 
@@ -92,7 +92,7 @@ describe('a sorry server that is each director itself', () => {
     mistakesOf(
       LAB.replace('lips: [10.0.0.200]', `lips: [10.0.0.200]${serve}`).replace(
         'old: { vip: 10.0.0.99, port: 81, mode: nat, reals: { rs: 1 } }',
-        `old: { vip: 10.0.0.99, port: 81, reals: { rs: 1 }, health: { tcp: 1s, every: 1s }, ${more} }`,
+        `old: { vip: 10.0.0.99, port: 81, reals: { rs: 1 }, health: { tcp: 1s, interval: 1s }, ${more} }`,
       ),
     ).join('\n');
   it('serves the port', () => expect(web('mode: dr, sorry: 127.0.0.1', ', serve: [81/tcp]')).toBe(''));
@@ -104,7 +104,7 @@ describe('a sorry server that is each director itself', () => {
 });
 
 describe('what keepalived reads', () => {
-  const http = (path: string) => service(`health: { http: ${JSON.stringify(path)}, every: 1s }`);
+  const http = (path: string) => service(`health: { http: ${JSON.stringify(path)}, interval: 1s }`);
   it.each([
     '/a b',
     '/a\nb',
@@ -122,21 +122,27 @@ describe('what keepalived reads', () => {
     '',
   ])('is no path %j', (path) => expect(http(path)).toMatch(/expected a path such as/));
   it.each(['/a b', '/}'])('nor one of SSL_GET, %j', (path) =>
-    expect(service(`health: { ssl: { path: "${path}", status: 200 }, every: 1s }`)).toMatch(/expected a path such as/),
+    expect(service(`health: { ssl: { path: "${path}", status: 200 }, interval: 1s }`)).toMatch(
+      /expected a path such as/,
+    ),
   );
   it.each(['/', '/health?deep=1&x=%20', '/a/b-c_d.e~f:g@h(i)*j+k,l;m=n'])('is a path %s', (path) =>
-    expect(fine(`health: { http: "${path}", every: 1s }`)).toEqual([]),
+    expect(fine(`health: { http: "${path}", interval: 1s }`)).toEqual([]),
   );
   it.each(['a b', 'a}', 'a"', 'a\n', '', 'a..b', `${'x'.repeat(64)}.lab`, 'x.'.repeat(128)])('is no name %j', (name) =>
-    expect(service(`health: { dns: { name: ${JSON.stringify(name)} }, every: 1s }`)).toMatch(/expected a name such as/),
+    expect(service(`health: { dns: { name: ${JSON.stringify(name)} }, interval: 1s }`)).toMatch(
+      /expected a name such as/,
+    ),
   );
   it.each(['.', 'www.lab', 'www.lab.', '_sip._udp.lab', '99.lab', 'x'])('is a name %s', (name) =>
-    expect(fine(`health: { dns: { name: "${name}" }, every: 1s }`)).toEqual([]),
+    expect(fine(`health: { dns: { name: "${name}" }, interval: 1s }`)).toEqual([]),
   );
   it.each(['', ' ', '\n', 'a\u0000b'])('is no command %j', (command) => {
     const text = JSON.stringify(command);
-    expect(service(`health: { misc: ${text}, every: 1s }`)).toMatch(/expected a command/);
-    expect(service(`health: { tcp: 1s, every: 1s }, quorum: { weight: 1, up: ${text} }`)).toMatch(/expected a command/);
+    expect(service(`health: { misc: ${text}, interval: 1s }`)).toMatch(/expected a command/);
+    expect(service(`health: { tcp: 1s, interval: 1s }, quorum: { weight: 1, up: ${text} }`)).toMatch(
+      /expected a command/,
+    );
   });
   it('holds no command, whatever is in it: each is a file', () => {
     const nasty = 'echo "a\'}" {address}:{port} # !\n} $(x) \\" @ $HOME\n';
@@ -144,7 +150,7 @@ describe('what keepalived reads', () => {
     const lab = read(
       change(
         SERVICE,
-        `mode: nat, reals: { rs: 1 }, health: { misc: ${text}, every: 1s }, quorum: { weight: 1, up: ${text}, down: ${text} } }`,
+        `mode: nat, reals: { rs: 1 }, health: { misc: ${text}, interval: 1s }, quorum: { weight: 1, up: ${text}, down: ${text} } }`,
       ).text +
         `vrrp: { V: { on: lan, id: 1, priorities: { lb: 9 }, addresses: [web], track: [{ script: ${text} }] } }\n`,
     );
@@ -186,7 +192,7 @@ describe('a service', () => {
     [
       'a quorum that is never reached',
       SERVICE,
-      'mode: nat, reals: { rs: 1 }, health: { tcp: 1s, every: 1s }, quorum: { weight: 2 } }',
+      'mode: nat, reals: { rs: 1 }, health: { tcp: 1s, interval: 1s }, quorum: { weight: 2 } }',
       /can never be reached/,
     ],
     [
@@ -233,9 +239,9 @@ describe('VRRP', () => {
     ['adverts of a day', ', advert: 1440m', '', /from 10ms to 255s/],
     ['preemption after a day', ', preempt: 1440m', '', /from 0s to 1000s/],
     ['a refresh of half seconds', ', refresh: 1.5s', '', /in steps of 1s/],
-    ['a script run all the time', ', track: [{ script: "true", every: 0s }]', '', /from 10ms to 60m/],
+    ['a script run all the time', ', track: [{ script: "true", interval: 0s }]', '', /from 10ms to 60m/],
     ['a segment that falls slowly', ', track: [{ segment: lan, fall: 2 }]', '', /`fall` is for scripts only/],
-    ['a time to look at a segment', ', track: [{ segment: lan, every: 1s }]', '', /`every` is for scripts only/],
+    ['a time to look at a segment', ', track: [{ segment: lan, interval: 1s }]', '', /`interval` is for scripts only/],
     [
       'a VIP that moves twice',
       '',
@@ -323,7 +329,7 @@ describe('OSPF', () => {
     ['o: { on: [wan], hello: 1500ms, addresses: [web] }', /in steps of 1s/],
     ['o: { on: [wan], hello: 0s, addresses: [web] }', /from 1s to 65535s/],
     ['o: { on: [wan], throttle: 6s, addresses: [web] }', /from 0ms to 5s/],
-    ['o: { on: [wan], bfd: { every: 1ms }, addresses: [web] }', /from 10ms to 60s/],
+    ['o: { on: [wan], bfd: { interval: 1ms }, addresses: [web] }', /from 10ms to 60s/],
     ['o: { on: [wan, wan], addresses: [web] }', /is listed twice/],
     [
       'o: { on: [wan], addresses: [web, six] }',
@@ -345,15 +351,15 @@ describe('OSPF', () => {
 describe('a step', () => {
   const step = (text: string) => mistakesOf(`${LAB}scenario: [${text}]\n`).join('\n');
   it.each([
-    ['{ check: { answers: web, of: V } }', /"of" belongs to master/],
-    ['{ check: { silent: web, by: rs } }', /"by" belongs to answers/],
-    ['{ check: { answers: web, real: rs } }', /"real" belongs to weight/],
-    ['{ check: { answers: web, service: web } }', /"service" belongs to weight/],
-    ['{ check: { run: { on: rs, do: x, within: 1s }, within: 2s } }', /the run sets within already/],
-    ['{ check: { answers: web, every: 0s } }', /from 10ms to 60m/],
-    ['{ check: { answers: web, for: 100000m } }', /from 0s to 1440m/],
-    ['{ run: { on: rs, do: "" } }', /expected a command/],
-    ['{ run: { on: rs, do: "a\\0b" } }', /expected a command/],
+    ['{ check: { responds: web, instance: V } }', /"instance" belongs to master/],
+    ['{ check: { unreachable: web, by: rs } }', /"by" belongs to responds/],
+    ['{ check: { responds: web, real: rs } }', /"real" belongs to weight/],
+    ['{ check: { responds: web, service: web } }', /"service" belongs to weight/],
+    ['{ check: { run: { on: rs, command: x, within: 1s }, within: 2s } }', /the run sets within already/],
+    ['{ check: { responds: web, interval: 0s } }', /from 10ms to 60m/],
+    ['{ check: { responds: web, for: 100000m } }', /from 0s to 1440m/],
+    ['{ run: { on: rs, command: "" } }', /expected a command/],
+    ['{ run: { on: rs, command: "a\\0b" } }', /expected a command/],
   ])('%s', (text, what) => expect(step(text)).toMatch(what));
 });
 

@@ -153,7 +153,7 @@ describe('a device', () => {
     expect(mistakesAfter('{ bare: none,', `{ bare: none, ${name}: none,`)).toMatch(/a segment cannot be called/),
   );
   it.each(['ip_vti0', 'bonding_masters'])('or a card called %s', (name) =>
-    expect(mistakesAfter('bare: none }', `bare: none, cards: { bare: ${name} } }`)).toMatch(
+    expect(mistakesAfter('bare: none }', `bare: none, interface_names: { bare: ${name} } }`)).toMatch(
       /the kernel has a device of this name/,
     ),
   );
@@ -233,10 +233,10 @@ describe('a device', () => {
 
 describe('cards', () => {
   const SIDE = 'wan: [172.16.0.1, "fd01::1"]';
-  const names = (cards: string) => mistakesAfter(SIDE, `${SIDE}, cards: { ${cards} }`);
+  const names = (cards: string) => mistakesAfter(SIDE, `${SIDE}, interface_names: { ${cards} }`);
   it.each(['ens192', 'enP4p65s0', 'bond0.100', 'eth7', 'wan', 'a_b-c.15-letters'.slice(0, 15)])(
     'may be called %s',
-    (name) => expect(mistakesOf(change(SIDE, `${SIDE}, cards: { wan: ${name} }`).text)).toEqual([]),
+    (name) => expect(mistakesOf(change(SIDE, `${SIDE}, interface_names: { wan: ${name} }`).text)).toEqual([]),
   );
   it.each([
     ['wan: ens192, lan: ens192', /"lb" has a card "ens192" already, on segment "lan"/],
@@ -250,7 +250,7 @@ describe('cards', () => {
     ['bare: ens1', /"lb" has no address on segment "bare", so no card there; add bare: ADDRESS to it/],
   ])('cannot be named %s', (cards, what) => expect(names(cards)).toMatch(what));
   it('and devices have different names', () =>
-    expect(mistakesAfter(SIDE, `${SIDE}, cards: { wan: br0 }, devices: { br0: { bridge: true } }`)).toMatch(
+    expect(mistakesAfter(SIDE, `${SIDE}, interface_names: { wan: br0 }, devices: { br0: { bridge: true } }`)).toMatch(
       /"br0" is already the name of a card of "lb"/,
     ));
   it('are named one by one', () =>

@@ -44,7 +44,7 @@ function catalogued(name: string): Lab {
 }
 
 describe('a lab that runs commands in its nodes', () => {
-  const reload = lab('{ on: lb, do: reload }');
+  const reload = lab('{ on: lb, command: reload }');
   const services = (of: Lab) =>
     of.scenario.flatMap((step) => promisesOf(of, step).flatMap((p) => (p.id === 'table.services' ? [p.promised] : [])));
 
@@ -54,7 +54,7 @@ describe('a lab that runs commands in its nodes', () => {
       'services on lb: tcp 10.0.0.10:80, tcp 10.0.0.10:81',
     ]);
     const all = 'services on lb: tcp 10.0.0.10:80, tcp 10.0.0.10:81';
-    expect(services(lab('{ on: client, do: reload }'))).toEqual([all, all]);
+    expect(services(lab('{ on: client, command: reload }'))).toEqual([all, all]);
   });
 
   it('has what root expects in these nodes, and elsewhere only the right to write every file', () => {

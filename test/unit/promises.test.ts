@@ -64,19 +64,21 @@ scenario: [${step}]
   };
 
   it('of the end of a fault that took the service away is the time in which real servers are added again', () => {
-    const health = ', health: { http: /, every: 2s, retry: 1, pause: 500ms, timeout: 1s }';
-    expect(promised('{ fault: { inject: kill:rs1, outage: lasts } }', health)).toContain(
+    const health = ', health: { http: /, interval: 2s, retry: 1, retry_delay: 500ms, timeout: 1s }';
+    expect(promised('{ fault: { inject: kill:rs1, outage: until-healed } }', health)).toContain(
       'heal.outage: outage at most 5.50 s (real servers are added again: 5.50 s), margin 1.00 s',
     );
-    expect(promised('{ fault: { inject: kill:rs1, outage: lasts } }').at(-1)).toContain('takes nothing away');
+    expect(promised('{ fault: { inject: kill:rs1, outage: until-healed } }').at(-1)).toContain('takes nothing away');
   });
   it('of cut wires lasts until a backup has taken over', () => {
-    const [cut] = promised('{ cut: { service: web, node: lb1, links: [lan], expect: answers } }');
+    const [cut] = promised('{ cut: { service: web, node: lb1, links: [lan], expect: responds } }');
     expect(cut).toContain('are answered within 6.65 s');
   });
   it('of a muted director is nothing that moves, if its backups hear another instance of its sync group', () => {
     const muted = (where: string) =>
-      promised(`{ fault: { inject: 'mute:lb1${where}', outage: lasts } }`).filter((p) => p.startsWith('failover.'));
+      promised(`{ fault: { inject: 'mute:lb1${where}', outage: until-healed } }`).filter((p) =>
+        p.startsWith('failover.'),
+      );
     expect(muted('@wan')).toEqual([]);
     expect(muted('')).toHaveLength(4);
   });

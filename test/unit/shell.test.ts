@@ -30,7 +30,7 @@ nodes:
 services:
   NAMEweb:
     { vip: 10.0.0.100, port: 80, mode: fnat, reals: { NAMErs: 1 }, quorum: { weight: 1, up: COMMAND, down: COMMAND },
-      health: { misc: COMMAND, every: 1s } }
+      health: { misc: COMMAND, interval: 1s } }
 vrrp:
   NAMEV: { on: NAMEseg, id: 1, priorities: { NAMElb: 100 }, addresses: [NAMEweb], track: [{ script: COMMAND }] }
 `;

@@ -18,7 +18,7 @@ const HEAD = readFileSync('labs/fnat-two-arm/lab.yaml', 'utf8').replace(/\nscena
 
 /** The lab fnat-two-arm with one expectation: its scenario, or its mistakes. */
 function read(shows: string, driver?: DriverName) {
-  const source = readSource('lab.yaml', Buffer.from(`${HEAD}scenario: [{ check: { shows: { ${shows} } } }]\n`));
+  const source = readSource('lab.yaml', Buffer.from(`${HEAD}scenario: [{ check: { output: { ${shows} } } }]\n`));
   if (!source.ok) throw new Error('the lab cannot be read');
   const beside = (path: string) => {
     const bytes = FILES[path];
@@ -28,24 +28,26 @@ function read(shows: string, driver?: DriverName) {
   return lab.ok ? { steps: lab.value.scenario } : { mistakes: lab.error.map(formatDiagnostic).join('\n') };
 }
 const linesOf = (shows: string) =>
-  read(shows, 'dpvs').steps?.map((s) => s.kind === 'check' && s.expect.kind === 'shows' && s.expect.shown.lines);
+  read(shows, 'dpvs').steps?.map((s) => s.kind === 'check' && s.expect.kind === 'output' && s.expect.shown.lines);
 
 describe('what a document shows', () => {
   it('is expected line by line, by the names of the lab', () =>
-    expect(linesOf('on: lb, do: dpip route show, file: routes.txt, called: { dpdk1: dpdk0, dpdk0: dpdk1 }')).toEqual([
-      ['inet 10.0.0.0/16 dev dpdk0', 'inet 192.168.100.0/24 dev dpdk1'],
-    ]));
+    expect(
+      linesOf('on: lb, command: dpip route show, file: routes.txt, rename: { dpdk1: dpdk0, dpdk0: dpdk1 }'),
+    ).toEqual([['inet 10.0.0.0/16 dev dpdk0', 'inet 192.168.100.0/24 dev dpdk1']]));
 
   it('may have a line less, in the document’s words, and one more, in the lab’s', () =>
     expect(
       linesOf(
-        'on: lb, do: x, file: routes.txt, called: { dpdk1: dpdk0, dpdk0: dpdk1 }, without: inet 10.0.0.0/16   dev dpdk1, besides: "inet 10.0.0.0/16 src 10.0.0.1 dev dpdk0"',
+        'on: lb, command: x, file: routes.txt, rename: { dpdk1: dpdk0, dpdk0: dpdk1 }, missing_lines: inet 10.0.0.0/16   dev dpdk1, extra_lines: "inet 10.0.0.0/16 src 10.0.0.1 dev dpdk0"',
       ),
     ).toEqual([['inet 192.168.100.0/24 dev dpdk1', 'inet 10.0.0.0/16 src 10.0.0.1 dev dpdk0']]));
 
   it('may have a real server more below a service that it shows, too', () =>
     expect(
-      linesOf('on: lb, do: x, file: table.txt, besides: "TCP 10.0.0.100:80 rr\\n  -> 192.168.100.3:80 FullNat 1 0 0"'),
+      linesOf(
+        'on: lb, command: x, file: table.txt, extra_lines: "TCP 10.0.0.100:80 rr\\n  -> 192.168.100.3:80 FullNat 1 0 0"',
+      ),
     ).toEqual([
       [
         'TCP 10.0.0.100:80 rr',
@@ -55,30 +57,30 @@ describe('what a document shows', () => {
     ]));
 
   it('is for one driver only, if it says so', () => {
-    const shows = 'on: lb, do: x, file: table.txt, driver: dpvs';
+    const shows = 'on: lb, command: x, file: table.txt, driver: dpvs';
     expect(read(shows, 'dpvs').steps).toHaveLength(1);
     expect(read(shows, 'ipvs').steps).toEqual([]);
     expect(read(shows).steps).toEqual([]);
-    expect(read('on: lb, do: x, file: table.txt').steps).toHaveLength(1);
+    expect(read('on: lb, command: x, file: table.txt').steps).toHaveLength(1);
   });
 
   it.each([
-    ['on: lb, do: x', /has no "file": expected a path relative to the lab file/],
-    ['on: lb, do: x, file: tabel.txt', /the file "tabel\.txt" does not exist/],
-    ['on: lb, do: x, file: blank.txt', /the file "blank\.txt" has no line to compare/],
-    ['on: lb, do: x, file: picture.png', /the file "picture\.png" is no text in UTF-8/],
-    ['on: lb9, do: x, file: table.txt', /there is no node "lb9"; did you mean "lb"\?/],
-    ['on: rs1, do: x, file: table.txt, driver: dpvs', /"rs1" is a realserver; expected a director/],
-    ['on: lb, do: x, file: table.txt, driver: lvs', /expected one of ipvs, dpvs, not "lvs"/],
-    ['on: lb, do: x, file: table.txt, called: { dpdk0: eth0 }', /the file "table\.txt" has no name "dpdk0"/],
-    ['on: lb, do: x, file: table.txt, called: { TCP: "a b" }', /expected a name without spaces, not "a b"/],
-    ['on: lb, do: x, file: table.txt, without: UDP 1', /the file "table\.txt" has no line "UDP 1"/],
+    ['on: lb, command: x', /has no "file": expected a path relative to the lab file/],
+    ['on: lb, command: x, file: tabel.txt', /the file "tabel\.txt" does not exist/],
+    ['on: lb, command: x, file: blank.txt', /the file "blank\.txt" has no line to compare/],
+    ['on: lb, command: x, file: picture.png', /the file "picture\.png" is no text in UTF-8/],
+    ['on: lb9, command: x, file: table.txt', /there is no node "lb9"; did you mean "lb"\?/],
+    ['on: rs1, command: x, file: table.txt, driver: dpvs', /"rs1" is a realserver; expected a director/],
+    ['on: lb, command: x, file: table.txt, driver: lvs', /expected one of ipvs, dpvs, not "lvs"/],
+    ['on: lb, command: x, file: table.txt, rename: { dpdk0: eth0 }', /the file "table\.txt" has no name "dpdk0"/],
+    ['on: lb, command: x, file: table.txt, rename: { TCP: "a b" }', /expected a name without spaces, not "a b"/],
+    ['on: lb, command: x, file: table.txt, missing_lines: UDP 1', /the file "table\.txt" has no line "UDP 1"/],
     [
-      'on: lb, do: x, file: table.txt, besides: "TCP 10.0.0.100:80 rr"',
+      'on: lb, command: x, file: table.txt, extra_lines: "TCP 10.0.0.100:80 rr"',
       /the file "table\.txt" has this line, too: "TCP 10\.0\.0\.100:80 rr"/,
     ],
-    ['on: lb, do: x, file: table.txt, besides: " "', /expected one or more lines of output/],
-    ['on: lb, do: x, file: table.txt, prints: a', /unknown key "prints"/],
+    ['on: lb, command: x, file: table.txt, extra_lines: " "', /expected one or more lines of output/],
+    ['on: lb, command: x, file: table.txt, matches: a', /unknown key "matches"/],
   ])('with a mistake: %s', (shows, expected) => expect(read(shows).mistakes).toMatch(expected));
 });
 
@@ -86,7 +88,7 @@ describe('a lab whose document shows outputs', () => {
   const shown = readdirSync('labs').flatMap((name) => {
     const labs = DRIVERS.map((driver) => readLab(`labs/${name}/lab.yaml`, { driver }));
     const steps = labs.flatMap((lab) => (lab.ok ? lab.value.scenario : []));
-    const files = steps.flatMap((s) => (s.kind === 'check' && s.expect.kind === 'shows' ? s.expect.shown.file : []));
+    const files = steps.flatMap((s) => (s.kind === 'check' && s.expect.kind === 'output' ? s.expect.shown.file : []));
     return [...new Set(files)].map((file) => [name, file]);
   });
 

@@ -9,7 +9,7 @@ const text = (more: string, driver = 'ipvs') => `lab: x
 driver: ${driver}
 segments: { wan: 203.0.113.0/24, lan: 10.0.0.0/24 }
 nodes:
-  fw1: { kind: director, wan: 203.0.113.2, lan: 10.0.0.2, cards: { wan: wan0 } }
+  fw1: { kind: director, wan: 203.0.113.2, lan: 10.0.0.2, interface_names: { wan: wan0 } }
   fw2: { kind: director, wan: 203.0.113.3, lan: 10.0.0.3 }
   isp: { kind: host, wan: 203.0.113.1, serve: [80/tcp, 80/udp] }
   pc: { kind: host, lan: 10.0.0.50, routes: { default: 10.0.0.1 } }

@@ -25,7 +25,7 @@ nodes:
   lb2: { kind: director, lan: 10.0.0.2 }
   rs: { kind: realserver, lan: 10.0.0.3 }
 services:
-  web: { vip: 10.0.0.100, port: 80, mode: dr, reals: { rs: 1 }, health: { tcp: 1s, every: 1s }${service} }
+  web: { vip: 10.0.0.100, port: 80, mode: dr, reals: { rs: 1 }, health: { tcp: 1s, interval: 1s }${service} }
 vrrp:
   V: { on: lan, id: 1, priorities: { lb1: 100, lb2: 80 }, addresses: [web] }
 `;
@@ -76,7 +76,7 @@ describe('a service that notify scripts load on the master alone', () => {
   const own = { ok: true, value: { bytes: Buffer.from('x'), mode: 0o644 } } as const;
   const loaded = (more = ', keepalived: ./k.conf', suspend = ', suspend: table') => {
     const text = file(suspend)
-      .replace(', health: { tcp: 1s, every: 1s }', '')
+      .replace(', health: { tcp: 1s, interval: 1s }', '')
       .replace('10.0.0.1 }', `10.0.0.1${more} }`)
       .replace('10.0.0.2 }', '10.0.0.2, keepalived: ./k.conf }');
     const source = readSource('lab.yaml', Buffer.from(text));
@@ -172,7 +172,7 @@ describe('suspended checks', () => {
   });
 
   it('need checks, and an address', () => {
-    expect(mistakesOf(file().replace('health: { tcp: 1s, every: 1s }, ', '')).join()).toMatch(/nothing to suspend/);
+    expect(mistakesOf(file().replace('health: { tcp: 1s, interval: 1s }, ', '')).join()).toMatch(/nothing to suspend/);
     expect(mistakesOf(file(', suspend: true, mark: 7')).join()).toMatch(/checks its real servers all the time/);
   });
 });

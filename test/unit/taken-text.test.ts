@@ -25,7 +25,7 @@ describe('a long text that a lab takes is read soon', () => {
     ['a setup script', '\t\n', lab(', setup: ./text')],
     ['a setup script', 'iptables POSTROUTING ', lab(', setup: ./text')],
     ['a keepalived.conf', '\t\n', lab(', keepalived: ./text')],
-    ['a document', '.', lab('', 'scenario: [{ check: { shows: { on: lb, do: "true", file: ./text } } }]\n')],
+    ['a document', '.', lab('', 'scenario: [{ check: { output: { on: lb, command: "true", file: ./text } } }]\n')],
   ])('as %s of %j', (_place, text, file) => {
     writeFileSync(join(folder, 'text'), `${text.repeat((256 * 1024) / text.length)}a`);
     writeFileSync(join(folder, 'lab.yaml'), file);

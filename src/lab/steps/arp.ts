@@ -9,7 +9,7 @@ import type { Known } from './step-word.ts';
 export const shape = z
   .strictObject(
     {
-      of: address('The address to ask for'),
+      address: address('The address to ask for'),
       from: nodeName('The node that sends the request'),
       replies: whole('Expected number of replies to one request', 0, 64),
     },
@@ -19,10 +19,10 @@ export const shape = z
 
 export function resolve(r: Resolver, known: Known, raw: z.infer<typeof shape>, path: Path): Step | undefined {
   r.lookup(known.nodes, raw.from, undefined, [...path, 'from']);
-  if (parseAddress(raw.of)?.family === 6)
+  if (parseAddress(raw.address)?.family === 6)
     r.wrong(
-      [...path, 'of'],
+      [...path, 'address'],
       'ARP is for IPv4 addresses; the contract of a service also shows which nodes answer for an IPv6 VIP (vip.arp)',
     );
-  return { kind: 'arp', address: raw.of, from: raw.from, replies: raw.replies };
+  return { kind: 'arp', address: raw.address, from: raw.from, replies: raw.replies };
 }

@@ -14,9 +14,9 @@ export const shape = z
         .array(nodeName('A segment'), mapping('a list of segments'))
         .min(1, { error: 'expected at least one segment' })
         .meta({ description: 'The wires, by their segments' }),
-      expect: oneOf('What happens to the service', ['answers', 'silent']),
+      expect: oneOf('What happens to the service', ['responds', 'unreachable']),
     },
-    mapping('{ service: ..., node: ..., links: [SEGMENT], expect: answers }'),
+    mapping('{ service: ..., node: ..., links: [SEGMENT], expect: responds }'),
   )
   .meta({ description: 'Cuts wires of a node, checks the service, and restores the wires' });
 
@@ -34,7 +34,7 @@ export function resolve(r: Resolver, known: Known, raw: z.infer<typeof shape>, p
       service: service.name,
       node: node.name,
       links: raw.links,
-      answers: raw.expect === 'answers',
+      answers: raw.expect === 'responds',
     }
   );
 }

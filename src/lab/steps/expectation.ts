@@ -17,13 +17,13 @@ export const runShape = z
   .strictObject(
     {
       on: nodeName('The node'),
-      do: command('The command, run in the node’s own kernel'),
+      command: command('The command, run in the node’s own kernel'),
       title: text('a sentence', 'What the command shows (default: the command itself)', (v) => v !== '').optional(),
-      exits: whole('Expected exit code (default 0)', 0, 255).optional(),
-      prints: text('a regular expression', 'Expected output', isRegExp).optional(),
+      exit_code: whole('Expected exit code (default 0)', 0, 255).optional(),
+      matches: text('a regular expression', 'Expected output', isRegExp).optional(),
       within: duration('Time limit; the command is repeated until it is as expected', ...WAIT).optional(),
     },
-    mapping('{ on: NODE, do: COMMAND }'),
+    mapping('{ on: NODE, command: COMMAND }'),
   )
   .meta({ description: 'Runs a command in a node, and checks its exit code and output' });
 
@@ -32,8 +32,8 @@ export const expectationShape = z
   .strictObject(
     {
       master: oneOrMore(nodeName('A director'), 'a director', 'The only director that sends adverts').optional(),
-      of: freeName('The VRRP instance (default: all)').optional(),
-      answers: serviceName('The service must answer every connection').optional(),
+      instance: freeName('The VRRP instance (default: all)').optional(),
+      responds: serviceName('The service must answer every connection').optional(),
       by: oneOrMore(nodeName('A real server'), 'a real server', 'The only real servers that answer').optional(),
       from: z
         .union([z.literal('one-port'), whole('That many client addresses', 2, SOURCES)], {
@@ -43,7 +43,7 @@ export const expectationShape = z
           description: `Who asks (default: the client, each time from a new port): \`one-port\`, a client that sends all datagrams from one port, which one real server then answers unless the service has \`ops\`; or that many client addresses, one after the other, 2 to ${SOURCES}`,
         })
         .optional(),
-      silent: serviceName('The service must answer no connection').optional(),
+      unreachable: serviceName('The service must answer no connection').optional(),
       weight: z
         .union([whole('A weight', 0, 65535), z.literal('none')], {
           error: 'expected a weight from 0 to 65535, or none',
@@ -53,28 +53,29 @@ export const expectationShape = z
       real: realServer('The real server that `weight` refers to').optional(),
       service: serviceName('The service that `weight` refers to (default: the first)').optional(),
       run: runShape.optional(),
-      shows: shownShape.optional(),
+      output: shownShape.optional(),
       within: duration('Time limit (default: derived from the lab’s timers)', ...WAIT).optional(),
-      every: duration('Polling interval (default 50ms)', '10ms', '60m').optional(),
+      interval: duration('Polling interval (default 50ms)', '10ms', '60m').optional(),
       for: duration('How long it must hold from then on', ...WAIT).optional(),
     },
-    mapping(`what must hold: one of ${EXPECTATIONS.join(', ')}, with within, every, for`),
+    mapping(`what must hold: one of ${EXPECTATIONS.join(', ')}, with within, interval, for`),
   )
   .refine((e) => EXPECTATIONS.filter((k) => e[k] !== undefined).length === 1, {
     error: `expected exactly one of ${EXPECTATIONS.join(', ')}`,
   })
   .meta({
-    description: 'An expectation: one of `master`, `answers`, `silent`, `weight`, `run`, `shows`, with its times',
+    description:
+      'An expectation: one of `master`, `responds`, `unreachable`, `weight`, `run`, `output`, with its times',
   });
 
 type RawExpectation = z.infer<typeof expectationShape>;
 
 /** Keys that belong to one kind of expectation. */
-const BELONGS = { of: 'master', by: 'answers', from: 'answers', real: 'weight', service: 'weight' } as const;
+const BELONGS = { instance: 'master', by: 'responds', from: 'responds', real: 'weight', service: 'weight' } as const;
 
 /** Reports keys that belong to another kind of expectation: they would have no effect. */
 function reportStrays(r: Resolver, raw: RawExpectation, path: Path): void {
-  for (const [key, owner] of Object.entries(BELONGS) as [keyof typeof BELONGS, 'master' | 'answers' | 'weight'][])
+  for (const [key, owner] of Object.entries(BELONGS) as [keyof typeof BELONGS, 'master' | 'responds' | 'weight'][])
     if (raw[key] !== undefined && raw[owner] === undefined)
       r.wrong([...path, key], `"${key}" belongs to ${owner}, and has no effect here`, 'key');
   if (raw.within !== undefined && raw.run?.within !== undefined)
@@ -92,15 +93,15 @@ const ANSWER_MS = 3000;
 export function expectation(r: Resolver, known: Known, raw: RawExpectation, path: Path): Expectation | undefined {
   const times = (standard: number) => ({
     within: raw.within === undefined ? standard : ms(raw.within),
-    every: ms(raw.every ?? LOOK_EVERY),
+    every: ms(raw.interval ?? LOOK_EVERY),
     lasts: raw.for === undefined ? 0 : ms(raw.for),
   });
   reportStrays(r, raw, path);
   if (raw.master !== undefined) return mastersExpected(r, known, raw, path, times);
-  if (raw.answers !== undefined) {
+  if (raw.responds !== undefined) {
     const by = [raw.by ?? []].flat();
     for (const name of by) r.lookup(known.nodes, name, undefined, [...path, 'by']);
-    const service = serviceNamed(r, known, raw.answers, [...path, 'answers']);
+    const service = serviceNamed(r, known, raw.responds, [...path, 'responds']);
     const { from } = raw;
     if (service && from === 'one-port' && service.protocol !== 'udp')
       r.wrong(
@@ -110,7 +111,7 @@ export function expectation(r: Resolver, known: Known, raw: RawExpectation, path
     if (service && typeof from === 'number') needsClients(r, known, service, from, [...path, 'from']);
     return (
       service && {
-        kind: 'answers',
+        kind: 'responds',
         service: service.name,
         by,
         ...(from === undefined ? {} : { from }),
@@ -118,9 +119,9 @@ export function expectation(r: Resolver, known: Known, raw: RawExpectation, path
       }
     );
   }
-  if (raw.silent !== undefined) {
-    const service = serviceNamed(r, known, raw.silent, [...path, 'silent']);
-    return service && { kind: 'silent', service: service.name, ...times(ANSWER_MS) };
+  if (raw.unreachable !== undefined) {
+    const service = serviceNamed(r, known, raw.unreachable, [...path, 'unreachable']);
+    return service && { kind: 'unreachable', service: service.name, ...times(ANSWER_MS) };
   }
   if (raw.weight !== undefined) {
     const name = raw.service ?? known.services[0]?.name ?? '';
@@ -133,12 +134,12 @@ export function expectation(r: Resolver, known: Known, raw: RawExpectation, path
     const budget = check ? check.every + (check.retry + 1) * check.timeout + check.retry * check.pause : 0;
     return { kind: 'weight', service: service.name, node: raw.real, weight: raw.weight, ...times(budget + MARGIN_MS) };
   }
-  if (raw.shows !== undefined) {
-    const shown = shownOutput(r, known, raw.shows, [...path, 'shows']);
-    return shown && { kind: 'shows', shown, ...times(ANSWER_MS) };
+  if (raw.output !== undefined) {
+    const shown = shownOutput(r, known, raw.output, [...path, 'output']);
+    return shown && { kind: 'output', shown, ...times(ANSWER_MS) };
   }
   if (raw.run === undefined) return undefined;
-  const { on, do: command, title, exits, prints, within } = raw.run;
+  const { on, command, title, exit_code: exits, matches: prints, within } = raw.run;
   r.lookup(known.nodes, on, undefined, [...path, 'run', 'on']);
   return {
     kind: 'run',
@@ -172,11 +173,11 @@ function mastersExpected(
 ): Expectation | undefined {
   const nodes = [raw.master ?? []].flat();
   const names = known.vrrp.map((v) => v.name);
-  if (raw.of !== undefined && !names.includes(raw.of) && !r.isDropped(`vrrp.${raw.of}`)) {
-    r.wrong([...path, 'of'], `there is no VRRP instance "${raw.of}"${didYouMean(raw.of, names)}`);
+  if (raw.instance !== undefined && !names.includes(raw.instance) && !r.isDropped(`vrrp.${raw.instance}`)) {
+    r.wrong([...path, 'instance'], `there is no VRRP instance "${raw.instance}"${didYouMean(raw.instance, names)}`);
     return undefined;
   }
-  const instances = known.vrrp.filter((v) => raw.of === undefined || v.name === raw.of);
+  const instances = known.vrrp.filter((v) => raw.instance === undefined || v.name === raw.instance);
   if (instances.length === 0 && !r.incomplete('vrrp')) r.wrong(path, 'the lab has no VRRP instance', 'key');
   for (const name of nodes) {
     const director = r.lookup(known.nodes, name, 'director', [...path, 'master']);
@@ -187,7 +188,7 @@ function mastersExpected(
   return {
     kind: 'master',
     nodes,
-    ...(raw.of === undefined ? {} : { instance: raw.of }),
+    ...(raw.instance === undefined ? {} : { instance: raw.instance }),
     ...times(longest + MARGIN_MS),
   };
 }

@@ -48,10 +48,12 @@ export const shape = z
           'An address that VRRP moves, probed in place of a service: its directors answer there themselves, as a proxy or a router does (`serve`)',
         ).optional(),
         outage: z
-          .union([z.literal('lasts'), duration('At most', ...WAIT)], { error: `expected ${within(...WAIT)}, or lasts` })
+          .union([z.literal('until-healed'), duration('At most', ...WAIT)], {
+            error: `expected ${within(...WAIT)}, or until-healed`,
+          })
           .meta({
             description:
-              'Outage budget (default: derived from the configuration’s timers), or `lasts`: the outage lasts until the fault is healed (default for the only real server)',
+              'Outage budget (default: derived from the configuration’s timers), or `until-healed`: the outage lasts until the fault is healed (default for the only real server)',
           })
           .optional(),
         clients: oneOrMore(
@@ -64,7 +66,7 @@ export const shape = z
           'What happens to connections that were open before: all survive, or some break',
           FLOW_FATES,
         ).optional(),
-        sticks: yes('Clients keep their real servers while the fault is active').optional(),
+        sticky: yes('Clients keep their real servers while the fault is active').optional(),
         during: z
           .array(expectationShape, mapping('a list of what must hold'))
           .meta({ description: 'Expectations while the fault is active, in this order' })
@@ -98,14 +100,14 @@ export function resolve(r: Resolver, known: Known, raw: z.infer<typeof shape>, p
   const clients = whole.clients === undefined ? undefined : [whole.clients].flat();
   for (const client of clients ?? []) r.lookup(known.nodes, client, 'client', [...path, 'clients']);
   const keeps = service && (service.persistence !== undefined || ['sh', 'mh'].includes(service.scheduler));
-  if (whole.sticks && service && !keeps)
+  if (whole.sticky && service && !keeps)
     r.wrong(
-      [...path, 'sticks'],
+      [...path, 'sticky'],
       `service "${service.name}" has neither persistence nor a hashing scheduler, so clients do not stay at their real servers`,
     );
-  if (whole.sticks && service) needsClients(r, known, service, LEAST_CLIENTS, [...path, 'sticks']);
+  if (whole.sticky && service) needsClients(r, known, service, LEAST_CLIENTS, [...path, 'sticky']);
   if (!parsed.ok || !service) return undefined;
-  const outage = allowed(whole.outage ?? (takesLast(service, parsed.value) ? 'lasts' : 'budget'));
+  const outage = allowed(whole.outage ?? (takesLast(service, parsed.value) ? 'until-healed' : 'budget'));
   if (whole.flow !== undefined && outage === 'lasts')
     r.wrong(
       [...path, 'flow'],
@@ -128,7 +130,7 @@ export function resolve(r: Resolver, known: Known, raw: z.infer<typeof shape>, p
         .slice(0, 1)
         .map((n) => n.name),
     flows: whole.flows ?? 1,
-    sticks: whole.sticks ?? false,
+    sticks: whole.sticky ?? false,
     outage,
     during: list('during'),
     healed: list('healed'),
@@ -184,5 +186,6 @@ function heldAt(r: Resolver, known: Known, text: string, path: Path): Service | 
 }
 
 function allowed(outage: string): Allowed {
-  return outage === 'lasts' || outage === 'budget' ? outage : ms(outage);
+  if (outage === 'until-healed') return 'lasts';
+  return outage === 'budget' ? outage : ms(outage);
 }

@@ -18,19 +18,19 @@ export const shownShape = z
   .strictObject(
     {
       on: nodeName('The node'),
-      do: command('The command, run in the node’s own kernel; it only reads'),
+      command: command('The command, run in the node’s own kernel; it only reads'),
       file: path('What the document shows as its output'),
-      called: z
+      rename: z
         .record(name('What the document calls it'), name('What the lab calls it'), mapping('names: { DOCUMENT: LAB }'))
         .meta({ description: 'Names in the document, each with that of the same thing in the lab' })
         .optional(),
-      without: lines('What the document shows and the lab does not print, as in the document').optional(),
-      besides: lines(
+      missing_lines: lines('What the document shows and the lab does not print, as in the document').optional(),
+      extra_lines: lines(
         'What the lab prints and the document does not show, as in the lab; an indented line stands below the one that it belongs to',
       ).optional(),
       driver: oneOf('Only if `on` runs this driver; otherwise the check is left out', DRIVERS).optional(),
     },
-    mapping('{ on: NODE, do: COMMAND, file: FILE }'),
+    mapping('{ on: NODE, command: COMMAND, file: FILE }'),
   )
   .meta({
     description:
@@ -49,24 +49,24 @@ export function shownOutput(r: Resolver, known: Known, raw: RawShown, path: Path
     r.wrong([...path, 'file'], `the file "${raw.file}" ${document.error}`);
     return undefined;
   }
-  const names = raw.called ?? {};
+  const names = raw.rename ?? {};
   for (const name of Object.keys(names))
     if (renamed(document.value, { [name]: '' }) === document.value)
-      r.wrong([...path, 'called', name], `the file "${raw.file}" has no name "${name}"`, 'key');
+      r.wrong([...path, 'rename', name], `the file "${raw.file}" has no name "${name}"`, 'key');
   const shown = printedLines(renamed(document.value, names));
-  const without = printedLines(renamed(raw.without ?? '', names));
+  const without = printedLines(renamed(raw.missing_lines ?? '', names));
   for (const line of missingFrom(without, shown))
-    r.wrong([...path, 'without'], `the file "${raw.file}" has no line "${line}"`);
+    r.wrong([...path, 'missing_lines'], `the file "${raw.file}" has no line "${line}"`);
   const kept = missingFrom(shown, without);
-  const added = printedLines(raw.besides ?? '');
+  const added = printedLines(raw.extra_lines ?? '');
   // A line that the document has, too, may stand above others: it says to what they belong.
   const besides = added.filter((line) => !(kept.includes(line) && added.some((other) => isAbove(line, other))));
   for (const line of missingFrom(besides, missingFrom(besides, kept)))
-    r.wrong([...path, 'besides'], `the file "${raw.file}" has this line, too: "${line}"`);
+    r.wrong([...path, 'extra_lines'], `the file "${raw.file}" has this line, too: "${line}"`);
   if (raw.driver !== undefined && node?.driver !== raw.driver) return undefined;
   return {
     node: raw.on,
-    command: raw.do,
+    command: raw.command,
     file: raw.file,
     lines: [...kept, ...besides],
   };
