@@ -89,8 +89,15 @@ async function testLab(lab, folder) {
   if (results.length > 0 && results.every((r) => r.verdict === 'skipped')) return undefined;
   const wrong = results
     .filter((r) => r.verdict === 'failed' || r.verdict === 'inconclusive')
-    .map(({ id, subject, verdict, seen, promised, stalled }) => ({ id, subject, verdict, seen, promised, stalled }));
-  if (code !== 0 && wrong.length === 0) wrong.push({ id: 'lab test', verdict: 'inconclusive', seen: stderr.trim() });
+    .map(({ id, subject, verdict, actual, expected, stalled }) => ({
+      id,
+      subject,
+      verdict,
+      actual,
+      expected,
+      stalled,
+    }));
+  if (code !== 0 && wrong.length === 0) wrong.push({ id: 'lab test', verdict: 'inconclusive', actual: stderr.trim() });
   return { code, checks: results.length, list: results.map(nameOf), wrong };
 }
 
@@ -113,8 +120,8 @@ async function testControls(_, folder) {
   const list = tests.map((t) => t.fullName).sort();
   const wrong = tests
     .filter((t) => t.status === 'failed')
-    .map((t) => ({ id: t.fullName, verdict: 'failed', seen: t.failureMessages.join('\n') }));
-  if (code !== 0 && wrong.length === 0) wrong.push({ id: 'controls', verdict: 'inconclusive', seen: stderr.trim() });
+    .map((t) => ({ id: t.fullName, verdict: 'failed', actual: t.failureMessages.join('\n') }));
+  if (code !== 0 && wrong.length === 0) wrong.push({ id: 'controls', verdict: 'inconclusive', actual: stderr.trim() });
   return { code, checks: tests.length, list, wrong };
 }
 
@@ -146,7 +153,7 @@ async function once(what, work) {
   appendFileSync(RUNS, `${JSON.stringify(row)}\n`);
   writeFileSync(join(out, 'table.md'), table());
   if (wrong.length === 0) rmSync(folder, { recursive: true, force: true });
-  const how = wrong.map((w) => `\n  ${w.verdict} ${w.id} ${w.subject ?? ''}: ${w.seen.split('\n')[0]}`).join('');
+  const how = wrong.map((w) => `\n  ${w.verdict} ${w.id} ${w.subject ?? ''}: ${w.actual.split('\n')[0]}`).join('');
   process.stdout.write(`${wrong.length > 0 ? 'LOOK' : 'pass'}  ${name}  ${(row.ms / 1000).toFixed(1)} s${how}\n`);
 }
 

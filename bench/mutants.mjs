@@ -124,7 +124,7 @@ async function verdict({ name }) {
   const failed = report.results.filter((r) => r.verdict === 'failed');
   const by = [...new Set(failed.map((r) => r.id))];
   if (by.length > 0) return { result: 'caught', by };
-  const open = report.results.filter((r) => r.verdict === 'inconclusive').map((r) => `${r.id}: ${r.seen}`);
+  const open = report.results.filter((r) => r.verdict === 'inconclusive').map((r) => `${r.id}: ${r.actual}`);
   return open.length > 0 || code !== 0
     ? { result: 'inconclusive', by: [], told: open.join('; ').slice(0, 300) }
     : { result: 'survived', by: [] };

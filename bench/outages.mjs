@@ -73,16 +73,16 @@ const queue = [
   ...ROWS.map((row, i) => async () => {
     const [lab, fault] = row;
     const told = await measure(lab, fault, `outages-${i}`);
-    const { min, median, max } = told.measured.outage;
-    const budget = told.budget === undefined ? '' : seconds(told.budget);
+    const { min, median, max } = told.metrics.outage;
+    const budget = told.budgetMs === undefined ? '' : seconds(told.budgetMs);
     outages[i] =
-      `| ${lab} | \`${fault}\` | ${seconds(min)} | ${seconds(median)} | ${seconds(max)} | ${budget} | ± ${seconds(told.error)} |`;
+      `| ${lab} | \`${fault}\` | ${seconds(min)} | ${seconds(median)} | ${seconds(max)} | ${budget} | ± ${seconds(told.uncertaintyMs)} |`;
     report(row, told, seconds(median));
   }),
   ...FLOW_ROWS.map((row, i) => async () => {
     const [lab, fault, service] = row;
     const told = await measure(lab, fault, `flows-${i}`, ['--service', service, '--flows', String(FLOWS)]);
-    const [lost, back] = [told.measured['held connections broken'], told.measured['held broken on return']];
+    const [lost, back] = [told.metrics['held connections broken'], told.metrics['held broken on return']];
     const of = ({ min, median, max }) => [min, median, max].map(percent).join(' / ');
     shares[i] = `| ${lab} | ${service} | \`${fault}\` | ${of(lost)} | ${of(back)} |`;
     report(row, told, percent(lost.median));

@@ -44,7 +44,7 @@ for (const path of labs) {
     continue;
   }
   const all = JSON.parse(readFileSync(results, 'utf8')).results;
-  for (const { verdict, id, subject, promised, seen } of all)
+  for (const { verdict, id, subject, expected: promised, actual: seen } of all)
     if (verdict === 'failed' || verdict === 'inconclusive')
       say(`\n${path}\n  ${verdict} ${id} ${subject}\n  promised  ${promised}\n  seen      ${seen}`);
 }

@@ -39,17 +39,17 @@ function Drawing({ picture, name }: { picture: Picture; name: string }) {
 }
 
 function Hops({ walk, only }: { walk: Walk; only: string | undefined }) {
-  const legs = walk.legs.filter((leg) => only === undefined || leg.proved.some((p) => p.id === only));
+  const legs = walk.legs.filter((leg) => only === undefined || leg.checks.some((p) => p.id === only));
   if (legs.length === 0) return null;
   return (
     <section class="hops">
-      <h3>{walk.head}</h3>
-      {walk.alike.length > 0 && <p class="muted">The same to {walk.alike.join(', ')}.</p>}
+      <h3>{walk.title}</h3>
+      {walk.similarNodes.length > 0 && <p class="muted">The same to {walk.similarNodes.join(', ')}.</p>}
       <ol>
         {legs.map((leg) => (
           <li>
             <p>
-              <strong>{leg.name}</strong> {leg.does}
+              <strong>{leg.name}</strong> {leg.action}
             </p>
             {leg.hops.map(({ from, to, segment, packet, why }) => (
               <p class="hop">
@@ -63,7 +63,7 @@ function Hops({ walk, only }: { walk: Walk; only: string | undefined }) {
                 <span class="muted"> ({why})</span>
               </p>
             ))}
-            {leg.proved.map(({ id, promised }) => (
+            {leg.checks.map(({ id, expected: promised }) => (
               <p class="proof">
                 proved by <a href={`${checkPage(id)}.html`}>{id}</a>: {promised}
               </p>

@@ -14,7 +14,7 @@ interface Known {
 function known(): ReadonlyMap<string, Known> {
   const all = new Map<string, { promises: string[]; labs: string[] }>();
   for (const [name, lab] of catalogue)
-    for (const { id, promised } of lab.scenario.flatMap((step) => promisesOf(lab, step))) {
+    for (const { id, expected: promised } of lab.scenario.flatMap((step) => promisesOf(lab, step))) {
       const entry = all.get(id) ?? { promises: [], labs: [] };
       all.set(id, entry);
       if (entry.labs.at(-1) !== name) {

@@ -77,7 +77,7 @@ function exampleOf(kind: FaultKind, story: FaultStory, names: readonly string[])
       `<pre><code>lab up ${name}\nlab fault ${name} ${escaped(text)}\nlab heal ${name}\nlab measure ${name} --fault ${escaped(text)} --runs 10</code></pre>`,
       noticed.length > 0 ? `<ul>${noticed.map((line) => `<li>${escaped(line)}</li>`).join('')}</ul>` : '',
       promised.length > 0
-        ? `<h3>What its test proves</h3><ul>${promised.map((p) => `<li><a href="${checkPage(p.id)}.html">${p.id}</a>: ${escaped(p.promised)}</li>`).join('')}</ul>`
+        ? `<h3>What its test proves</h3><ul>${promised.map((p) => `<li><a href="${checkPage(p.id)}.html">${p.id}</a>: ${escaped(p.expected)}</li>`).join('')}</ul>`
         : '',
       '<h3>The way of packets before it</h3>',
       way({ lab }),

@@ -40,7 +40,7 @@ export function schedulerPages(): readonly Page[] {
     const promise =
       lab && promisesOf(lab, { kind: 'contract', service: 'web' }).find((p) => p.id === `scheduler.${scheduler}`);
     const proof = promise
-      ? `<p>Its contract proves it by <a href="${checkPage(promise.id)}.html">${promise.id}</a>: ${escaped(promise.promised)}.</p>`
+      ? `<p>Its contract proves it by <a href="${checkPage(promise.id)}.html">${promise.id}</a>: ${escaped(promise.expected)}.</p>`
       : '<p>The contract of every service with it counts which real server gets which connection.</p>';
     return {
       name: `scheduler-${scheduler}`,

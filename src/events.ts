@@ -16,9 +16,9 @@ export type Event =
       readonly detail: string;
       readonly ms: number;
     }
-  | { readonly type: 'again'; readonly lab: string }
+  | { readonly type: 'retry'; readonly lab: string }
   /** A run begins of a lab that is tested several times; `of` is absent if nobody knows how often. */
-  | { readonly type: 'run'; readonly lab: string; readonly run: number; readonly of?: number }
+  | { readonly type: 'run'; readonly lab: string; readonly run: number; readonly total?: number }
   | { readonly type: 'step'; readonly lab: string; readonly title: string }
   | { readonly type: 'wait'; readonly lab: string; readonly text: string }
   /** A fault took effect at a time (microseconds of the engine's wall clock), or, with `over`, its end did. */
@@ -26,18 +26,18 @@ export type Event =
       readonly type: 'fault';
       readonly lab: string;
       readonly text: string;
-      readonly at: number;
-      readonly over?: true;
+      readonly timeUs: number;
+      readonly healed?: true;
     }
   /** Changes of a run that could not be undone. */
-  | { readonly type: 'left'; readonly lab: string; readonly changes: readonly string[] }
+  | { readonly type: 'cleanup-failed'; readonly lab: string; readonly changes: readonly string[] }
   /** A check begins to look; `within`: milliseconds until its promise must hold, 0 if it looks once. */
   | {
       readonly type: 'checking';
       readonly lab: string;
       readonly id: string;
       readonly subject: string;
-      readonly within: number;
+      readonly timeoutMs: number;
     }
   | { readonly type: 'check'; readonly lab: string; readonly result: CheckResult }
   | {
@@ -71,13 +71,13 @@ export interface CheckResult {
   readonly subject: string;
   readonly step: string;
   readonly verdict: Verdict;
-  readonly promised: string;
-  readonly seen: string;
+  readonly expected: string;
+  readonly actual: string;
   /** Names of files in the report's folder. */
   readonly evidence: readonly string[];
   readonly ms: number;
   /** Figures for programs, such as outage times, in milliseconds. */
-  readonly figures?: Readonly<Record<string, number>>;
+  readonly metrics?: Readonly<Record<string, number>>;
   /** The frames that decided it, as far as it looks at frames. */
   readonly frames?: readonly FrameRef[];
   /**
@@ -97,9 +97,9 @@ export function countResults(results: readonly Pick<CheckResult, 'verdict'>[]): 
 export interface FrameRef {
   readonly segment: string;
   /** Its time in microseconds, by which the capture of its segment has it. */
-  readonly at: number;
+  readonly timeUs: number;
   /** It is not as promised. */
-  readonly wrong?: true;
+  readonly unexpected?: true;
 }
 
 /** Returns the sum of the counts of several runs. */

@@ -21,7 +21,7 @@ import { PcapReader } from '../src/net/pcap.ts';
 export const RECORDED = 'test/recorded';
 
 /** One verdict of a recorded check. */
-const VERDICTS = z.array(z.object({ id: z.string(), verdict: z.enum(['passed', 'failed']), seen: z.string() }));
+const VERDICTS = z.array(z.object({ id: z.string(), verdict: z.enum(['passed', 'failed']), actual: z.string() }));
 type Verdicts = z.infer<typeof VERDICTS>;
 
 const STRETCH = z.strictObject({
@@ -59,8 +59,8 @@ export function record(report: string, labFile: string, serviceName: string, nam
   };
   const verdicts = VERDICTS.safeParse(
     results
-      .filter((r) => r.subject === serviceName && judged.includes(r.id) && !r.seen.includes('; then '))
-      .map(({ id, verdict, seen }) => ({ id, verdict, seen })),
+      .filter((r) => r.subject === serviceName && judged.includes(r.id) && !r.actual.includes('; then '))
+      .map(({ id, verdict, actual }) => ({ id, verdict, actual })),
   );
   if (!verdicts.success) return false;
   const folder = join(RECORDED, name);
@@ -127,7 +127,7 @@ export function recorded(name: string): Recorded {
           .filter((c) => ids.includes(c.id))
           .map(async (c) => {
             const { ok, seen } = await c.look(bed);
-            return { id: c.id, verdict: ok ? ('passed' as const) : ('failed' as const), seen };
+            return { id: c.id, verdict: ok ? ('passed' as const) : ('failed' as const), actual: seen };
           }),
       );
     },

@@ -46,7 +46,7 @@ test('both servers answer behind the VIP', async () => {
 test('the mode keeps its promises on the wire', async () => {
   const report = await lab.test();
   assert.deepEqual(
-    report.results.filter((check) => check.verdict !== 'passed').map((check) => `${check.id}: ${check.seen}`),
+    report.results.filter((check) => check.verdict !== 'passed').map((check) => `${check.id}: ${check.actual}`),
     [],
   );
 });

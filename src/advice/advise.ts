@@ -9,10 +9,10 @@ import { rules } from './index.ts';
 /** A piece of advice about a lab: its place, what was found there, why it matters, and how to turn it off. */
 export interface Advice extends Diagnostic {
   readonly id: AdviceId;
-  readonly why: string;
-  readonly instead: string;
+  readonly reason: string;
+  readonly fix: string;
   /** What to write at the top of the lab file to turn it off. */
-  readonly off: string;
+  readonly suppression: string;
 }
 
 /**
@@ -29,7 +29,9 @@ export function adviceOn({ lab, source, folder }: LabFile): readonly Advice[] {
       const inLab = 'path' in at;
       const diagnostic = inLab ? source.at(at.path, message, at.where) : atLine(confs, at.place, message);
       const lines = inLab ? source.lines : linesOf(confs, at.place.file);
-      return isOffAt(lines, diagnostic.place?.line ?? 0, id) ? [] : [{ ...diagnostic, id, why, instead, off }];
+      return isOffAt(lines, diagnostic.place?.line ?? 0, id)
+        ? []
+        : [{ ...diagnostic, id, reason: why, fix: instead, suppression: off }];
     });
     // The members of a virtual_server_group share their lines.
     const key = ({ file, place, message }: Advice) => `${file}:${place?.line}:${place?.column} ${message}`;

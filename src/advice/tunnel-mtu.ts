@@ -26,7 +26,7 @@ export const tunnelMtu: Rule = {
         const parts = byMode(service);
         const walks = walksByMode(lab, service, []).flatMap((way, i) => (isWrapped(parts[i] ?? service) ? way : []));
         const stuck = walks.find(({ legs }) => {
-          const [asked, wrapped] = legs.filter((leg) => leg.way === 'there');
+          const [asked, wrapped] = legs.filter((leg) => leg.direction === 'there');
           const [own, ...later] = wrapped?.hops ?? [];
           if (!asked || !own || later.length === 0) return false;
           const fits = narrowest(lab, later);

@@ -30,11 +30,11 @@ export interface Budget {
 }
 
 /** The subject and the promise of a result: known before the first look. */
-export type Promised = Pick<CheckResult, 'id' | 'subject' | 'promised'>;
+export type Promised = Pick<CheckResult, 'id' | 'subject' | 'expected'>;
 
 /** Returns the subject and the promise of a check. */
 export function promisedBy({ id, subject, promise }: CheckSpec): Promised {
-  return { id, subject, promised: promise };
+  return { id, subject, expected: promise };
 }
 
 /**
@@ -69,11 +69,11 @@ export async function runCheck(spec: CheckSpec, bed: Bed, step: string): Promise
     subject: spec.subject,
     step,
     verdict,
-    promised: spec.promise,
-    seen: o.seen,
+    expected: spec.promise,
+    actual: o.seen,
     evidence: o.evidence ?? [],
     ms: performance.now() - began,
-    ...(o.figures ? { figures: o.figures } : {}),
+    ...(o.figures ? { metrics: o.figures } : {}),
     ...(o.frames && o.frames.length > 0 ? { frames: o.frames } : {}),
     ...(verdict === 'inconclusive' && o.stall !== undefined ? { stalled: true } : {}),
   });

@@ -1,7 +1,8 @@
 import type { FrameRef } from '../events.ts';
+import type { Packet } from '../net/packet.ts';
 
 /** Where a packet is in a report's captures. */
-type Place = Pick<FrameRef, 'segment' | 'at'>;
+type Place = Pick<Packet, 'segment' | 'at'>;
 
 /** Number of frames that a check names: enough to see the pattern, and few enough to read. */
 const MOST = 16;
@@ -14,6 +15,6 @@ export function framesOf(seen: readonly Place[], wrong: readonly Place[] = []): 
   const bad = new Set(wrong);
   const named = [...bad, ...seen.filter((p) => !bad.has(p))].slice(0, MOST);
   return named
-    .map((p) => ({ segment: p.segment, at: p.at, ...(bad.has(p) ? { wrong: true as const } : {}) }))
-    .sort((a, b) => a.at - b.at);
+    .map((p) => ({ segment: p.segment, timeUs: p.at, ...(bad.has(p) ? { unexpected: true as const } : {}) }))
+    .sort((a, b) => a.timeUs - b.timeUs);
 }

@@ -1,4 +1,3 @@
-import type { FrameRef } from '../events.ts';
 import type { Lab } from '../model/lab.ts';
 import {
   directors,
@@ -28,7 +27,7 @@ const ASKS = 3;
 /** The MAC addresses that answered for an address, and the frames of their answers. */
 interface Answers {
   readonly macs: readonly string[];
-  readonly frames: readonly (FrameRef & { readonly mac: string })[];
+  readonly frames: readonly { readonly segment: string; readonly at: number; readonly mac: string }[];
 }
 
 /**

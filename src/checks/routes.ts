@@ -171,7 +171,7 @@ export function nextHopsCheck(
         ok: right && up.every((u) => members.every((m) => u.includes(m))),
         final: late && !right,
         seen: `${seen.map((s) => `${s.router}: ${s.vip} to ${s.to || 'none'}`).join('; ')}${up.map((u) => `, BFD with ${[...u].sort().join(', ') || 'none'}`).join('')}, after ${formatMs(after)}`,
-        figures: { nexthopsAfter: after },
+        figures: { convergenceMs: after },
       };
     },
   };

@@ -84,7 +84,7 @@ export function takeoverCheck(
         stall: unknown
           ? `this machine took up to ${formatMs((done - since) / 1000)} until the change had effect`
           : undefined,
-        figures: { advertAfter: after },
+        figures: { firstAdvertMs: after },
         frames: framesOf([...(sent ? [sent] : []), first, ...(last ? [last] : [])], late && last ? [last] : []),
       };
     },

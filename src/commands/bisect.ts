@@ -155,7 +155,7 @@ async function judge(
 
 /** Returns what a report says of a commit: a check counts wherever it is reported, and one that was not judged says nothing. */
 export function judgedBy(
-  { results, error, ending }: Pick<Report, 'results' | 'error' | 'ending'>,
+  { results, error, errorKind: ending }: Pick<Report, 'results' | 'error' | 'errorKind'>,
   check: string,
 ): Judged {
   const because = visibleLine((error ?? '').split('\n')[0] ?? '');
@@ -165,9 +165,9 @@ export function judgedBy(
   }
   const own = results.filter((r) => r.id === check);
   const failed = own.find((r) => r.verdict === 'failed');
-  if (failed) return { verdict: 'bad', why: `${failed.subject}: ${visibleLine(failed.seen)}` };
+  if (failed) return { verdict: 'bad', why: `${failed.subject}: ${visibleLine(failed.actual)}` };
   const open = own.find((r) => r.verdict !== 'passed');
-  if (open) return { verdict: 'skip', why: `${check} is ${open.verdict}: ${visibleLine(open.seen)}` };
+  if (open) return { verdict: 'skip', why: `${check} is ${open.verdict}: ${visibleLine(open.actual)}` };
   if (own.length > 0) return { verdict: 'good', why: `${check} passed` };
   return { verdict: 'skip', why: `the lab did not come to ${check}${because === '' ? '' : `: ${because}`}` };
 }

@@ -28,7 +28,7 @@ export async function compareReports(
   const comparison = compare(a, b, Probe.everyMs);
   if (options.json) printJson({ before: namesOf(a), after: namesOf(b), ...comparison });
   else print(compareText([before, a], [after, b], comparison));
-  return comparison.changes.some((c) => c.way === 'worse') ? EXIT.failed : EXIT.ok;
+  return comparison.changes.some((c) => c.direction === 'worse') ? EXIT.failed : EXIT.ok;
 }
 
 type Side = readonly [path: string, reports: readonly Report[]];
@@ -38,10 +38,14 @@ function namesOf(reports: readonly Report[]): readonly string[] {
   return [...new Set(reports.map((r) => r.lab))];
 }
 
-function compareText(before: Side, after: Side, { changes, same, judged, unjudged, setup }: Comparison): string {
+function compareText(
+  before: Side,
+  after: Side,
+  { changes, unchanged: same, metricsCompared: judged, metricsSkipped: unjudged, setup }: Comparison,
+): string {
   const side = ([path, reports]: Side) => [path, counted(reports.length, 'report'), namesOf(reports).join(', ')];
   const rows = changes.map((c) => [
-    c.way === 'other' ? 'changed' : c.way,
+    c.direction === 'other' ? 'changed' : c.direction,
     c.lab,
     c.kind === 'lab' ? 'the whole lab' : c.check,
     c.kind === 'lab' ? labWords(c) : c.kind === 'verdict' ? verdictWords(c) : figureWords(c),
@@ -68,12 +72,20 @@ function labWords({ before, after }: LabChange): string {
   return `${before ?? 'tested'}, now ${after ?? 'tested'}`;
 }
 
-function verdictWords({ before, after, seen }: VerdictChange): string {
+function verdictWords({ before, after, actual: seen }: VerdictChange): string {
   const gone = after === undefined ? `${before}, now not there` : `${before ?? 'not there'}, now ${after}`;
   return after === undefined || after === 'passed' ? gone : `${gone}: ${seen}`;
 }
 
-function figureWords({ figure, unit, before, after, runs, chance, error }: FigureChange): string {
+function figureWords({
+  metric: figure,
+  unit,
+  before,
+  after,
+  runs,
+  pValue: chance,
+  uncertainty: error,
+}: FigureChange): string {
   const value = (n: number) => (unit === 'ms' ? formatMs(n) : String(n));
   const noise = error > 0 ? `, each ± ${formatMs(error)}` : '';
   const p = chance < 1e-4 ? 'p < 0.0001' : `p = ${chance.toFixed(4)}`;

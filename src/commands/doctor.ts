@@ -66,7 +66,7 @@ export async function doctor(options: { json?: boolean; refresh?: boolean; dpvs?
       images,
       umlPackage: (await engine.image(imageTag(NODE)))?.labels[LABEL.uml],
       kernels: choices,
-      brought: Object.values(drivers).flatMap((d) =>
+      builds: Object.values(drivers).flatMap((d) =>
         d.broughtFrom ? [{ driver: d.name, from: d.broughtFrom(), missing: d.missing() }] : [],
       ),
       auto: choices.find((k) => k.usable && k.driver === STANDARD_DRIVER)?.name,
@@ -80,7 +80,7 @@ export async function doctor(options: { json?: boolean; refresh?: boolean; dpvs?
     const { engine } = found;
     /** Whether the kernel decides: without a build of its driver, the build's line has the reason. */
     const isOpen = (k: { driver: string }) =>
-      !found.brought.some((b) => b.driver === k.driver && b.missing !== undefined);
+      !found.builds.some((b) => b.driver === k.driver && b.missing !== undefined);
     print(
       table([
         ['engine', `${engine.name} ${engine.version}, API ${engine.apiVersion}, at ${engine.address}`],
@@ -94,7 +94,7 @@ export async function doctor(options: { json?: boolean; refresh?: boolean; dpvs?
             `kernel ${k.name}${k.driver === STANDARD_DRIVER ? '' : ` with ${k.driver}`}`,
             `${k.usable ? 'usable' : 'not usable'}${k.version && k.usable ? ` (${k.version})` : ''}: ${k.why}`,
           ]),
-        ...found.brought.map((b) => [`build of ${b.driver}`, b.missing === undefined ? b.from : `none: ${b.missing}`]),
+        ...found.builds.map((b) => [`build of ${b.driver}`, b.missing === undefined ? b.from : `none: ${b.missing}`]),
         [
           'User-Mode Linux',
           found.umlPackage === undefined ? 'not known: the image is missing' : `package ${found.umlPackage}`,

@@ -63,7 +63,7 @@ export function madeLater(states: readonly ImageState[]): readonly string[] {
 export async function list(options: { json?: boolean }): Promise<number> {
   const own = new Set(allImages().filter(isOwn).map(imageTag));
   const states = await withSession({ quiet: true }, async ({ engine }) => imageStates(engine, allImages()));
-  const rows = states.map((s) => ({ ...s, own: own.has(s.tag) }));
+  const rows = states.map((s) => ({ ...s, custom: own.has(s.tag) }));
   if (options.json) printJson(rows);
   else
     print(
@@ -74,7 +74,7 @@ export async function list(options: { json?: boolean }): Promise<number> {
           s.tag,
           s.present ? 'there' : 'missing',
           s.present ? megabytes(s.bytes) : '',
-          s.own ? 'yours: not pushed or saved' : '',
+          s.custom ? 'yours: not pushed or saved' : '',
         ]),
       ]),
     );

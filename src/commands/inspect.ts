@@ -78,8 +78,8 @@ export async function inspect(name: string, options: { json?: boolean }): Promis
       name: running.name,
       lab: running.lab?.lab ?? '',
       source: running.lab?.source ?? '',
-      by,
-      active: changes.map(wordsOf),
+      lockedBy: by,
+      activeChanges: changes.map(wordsOf),
       broken: by === undefined ? [...brokenOf(running, unfinished), ...wires] : [],
       segments: running.lab?.segments ?? [],
       services: running.lab?.services ?? [],
@@ -95,10 +95,11 @@ export async function inspect(name: string, options: { json?: boolean }): Promis
   if (options.json) printJson(view);
   else {
     print(`${visibleLine(`${view.name}  ${view.source}`)}`);
-    if (view.by !== undefined) print(visibleLine(`being brought up by ${view.by}`));
-    if (view.active.length > 0)
-      print(visibleLine(`active: ${view.active.join(', ')} (\`lab heal ${view.name}\` undoes it)`));
-    for (const { what, mend } of view.broken) print(`BROKEN: ${visibleLine(what)}\n        ${visibleLine(mend)}`);
+    if (view.lockedBy !== undefined) print(visibleLine(`being brought up by ${view.lockedBy}`));
+    if (view.activeChanges.length > 0)
+      print(visibleLine(`active: ${view.activeChanges.join(', ')} (\`lab heal ${view.name}\` undoes it)`));
+    for (const { problem: what, fix: mend } of view.broken)
+      print(`BROKEN: ${visibleLine(what)}\n        ${visibleLine(mend)}`);
     print(table([['NODE', 'KIND', 'KERNEL', 'STATE', 'MEMORY', 'ADDRESSES', 'PROGRAMS'], ...view.nodes.map(nodeRow)]));
     for (const { name: instance, segment, id, masters } of view.vrrp)
       print(
@@ -134,8 +135,8 @@ async function brokenWires(engine: Engine, running: RunningLab): Promise<readonl
   const { stdout } = await engine.exec(fabric.id, ['ip', '-json', 'link', 'show']);
   const up = lab.nodes.filter((n) => nodes.get(n.name)?.running);
   return verifyWiring(up, stdout).map((what) => ({
-    what,
-    mend: `\`lab heal ${name}\` if a fault is active, else \`${upCommand(running)} --recreate\``,
+    problem: what,
+    fix: `\`lab heal ${name}\` if a fault is active, else \`${upCommand(running)} --recreate\``,
   }));
 }
 

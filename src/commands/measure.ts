@@ -65,7 +65,7 @@ export async function measure(argument: string, options: MeasureOptions): Promis
       clients: step.clients,
       ...rest,
       counts: report.counts,
-      measured: Object.fromEntries(measured.map((m) => [m.name, m.distribution])),
+      metrics: Object.fromEntries(measured.map((m) => [m.name, m.distribution])),
     };
     if (options.json) printJson(summary);
     else print(measureText(summary, measured));
@@ -112,15 +112,15 @@ function measureText(
     fault: string;
     service: string;
     clients: readonly string[];
-    budget: number | undefined;
-    error: number;
+    budgetMs: number | undefined;
+    uncertaintyMs: number;
   },
   measured: readonly Measured[],
 ): string {
   const rows = measured.map(({ name, unit, distribution: d }) => [
     name,
     ...[d.min, d.median, d.p95, d.max].map((v) => (unit === 'ms' ? formatMs(v) : `${Math.round(v)} %`)),
-    name === 'outage' && summary.budget !== undefined ? formatMs(summary.budget) : '',
+    name === 'outage' && summary.budgetMs !== undefined ? formatMs(summary.budgetMs) : '',
   ]);
   const outage = measured.find((m) => m.name === 'outage');
   // Each client reports each run.
@@ -129,7 +129,7 @@ function measureText(
   return [
     `${summary.lab}, ${summary.fault}, ${counted(runs, 'run')}, seen by ${who} of ${summary.service}`,
     table([['', 'min', 'median', 'p95', 'max', 'budget'], ...rows]),
-    `each ± ${formatMs(summary.error)} (a connection every ${Probe.everyMs} ms, plus the longest delay of the probe itself)`,
+    `each ± ${formatMs(summary.uncertaintyMs)} (a connection every ${Probe.everyMs} ms, plus the longest delay of the probe itself)`,
     ...(outage ? ['', 'outage', ...bars(outage.distribution)] : []),
   ].join('\n');
 }

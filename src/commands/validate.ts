@@ -18,16 +18,16 @@ export async function validate(
     return {
       file,
       ok: result.ok,
-      mistakes: result.ok ? [] : result.error,
-      advice: result.ok ? adviceOn(result.value) : [],
+      errors: result.ok ? [] : result.error,
+      warnings: result.ok ? adviceOn(result.value) : [],
       summary: lab ? `${counted(lab.nodes.length, 'node')}, ${counted(lab.services.length, 'service')}` : '',
     };
   });
   if (options.json) printJson(results);
   else {
     for (const r of results) {
-      if (r.ok) print([`${r.file}: valid (${r.summary})`, adviceText(r.advice)].filter((t) => t !== '').join('\n'));
-      else complain(r.mistakes.map(formatDiagnostic).join('\n'));
+      if (r.ok) print([`${r.file}: valid (${r.summary})`, adviceText(r.warnings)].filter((t) => t !== '').join('\n'));
+      else complain(r.errors.map(formatDiagnostic).join('\n'));
     }
   }
   return results.every((r) => r.ok) ? EXIT.ok : EXIT.usage;

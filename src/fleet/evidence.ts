@@ -30,7 +30,7 @@ export function filesToSend(folder: string, report: Report): readonly SentFile[]
 /** Returns the times of the frames of a segment that checks name, in microseconds. */
 function timesIn(report: Report, segment: string): ReadonlySet<number> {
   const refs = report.results.flatMap((r) => r.frames ?? []);
-  return new Set(refs.filter((ref) => ref.segment === segment).map((ref) => ref.at));
+  return new Set(refs.filter((ref) => ref.segment === segment).map((ref) => ref.timeUs));
 }
 
 /** Returns a capture with those of its frames that were captured at these times, in microseconds. */

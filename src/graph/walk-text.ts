@@ -7,8 +7,8 @@ import type { Walk } from './walk.ts';
 /** Returns a packet's way for a terminal: a picture with an arrow for each hop, and below it each hop in words. */
 export function walkText(raw: Walk): string {
   const walk = mapStrings(raw, visibleLine);
-  const alike = walk.alike.length > 0 ? [`  the same to ${walk.alike.join(', ')}`] : [];
-  return [walk.head, ...alike, '', ...picture(walk), '', ...words(walk)].join('\n');
+  const alike = walk.similarNodes.length > 0 ? [`  the same to ${walk.similarNodes.join(', ')}`] : [];
+  return [walk.title, ...alike, '', ...picture(walk), '', ...words(walk)].join('\n');
 }
 
 /** Returns the packet as `src → dst`, with what it is wrapped in. */
@@ -53,7 +53,7 @@ function arrow(
 function words({ legs }: Walk): readonly string[] {
   let number = 0;
   return legs.flatMap((leg) => [
-    `${leg.name}: ${leg.does}`,
+    `${leg.name}: ${leg.action}`,
     ...leg.hops.flatMap((hop) => {
       number += 1;
       const bridged = hop.bridged.length > 0 ? `, bridged by ${hop.bridged.join(', ')}` : '';
@@ -65,8 +65,8 @@ function words({ legs }: Walk): readonly string[] {
       ];
     }),
     ...(leg.open === undefined ? [] : [`     ${leg.open}`]),
-    ...(leg.proved.length === 0 ? ['     proved by no check of the contract'] : []),
-    ...leg.proved.map(({ id, promised }) => `     proved by ${id}: ${promised}`),
+    ...(leg.checks.length === 0 ? ['     proved by no check of the contract'] : []),
+    ...leg.checks.map(({ id, expected: promised }) => `     proved by ${id}: ${promised}`),
     '',
   ]);
 }

@@ -28,19 +28,19 @@ import { follow, type Hop, type Standing, type Way } from './route.ts';
 /** A part of a packet's way on which its addresses stay the same. */
 export interface Leg extends Way {
   readonly name: string;
-  readonly way: 'there' | 'back';
+  readonly direction: 'there' | 'back';
   /** What the node at its start does with the packet, and why. */
-  readonly does: string;
+  readonly action: string;
   /** The checks of the contract that prove it. */
-  readonly proved: readonly Promised[];
+  readonly checks: readonly Promised[];
 }
 
 /** How a packet travels to one real server and back, or from inside to outside and back. */
 export interface Walk {
-  readonly head: string;
+  readonly title: string;
   readonly legs: readonly Leg[];
   /** Other nodes to which the same applies. */
-  readonly alike: readonly string[];
+  readonly similarNodes: readonly string[];
 }
 
 /**
@@ -51,7 +51,7 @@ export function walksByMode(
   lab: Lab,
   service: Service,
   promised: readonly Promised[] = promisesOf(lab, { kind: 'contract', service: service.name }),
-): readonly (readonly (Omit<Walk, 'alike'> & { readonly real: Real })[])[] {
+): readonly (readonly (Omit<Walk, 'similarNodes'> & { readonly real: Real })[])[] {
   const standing = { active: activeOf(lab, service), vip: service.vip };
   return byMode(service).map((part) => part.reals.map((real) => walk(lab, part, real, { standing, promised })));
 }
@@ -66,9 +66,9 @@ export function walksOf(lab: Lab, service: Service): readonly Walk[] {
       shapes.set(shape, [...(shapes.get(shape) ?? []), way]);
     }
     return [...shapes.values()].map(([first, ...rest]) => ({
-      head: first?.head ?? '',
+      title: first?.title ?? '',
       legs: first?.legs ?? [],
-      alike: rest.map(({ real }) => `${realName(real)} (${real.address})`),
+      similarNodes: rest.map(({ real }) => `${realName(real)} (${real.address})`),
     }));
   });
 }
@@ -133,18 +133,18 @@ function walk(lab: Lab, service: Service, real: Real, { standing, promised }: Kn
     {
       ...strip(asked),
       name: 'request',
-      way: 'there',
-      does: `${client.name} asks ${vip}${holdWords(lab, service, director)}`,
-      proved: of('vip.arp', 'ospf.nexthops', 'bgp.nexthops', 'ospf.spread', 'bgp.spread', 'service.responds'),
+      direction: 'there',
+      action: `${client.name} asks ${vip}${holdWords(lab, service, director)}`,
+      checks: of('vip.arp', 'ospf.nexthops', 'bgp.nexthops', 'ospf.spread', 'bgp.spread', 'service.responds'),
     },
     {
       ...strip(given),
       name: 'forwarded',
-      way: 'there',
-      does: local
+      direction: 'there',
+      action: local
         ? `${director.name} is itself the real server, and answers`
         : forwardWords(service, director, sources, wire),
-      proved: of('.source', '.ttl', '.toa', '.uoa', '.localnode'),
+      checks: of('.source', '.ttl', '.toa', '.uoa', '.localnode'),
     },
   ];
   const silent = appOf(service).oneWay;
@@ -152,21 +152,21 @@ function walk(lab: Lab, service: Service, real: Real, { standing, promised }: Kn
     legs.push({
       ...strip(cut),
       name: 'reply',
-      way: 'back',
-      does: past
+      direction: 'back',
+      action: past
         ? `${server.name} replies to ${back} past ${director.name}, which cannot put back ${vip}: ${client.name} never asked ${seen} and refuses the packet`
         : replyWords(service, server, real, wire, back),
-      proved: of('.return', '.bypass', '.lip', ...(wire.reply === 'others' ? ['.reply'] : [])),
+      checks: of('.return', '.bypass', '.lip', ...(wire.reply === 'others' ? ['.reply'] : [])),
     });
   if (!silent && !past && (local || wire.reply === 'director'))
     legs.push({
       ...strip(answered),
       name: 'answer',
-      way: 'back',
-      does: local ? `${director.name} answers under ${vip}` : restoreWords(director, vip, wire),
-      proved: of('.reply'),
+      direction: 'back',
+      action: local ? `${director.name} answers under ${vip}` : restoreWords(director, vip, wire),
+      checks: of('.reply'),
     });
-  return { head: headOf(service, real), legs, real };
+  return { title: headOf(service, real), legs, real };
 }
 
 function headOf(service: Service, real: Real): string {
@@ -240,7 +240,7 @@ export function snatWalk(lab: Lab, rule: SnatRule): Walk {
   const promised = promisesOf(lab, { kind: 'snat', rule: rule.name });
   const of = (...ids: readonly string[]) => promised.filter((p) => ids.includes(p.id));
   const [inside, outside, director] = [rule.inside, rule.outside, rule.director].map((name) => nodeOf(lab, name));
-  if (!inside || !outside || !director) return { head: rule.name, legs: [], alike: [] };
+  if (!inside || !outside || !director) return { title: rule.name, legs: [], similarNodes: [] };
   const from = within(inside, rule.from);
   const to = addressesOf(outside).find((a) => familyOf(a) === familyOf(rule.to)) ?? '';
   const standing = { active: director, vip: undefined };
@@ -248,15 +248,15 @@ export function snatWalk(lab: Lab, rule: SnatRule): Walk {
   const leg = (name: string, does: string, way: Way, ids: readonly string[]): Leg => ({
     ...strip(way),
     name,
-    way: name === 'reply' || name === 'answer' ? 'back' : 'there',
-    does,
-    proved: of(...ids),
+    direction: name === 'reply' || name === 'answer' ? 'back' : 'there',
+    action: does,
+    checks: of(...ids),
   });
   const out = follow(lab, standing, inside, to, { src: from, dst: to });
   const back = follow(lab, standing, outside, rule.to, { src: to, dst: rule.to });
   return {
-    head: `${rule.name}: ${rule.protocols.join(', ')} from ${rule.from}, snat`,
-    alike: [],
+    title: `${rule.name}: ${rule.protocols.join(', ')} from ${rule.from}, snat`,
+    similarNodes: [],
     legs: [
       leg(
         'request',

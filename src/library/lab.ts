@@ -124,7 +124,7 @@ export class Lab implements AsyncDisposable {
     const hand = await this.#hand();
     const wanted = faultIn(hand.lab, fault);
     const at = await injectToStay(hand, wanted);
-    this.#events.send({ type: 'fault', lab: this.name, text: faults[wanted.kind].words(wanted)[0], at });
+    this.#events.send({ type: 'fault', lab: this.name, text: faults[wanted.kind].words(wanted)[0], timeUs: at });
     return new Date(at / 1000);
   }
 
@@ -135,7 +135,7 @@ export class Lab implements AsyncDisposable {
     const wanted = fault === undefined ? undefined : faultIn(hand.lab, fault);
     await healAll(hand, wanted, this.#start, ({ text, at }) => {
       done.push(text);
-      if (at !== undefined) this.#events.send({ type: 'fault', lab: this.name, text, at, over: true });
+      if (at !== undefined) this.#events.send({ type: 'fault', lab: this.name, text, timeUs: at, healed: true });
     });
     return done;
   }
@@ -147,7 +147,7 @@ export class Lab implements AsyncDisposable {
     const { lab } = await this.#running();
     const step = stepOf(lab, measuring);
     const report = await this.#tested({ ...lab, scenario: [step] }, asked);
-    const { measured, budget, error } = outagesIn(report.results);
+    const { measured, budgetMs: budget, uncertaintyMs: error } = outagesIn(report.results);
     return { report, budget, error, figures: Object.fromEntries(measured.map((m) => [m.name, m.distribution])) };
   }
 

@@ -51,7 +51,7 @@ export class LabFiles {
     const read = readLabFile(findLabFile(this.argumentOf(name)), { bytes: Buffer.from(text) });
     if (!read.ok) return read.error.map((mistake) => remark('mistake', mistake, mistake.message));
     return adviceOn(read.value).map((advice) =>
-      remark('advice', advice, `${advice.message}: ${advice.why}. ${advice.instead}`),
+      remark('advice', advice, `${advice.message}: ${advice.reason}. ${advice.fix}`),
     );
   }
 

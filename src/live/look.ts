@@ -34,7 +34,7 @@ export async function lookAt(hand: Hand, followed: FollowedTables): Promise<Look
     nodes: lab.nodes.map((node) => nodeNow(running, node, silent)),
     tables: answers.flatMap((t) => ('silent' in t || t.services.length === 0 ? [] : [t])),
     active: changes.map(wordsOf),
-    ...(worst ? { trouble: worst.what } : {}),
+    ...(worst ? { trouble: worst.problem } : {}),
   };
 }
 

@@ -84,7 +84,7 @@ export class LabTest {
 }
 
 function checkPage(result: CheckResult, index: number): CheckPage {
-  const { id, subject, verdict, promised, seen, ms, figures } = result;
+  const { id, subject, verdict, expected: promised, actual: seen, ms, metrics: figures } = result;
   return {
     key: String(index),
     ...{ id, subject, verdict, promised, seen, ms, figures: figures ?? {} },

@@ -273,7 +273,7 @@ export class LabWatch {
     const nothing = { masters: [], tables: [], active: [], probe: '' };
     this.#become({
       ...{ name: this.name, up: gone ? 'gone' : 'broken', nodes, ...nothing },
-      ...(worst ? { trouble: worst.what } : {}),
+      ...(worst ? { trouble: worst.problem } : {}),
     });
   }
 

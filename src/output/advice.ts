@@ -6,7 +6,7 @@ import { formatDiagnostic } from '../lab/diagnostic.ts';
 export function adviceText(all: readonly Advice[]): string {
   if (all.length === 0) return '';
   const each = all.map((a) => formatDiagnostic({ ...a, message: `advice ${a.id}: ${a.message}` }));
-  const offs = [...new Set(all.map((a) => a.off))];
+  const offs = [...new Set(all.map((a) => a.suppression))];
   return [
     ...each,
     ...offs.map((off) => `  \`${off}\` in the lab file turns it off`),

@@ -112,7 +112,7 @@ class LiveDisplay implements Display {
   #follow(event: Event): void {
     if (event.type === 'step' || event.type === 'summary') this.#checks.length = 0;
     if (event.type === 'checking')
-      this.#checks.push({ text: `${event.id} ${event.subject}`, within: event.within, since: performance.now() });
+      this.#checks.push({ text: `${event.id} ${event.subject}`, within: event.timeoutMs, since: performance.now() });
     if (event.type !== 'check') return;
     const { id, subject } = event.result;
     const at = this.#checks.findIndex((c) => c.text === `${id} ${subject}`);

@@ -47,7 +47,7 @@ export function shown(event: Event): Event {
   if (event.type === 'note') return { ...event, text: visible(event.text) };
   const line = mapStrings(event, visibleLine);
   if (event.type !== 'check' || line.type !== 'check') return line;
-  return { ...line, result: { ...line.result, seen: visible(event.result.seen).replaceAll('\n', `\n${UNDER}`) } };
+  return { ...line, result: { ...line.result, actual: visible(event.result.actual).replaceAll('\n', `\n${UNDER}`) } };
 }
 
 /** Formats a result from `shown` as one line: enough of a check that passed. */
@@ -56,7 +56,7 @@ export function checkLine(result: CheckResult, style: Style): string {
 }
 
 function checkLines(result: CheckResult, style: Style): string[] {
-  const lines = [checkLine(result, style), `       promised  ${result.promised}`, `       seen      ${result.seen}`];
+  const lines = [checkLine(result, style), `       promised  ${result.expected}`, `       seen      ${result.actual}`];
   if (result.evidence.length > 0) lines.push(`       evidence  ${style.dim(result.evidence.join(', '))}`);
   return lines;
 }
@@ -139,7 +139,10 @@ export function historyText(runs: readonly Report[]): string {
   return [head, ...unsteadyLines(lab, history), ...errors].join('\n');
 }
 
-function unsteadyLines(lab: string, { unsteady }: Pick<History, 'unsteady'> = { unsteady: [] }): readonly string[] {
+function unsteadyLines(
+  lab: string,
+  { unstableChecks: unsteady }: Pick<History, 'unstableChecks'> = { unstableChecks: [] },
+): readonly string[] {
   return unsteady.map(
     ({ check, step, verdicts }) =>
       `  ${visibleLine(`${lab}: ${check} (${step})`)}: ${verdicts.map((v) => v ?? 'not there').join(', ')}`,
@@ -155,7 +158,7 @@ export function formatter(style: Style): (event: Event) => readonly string[] {
   return (event) => {
     if (event.type !== 'check') return eventLines(event, style);
     const before = reason;
-    reason = event.result.verdict === 'skipped' ? event.result.seen : undefined;
+    reason = event.result.verdict === 'skipped' ? event.result.actual : undefined;
     return reason !== undefined && reason === before ? [checkLine(event.result, style)] : eventLines(event, style);
   };
 }
@@ -163,10 +166,10 @@ export function formatter(style: Style): (event: Event) => readonly string[] {
 /** Formats an event from `shown` as plain lines; none for events that only a live display shows. */
 function eventLines(event: Event, style: Style): readonly string[] {
   switch (event.type) {
-    case 'again':
+    case 'retry':
       return [`${event.lab}: inconclusive: a node was stalled; retrying`];
     case 'run':
-      return [style.bold(`${event.lab}: run ${event.run}${event.of === undefined ? '' : ` of ${event.of}`}`)];
+      return [style.bold(`${event.lab}: run ${event.run}${event.total === undefined ? '' : ` of ${event.total}`}`)];
     case 'note':
       return [event.text];
     case 'plan':
@@ -184,7 +187,7 @@ function eventLines(event: Event, style: Style): readonly string[] {
       return [];
     case 'fault':
       return [`  ${style.yellow('fault')} ${event.text}`];
-    case 'left':
+    case 'cleanup-failed':
       return event.changes.map((change) => `${style.red('not undone')} in ${event.lab}: ${change}`);
     case 'check':
       return checkLines(event.result, style);

@@ -14,7 +14,7 @@ export function framesOf(
 ): readonly FramePage[] {
   const found = refs.flatMap((ref) => {
     const packet = packets.get(keyOf(ref));
-    return packet ? [{ packet, wrong: ref.wrong === true }] : [];
+    return packet ? [{ packet, wrong: ref.unexpected === true }] : [];
   });
   const zero = found[0]?.packet.at ?? 0;
   return found.map(({ packet, wrong }) => decoded(lab, packet, { zero, wrong }));

@@ -46,11 +46,11 @@ export function labPage(folder: string, prefix: string, report: Report, limits: 
     id: result.id,
     subject: result.subject,
     verdict: result.verdict,
-    promised: result.promised,
-    seen: result.seen,
+    promised: result.expected,
+    seen: result.actual,
     evidence: [...new Set(result.evidence)].map((text) => evidenceOf(text, byName)),
     ms: result.ms,
-    figures: result.figures ?? {},
+    figures: result.metrics ?? {},
     frames: lab ? framesOf(lab, result.frames ?? [], packets.named) : [],
   });
   return {
@@ -65,8 +65,8 @@ export function labPage(folder: string, prefix: string, report: Report, limits: 
     engine: { version: report.engine.version, kernel: report.engine.kernel },
     nodes: report.nodes,
     software: report.software,
-    earlier: report.earlier,
-    left: report.left,
+    earlier: report.retryReasons,
+    left: report.cleanupFailures,
     steps: steps.map(
       ({ title, checks, runs }): StepPage => ({
         title,
@@ -82,7 +82,9 @@ export function labPage(folder: string, prefix: string, report: Report, limits: 
 
 /** Words the history of a lab whose result changed, with the checks that changed. */
 function flakyWords(history: History): string {
-  const checks = history.unsteady.map((u) => `${u.check}: ${u.verdicts.map((v) => v ?? 'not judged').join(', ')}`);
+  const checks = history.unstableChecks.map(
+    (u) => `${u.check}: ${u.verdicts.map((v) => v ?? 'not judged').join(', ')}`,
+  );
   return [historyWords(history), ...checks].join('; ');
 }
 
@@ -147,8 +149,8 @@ function happeningsOf(folder: string, started: string): readonly Happening[] {
   return lines.flatMap((line): Happening[] => {
     const event = readSaid(HAPPENING, line);
     if (!event) return [];
-    const at = typeof event.at === 'number' ? event.at : Date.parse(event.at) * 1000;
-    const kind = event.type === 'wait' ? 'wait' : event.over ? 'heal' : 'fault';
+    const at = event.type === 'fault' ? event.timeUs : Date.parse(event.at) * 1000;
+    const kind = event.type === 'wait' ? 'wait' : event.healed ? 'heal' : 'fault';
     return at >= begin ? [{ at, kind, text: event.text }] : [];
   });
 }

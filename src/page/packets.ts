@@ -24,7 +24,7 @@ export interface Kept {
 }
 
 /** Returns the key of a frame that a check names. */
-export function keyOf({ segment, at }: Pick<FrameRef, 'segment' | 'at'>): string {
+export function keyOf({ segment, timeUs: at }: Pick<FrameRef, 'segment' | 'timeUs'>): string {
   return `${segment} ${at}`;
 }
 
@@ -44,7 +44,7 @@ export function readPackets(
   if (wanted.size === 0 && stretches.length === 0) return { named, announced };
   for (const segment of segments)
     eachPacket(join(folder, pcapName(segment)), segment, ({ at, bytes }) => {
-      const key = keyOf({ segment, at });
+      const key = keyOf({ segment, timeUs: at });
       const within = mayAnnounce(bytes) && stretches.some((s) => at >= s.from && at <= s.to);
       if (!wanted.has(key) && !within) return undefined;
       return (packet) => {

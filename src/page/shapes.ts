@@ -73,6 +73,6 @@ export const TABLE = z.object({
 
 /** A line of events.ndjson that a timeline shows: a fault, its end, or what is waited for. */
 export const HAPPENING = z.union([
-  z.object({ type: z.literal('fault'), text: z.string(), at: z.number(), over: z.literal(true).optional() }),
+  z.object({ type: z.literal('fault'), text: z.string(), timeUs: z.number(), healed: z.literal(true).optional() }),
   z.object({ type: z.literal('wait'), text: z.string(), at: z.string() }),
 ]);

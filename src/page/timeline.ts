@@ -122,10 +122,10 @@ export function lanesOf(lab: Lab, packets: readonly Packet[], after: (at: number
 function outageOf(
   { probes }: FaultRun,
   key: string,
-  { subject, verdict, promised, figures, evidence }: CheckResult,
+  { subject, verdict, expected: promised, metrics: figures, evidence }: CheckResult,
   after: (at: number) => number,
 ): OutagePage | undefined {
-  const { outage, budget } = figures ?? {};
+  const { outageMs: outage, budgetMs: budget } = figures ?? {};
   const probe = probes.find((p) => evidence.some((e) => e.startsWith(p.name)));
   if (outage === undefined || !probe) return undefined;
   const from = outage > 0 ? startOf(probe.samples, outage) : undefined;

@@ -26,8 +26,8 @@ export function waysOf(lab: Lab): readonly Ways[] {
   }));
 }
 
-function hopsOf(lab: Lab, legs: readonly Leg[], way: Leg['way']): readonly Hop[] {
-  const hops = legs.filter((leg) => leg.way === way).flatMap((leg) => leg.hops.flatMap((hop) => drawn(lab, hop)));
+function hopsOf(lab: Lab, legs: readonly Leg[], way: Leg['direction']): readonly Hop[] {
+  const hops = legs.filter((leg) => leg.direction === way).flatMap((leg) => leg.hops.flatMap((hop) => drawn(lab, hop)));
   return [...new Map(hops.map((hop) => [JSON.stringify(hop), hop])).values()];
 }
 

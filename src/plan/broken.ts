@@ -3,8 +3,8 @@ import type { Running } from './observe.ts';
 
 /** A broken part of a lab, and how to repair it. */
 export interface Broken {
-  readonly what: string;
-  readonly mend: string;
+  readonly problem: string;
+  readonly fix: string;
 }
 
 /** Returns the command that brings a lab up as it runs, by its own name or by its file. */
@@ -18,22 +18,23 @@ export function brokenOf(running: Running, unfinished: Unfinished = []): readonl
   const { name, lab, fabric } = running;
   const up = `\`${upCommand(running)}\``;
   const over = `${up} starts the lab over, \`lab down ${name}\` removes what is left`;
-  if (!fabric) return [{ what: 'its fabric is gone, and its wires with it', mend: over }];
-  if (!lab) return [{ what: 'it was created by another version of lvslab', mend: over }];
+  if (!fabric) return [{ problem: 'its fabric is gone, and its wires with it', fix: over }];
+  if (!lab) return [{ problem: 'it was created by another version of lvslab', fix: over }];
   if (fabric.state === 'ended' || fabric.state === 'going')
-    return [{ what: 'its fabric has ended, and its wires with it', mend: over }];
+    return [{ problem: 'its fabric has ended, and its wires with it', fix: over }];
   if (unfinished === 'all')
-    return [{ what: `it was never finished: ${running.by ?? 'a process'} started it, and has ended`, mend: over }];
+    return [{ problem: `it was never finished: ${running.by ?? 'a process'} started it, and has ended`, fix: over }];
   return lab.nodes.flatMap((n): Broken[] => {
     const container = running.nodes.get(n.name);
-    if (!container) return [{ what: `node ${n.name} is gone: its container was removed`, mend: `${up} recreates it` }];
+    if (!container)
+      return [{ problem: `node ${n.name} is gone: its container was removed`, fix: `${up} recreates it` }];
     if (unfinished.includes(n.name))
-      return [{ what: `the start of node ${n.name} was interrupted`, mend: `${up} recreates it` }];
+      return [{ problem: `the start of node ${n.name} was interrupted`, fix: `${up} recreates it` }];
     if (container.running) return [];
     return [
       {
-        what: `node ${n.name} is not running`,
-        mend: `\`lab heal ${name}\` if a fault is active, else ${up}; \`lab logs ${name} ${n.name}\` shows its last output`,
+        problem: `node ${n.name} is not running`,
+        fix: `\`lab heal ${name}\` if a fault is active, else ${up}; \`lab logs ${name} ${n.name}\` shows its last output`,
       },
     ];
   });

@@ -84,7 +84,7 @@ export async function mustRun(engine: Engine, name: string): Promise<RunningLab>
   if (lab && fabric) return { ...running, lab, fabric };
   if (running.containers.length > 0) {
     const [worst] = brokenOf(running);
-    throw new Failure('lab-broken', { name, what: worst?.what, mend: worst?.mend });
+    throw new Failure('lab-broken', { name, what: worst?.problem, mend: worst?.fix });
   }
   throw new Failure('lab-not-running', { name, running: (await observeAll(engine)).map((r) => r.name) });
 }

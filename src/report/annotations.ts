@@ -37,7 +37,7 @@ export function annotations(
           kind,
           whereOf(run, step),
           `${run.lab}: ${check}`,
-          `${word}${step}\npromised: ${bad.promised}\nseen: ${bad.seen}`,
+          `${word}${step}\npromised: ${bad.expected}\nseen: ${bad.actual}`,
         ),
       ];
     });

@@ -12,14 +12,14 @@ interface Compared {
   readonly probed?: true;
 }
 const COMPARED = {
-  outage: { name: 'outage', unit: 'ms', probed: true },
-  twoMasters: { name: 'two masters', unit: 'ms' },
+  outageMs: { name: 'outage', unit: 'ms', probed: true },
+  splitBrainMs: { name: 'two masters', unit: 'ms' },
   flowsBroken: { name: 'held connections broken', unit: '' },
-  streamGap: { name: 'longest gap of a stream', unit: 'ms', probed: true },
+  streamGapMs: { name: 'longest gap of a stream', unit: 'ms', probed: true },
   flaps: { name: 'flaps', unit: '' },
-  advertAfter: { name: 'first advert', unit: 'ms' },
-  nexthopsAfter: { name: 'routes', unit: 'ms' },
-  expired: { name: 'persistence expired', unit: 'ms' },
+  firstAdvertMs: { name: 'first advert', unit: 'ms' },
+  convergenceMs: { name: 'routes', unit: 'ms' },
+  expiryMs: { name: 'persistence expired', unit: 'ms' },
 } as const satisfies Record<string, Compared>;
 type Figure = keyof typeof COMPARED;
 
@@ -34,19 +34,19 @@ export interface VerdictChange {
   readonly kind: 'verdict';
   readonly lab: string;
   readonly check: string;
-  readonly way: Way;
+  readonly direction: Way;
   /** Undefined where the check is in none of the reports. */
   readonly before: Verdict | undefined;
   readonly after: Verdict | undefined;
   /** What the first check with that verdict saw afterwards; before, if it is gone. */
-  readonly seen: string;
+  readonly actual: string;
 }
 
 /** A lab that has nothing to compare on one side: it was not tested there, did not come up, or was skipped. */
 export interface LabChange {
   readonly kind: 'lab';
   readonly lab: string;
-  readonly way: Way;
+  readonly direction: Way;
   /** Why there is nothing on a side, in words; undefined for the side that has results. */
   readonly before: string | undefined;
   readonly after: string | undefined;
@@ -54,29 +54,29 @@ export interface LabChange {
 
 /** A figure that changed by more than its noise. */
 export interface FigureChange {
-  readonly kind: 'figure';
+  readonly kind: 'metric';
   readonly lab: string;
   readonly check: string;
-  readonly figure: string;
+  readonly metric: string;
   readonly unit: 'ms' | '';
-  readonly way: Way;
+  readonly direction: Way;
   /** Medians. */
   readonly before: number;
   readonly after: number;
   readonly runs: readonly [before: number, after: number];
   /** The probability of such a difference between samples of the same distribution. */
-  readonly chance: number;
+  readonly pValue: number;
   /** How far off a single value can be by the probe; 0 if the probe does not measure it. */
-  readonly error: number;
+  readonly uncertainty: number;
 }
 
 export interface Comparison {
   readonly changes: readonly (LabChange | VerdictChange | FigureChange)[];
   /** Checks with the same verdict on both sides. */
-  readonly same: number;
+  readonly unchanged: number;
   /** Figures that were tested for a change, and those with too few runs to tell one. */
-  readonly judged: number;
-  readonly unjudged: number;
+  readonly metricsCompared: number;
+  readonly metricsSkipped: number;
   /** What the two sides ran on, where it differs, in words. */
   readonly setup: readonly string[];
 }
@@ -107,9 +107,9 @@ export function compare(before: readonly Report[], after: readonly Report[], eve
   const figures = able.flatMap((p) => figureChange(p, CHANCE / able.length) ?? []);
   return {
     changes: [...labs.flatMap((l) => labChange(l) ?? []), ...verdicts, ...figures],
-    same: checks.length - verdicts.length,
-    judged: able.length,
-    unjudged: pairs.length - able.length,
+    unchanged: checks.length - verdicts.length,
+    metricsCompared: able.length,
+    metricsSkipped: pairs.length - able.length,
     setup: setupOf(before, after),
   };
 }
@@ -158,7 +158,7 @@ function nothingIn(reports: readonly Report[]): { readonly why: string; readonly
   const ended = reports.find((r) => r.error !== undefined);
   if (!ended) return reports.every((r) => r.interrupted) ? { why: 'interrupted', failed: false } : undefined;
   const [why = ''] = (ended.error ?? '').split('\n');
-  return { why: visibleLine(why), failed: ended.ending === 'failed' };
+  return { why: visibleLine(why), failed: ended.errorKind === 'failed' };
 }
 
 /** A lab that did not come up is worse; one that was not tested, or could not be, is neither. */
@@ -166,7 +166,7 @@ function labChange({ lab, before, after }: Both): LabChange | undefined {
   const [a, b] = [nothingIn(before), nothingIn(after)];
   if (a === undefined ? b === undefined : b !== undefined) return undefined;
   const way = b?.failed ? 'worse' : a?.failed ? 'better' : 'other';
-  return { kind: 'lab', lab, way, before: a?.why, after: b?.why };
+  return { kind: 'lab', lab, direction: way, before: a?.why, after: b?.why };
 }
 
 function checksOf({ lab, before, after }: Both): readonly Check[] {
@@ -201,7 +201,7 @@ function verdictChange({ lab, check, interrupted, before, after }: Check): Verdi
   if (a?.verdict === b?.verdict) return undefined;
   const changed = { kind: 'verdict', lab, check, before: a?.verdict, after: b?.verdict } as const;
   const way = interrupted && b === undefined ? 'other' : wayOf(a?.verdict, b?.verdict);
-  return { ...changed, way, seen: (b ?? a)?.seen ?? '' };
+  return { ...changed, direction: way, actual: (b ?? a)?.actual ?? '' };
 }
 
 /** A check that passed and is gone proves nothing any more: that is worse. One that was not judged is neither. */
@@ -212,37 +212,40 @@ function wayOf(before: Verdict | undefined, after: Verdict | undefined): Way {
 
 interface Pair {
   readonly of: Check;
-  readonly figure: Figure;
+  readonly metric: Figure;
   readonly a: readonly number[];
   readonly b: readonly number[];
-  readonly error: number;
+  readonly uncertainty: number;
 }
 
 function pairOf(of: Check, figure: Figure, everyMs: number): Pair | undefined {
-  const values = (results: readonly CheckResult[]) => results.flatMap((r) => r.figures?.[figure] ?? []);
+  const values = (results: readonly CheckResult[]) => results.flatMap((r) => r.metrics?.[figure] ?? []);
   const [a, b] = [values(of.before), values(of.after)];
   if (a.length === 0 || b.length === 0) return undefined;
-  const lag = Math.max(0, ...[...of.before, ...of.after].flatMap((r) => r.figures?.['worstLag'] ?? []));
+  const lag = Math.max(0, ...[...of.before, ...of.after].flatMap((r) => r.metrics?.['maxLagMs'] ?? []));
   const { probed }: Compared = COMPARED[figure];
-  return { of, figure, a, b, error: probed ? everyMs + lag : 0 };
+  return { of, metric: figure, a, b, uncertainty: probed ? everyMs + lag : 0 };
 }
 
-function figureChange({ of, figure, a, b, error }: Pair, chance: number): FigureChange | undefined {
+function figureChange(
+  { of, metric: figure, a, b, uncertainty: error }: Pair,
+  chance: number,
+): FigureChange | undefined {
   const [before, after] = [a, b].map((values) => distribution(values)?.median ?? 0) as [number, number];
   const found = rankSum(a, b);
   if (found > chance || Math.abs(after - before) <= error) return undefined;
   return {
-    kind: 'figure',
+    kind: 'metric',
     lab: of.lab,
     check: of.check,
-    figure: COMPARED[figure].name,
+    metric: COMPARED[figure].name,
     unit: COMPARED[figure].unit,
-    way: after > before ? 'worse' : 'better',
+    direction: after > before ? 'worse' : 'better',
     before,
     after,
     runs: [a.length, b.length],
-    chance: found,
-    error,
+    pValue: found,
+    uncertainty: error,
   };
 }
 

@@ -19,7 +19,7 @@ export interface History {
   readonly runs: readonly RunVerdict[];
   /** Whether the lab passed in one run and failed in another. */
   readonly flaky: boolean;
-  readonly unsteady: readonly Unsteady[];
+  readonly unstableChecks: readonly Unsteady[];
 }
 
 /** Returns how a run of a lab ended. */
@@ -42,7 +42,7 @@ export function worstOf(runs: readonly Report[]): RunVerdict {
 export function historyOf(reports: readonly Report[]): History {
   const runs = reports.map(runVerdict);
   const failed = reports.some((r, i) => runs[i] === 'failed' || (runs[i] === 'error' && !r.interrupted));
-  return { runs, flaky: failed && runs.includes('passed'), unsteady: unsteadyOf(reports) };
+  return { runs, flaky: failed && runs.includes('passed'), unstableChecks: unsteadyOf(reports) };
 }
 
 /** Returns what became of a lab in its runs, as its last report tells it; undefined if it was tested only once. */

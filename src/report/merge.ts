@@ -107,14 +107,14 @@ export function unreported(lab: string, why: string): Report {
     ms: 0,
     interrupted: false,
     error: why,
-    ending: 'environment',
+    errorKind: 'environment',
     engine: { version: '', apiVersion: '', kernel: '', address: '' },
     nodes: [],
     software: [],
     counts: { passed: 0, failed: 0, inconclusive: 0, skipped: 0 },
     results: [],
-    earlier: [],
-    left: [],
+    retryReasons: [],
+    cleanupFailures: [],
   };
 }
 

@@ -16,12 +16,14 @@ const result = z.looseObject({
   subject: z.string(),
   step: z.string(),
   verdict,
-  promised: z.string().default(''),
-  seen: z.string(),
+  expected: z.string().default(''),
+  actual: z.string(),
   evidence: z.array(z.string()).default([]),
   ms: z.number().default(0),
-  figures: z.record(z.string(), z.number()).optional(),
-  frames: z.array(z.object({ segment: z.string(), at: z.number(), wrong: z.literal(true).optional() })).optional(),
+  metrics: z.record(z.string(), z.number()).optional(),
+  frames: z
+    .array(z.object({ segment: z.string(), timeUs: z.number(), unexpected: z.literal(true).optional() }))
+    .optional(),
 });
 /** What a report has at least, of whatever version. */
 export const REPORT = z.looseObject({
@@ -32,7 +34,7 @@ export const REPORT = z.looseObject({
   ms: z.number().default(0),
   interrupted: z.boolean().default(false),
   error: z.string().optional(),
-  ending: z.enum(['failed', 'usage', 'environment', 'interrupted']).optional(),
+  errorKind: z.enum(['failed', 'usage', 'environment', 'interrupted']).optional(),
   engine: z.looseObject({
     version: z.string(),
     apiVersion: z.string().default(''),
@@ -56,11 +58,11 @@ export const REPORT = z.looseObject({
     .object({
       runs: z.array(z.enum(['passed', 'failed', 'inconclusive', 'error'])),
       flaky: z.boolean(),
-      unsteady: z.array(z.object({ check: z.string(), step: z.string(), verdicts: z.array(verdict.nullable()) })),
+      unstableChecks: z.array(z.object({ check: z.string(), step: z.string(), verdicts: z.array(verdict.nullable()) })),
     })
     .optional(),
-  earlier: z.array(z.string()).default([]),
-  left: z.array(z.string()).default([]),
+  retryReasons: z.array(z.string()).default([]),
+  cleanupFailures: z.array(z.string()).default([]),
 });
 /** What the results say counts, whatever else the file says. */
 const whole = REPORT.transform((one) => ({ ...one, file: one.file ?? one.lab, counts: countResults(one.results) }));

@@ -15,7 +15,7 @@ export interface Report {
   /** Why the run ended early, if it was not interrupted. */
   readonly error?: string;
   /** With `error`: whether the lab failed (its nodes did not come up), or the machine could not run it. */
-  readonly ending?: Ending;
+  readonly errorKind?: Ending;
   readonly engine: {
     readonly version: string;
     readonly apiVersion: string;
@@ -34,7 +34,7 @@ export interface Report {
   readonly counts: Counts;
   readonly results: readonly CheckResult[];
   /** What earlier runs could not judge because nodes were stalled, one text per run (`lab test --again`). */
-  readonly earlier: readonly string[];
+  readonly retryReasons: readonly string[];
   /** The combination of a matrix with which the lab was tested, in words (`lab test --matrix`). */
   readonly cell?: string;
   /** The number of the run, from 1, if the lab is tested several times (`lab test --repeat`). */
@@ -42,18 +42,18 @@ export interface Report {
   /** What became of the lab in this run and those before it, if it is tested several times. */
   readonly history?: History;
   /** Changes in a lab that stays which the run could not undo, each with the reason: `lab heal` undoes them. */
-  readonly left: readonly string[];
+  readonly cleanupFailures: readonly string[];
 }
 
 function testcase(lab: string, r: CheckResult, runs: readonly (Verdict | null)[]): Element {
   const passed = runs.filter((v) => v === 'passed').length;
   const flaky = passed > 0 ? `flaky, passed in ${passed} of ${runs.length} runs: ` : '';
-  const details = `promised: ${r.promised}\nseen: ${r.seen}`;
+  const details = `promised: ${r.expected}\nseen: ${r.actual}`;
   const outcome = {
     passed: [],
-    failed: [element('failure', { message: `${flaky}${r.seen}` }, details)],
-    inconclusive: [element('error', { message: `inconclusive: ${r.seen}` }, details)],
-    skipped: [element('skipped', { message: r.seen })],
+    failed: [element('failure', { message: `${flaky}${r.actual}` }, details)],
+    inconclusive: [element('error', { message: `inconclusive: ${r.actual}` }, details)],
+    skipped: [element('skipped', { message: r.actual })],
   }[r.verdict];
   const evidence =
     r.evidence.length > 0 ? [element('system-out', {}, r.evidence.map((e) => `evidence: ${e}`).join('\n'))] : [];

@@ -56,7 +56,9 @@ function wrongIn(report: Report): readonly string[] {
     .filter((r) => r.verdict === 'failed' || r.verdict === 'inconclusive')
     .map((r) => {
       const head = `${MARKS[r.verdict === 'failed' ? 'failed' : 'inconclusive']} <b>${plain(report.lab)}</b>${run}: ${plain(`${r.id} ${r.subject}`)}`;
-      const lines = [`step: ${r.step}`, `promised: ${r.promised}`, `seen: ${r.seen}`].map((l) => l.slice(0, MOST_TEXT));
+      const lines = [`step: ${r.step}`, `promised: ${r.expected}`, `seen: ${r.actual}`].map((l) =>
+        l.slice(0, MOST_TEXT),
+      );
       return `<details><summary>${head}</summary>\n\n${lines.map(plain).join('<br>\n')}\n\n</details>\n`;
     });
 }

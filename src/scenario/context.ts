@@ -61,12 +61,12 @@ export class StepContext {
 
   /** Tells of a fault that took effect at a time (microseconds). */
   fault(text: string, at: number): void {
-    this.emit({ type: 'fault', lab: this.bed.running.name, text, at });
+    this.emit({ type: 'fault', lab: this.bed.running.name, text, timeUs: at });
   }
 
   /** Tells of a fault's end that took effect at a time (microseconds). */
   faultOver(text: string, at: number): void {
-    this.emit({ type: 'fault', lab: this.bed.running.name, text, at, over: true });
+    this.emit({ type: 'fault', lab: this.bed.running.name, text, timeUs: at, healed: true });
   }
 
   add(result: CheckResult): void {
@@ -85,7 +85,7 @@ export class StepContext {
     excuse = async (spec: CheckSpec) => (this.timed ? this.stall(spec.excusable) : undefined),
   ): Promise<void> {
     const lab = this.bed.running.name;
-    for (const { id, subject, within } of specs) this.emit({ type: 'checking', lab, id, subject, within });
+    for (const { id, subject, within } of specs) this.emit({ type: 'checking', lab, id, subject, timeoutMs: within });
     const running = specs.map((spec) => ({ spec, result: runCheck(spec, this.bed, this.title) }));
     for (const { result } of running) result.catch(() => undefined); // each is awaited below
     for (const { spec, result } of running) {
@@ -183,21 +183,21 @@ export class StepContext {
 
   /** Adds a result that is already known. */
   report(
-    { id, subject, promised }: Promised,
+    { id, subject, expected: promised }: Promised,
     verdict: Verdict,
     seen: string,
-    more: Partial<Pick<CheckResult, 'evidence' | 'figures' | 'ms' | 'stalled'>> = {},
+    more: Partial<Pick<CheckResult, 'evidence' | 'metrics' | 'ms' | 'stalled'>> = {},
   ): void {
     this.add({
       id,
       subject,
       step: this.title,
       verdict,
-      promised,
-      seen,
+      expected: promised,
+      actual: seen,
       evidence: more.evidence ?? [],
       ms: more.ms ?? 0,
-      ...(more.figures ? { figures: more.figures } : {}),
+      ...(more.metrics ? { metrics: more.metrics } : {}),
       ...(more.stalled ? { stalled: more.stalled } : {}),
     });
   }
@@ -237,5 +237,5 @@ export class StepContext {
 }
 
 function inconclusive(known: CheckResult, stall: string): CheckResult {
-  return { ...known, verdict: 'inconclusive', seen: `${known.seen}; ${stall}`, stalled: true };
+  return { ...known, verdict: 'inconclusive', actual: `${known.actual}; ${stall}`, stalled: true };
 }

@@ -160,7 +160,7 @@ export function keptPromise({ step }: Case, half: 'fault' | 'heal'): Promised {
   return {
     id: `${half}.table`,
     subject: node,
-    promised: `no service in the table of ${node} flaps: each is as before, as afterwards, or half added or removed, at every moment; one that the configuration leaves alone ends as before`,
+    expected: `no service in the table of ${node} flaps: each is as before, as afterwards, or half added or removed, at every moment; one that the configuration leaves alone ends as before`,
   };
 }
 

@@ -12,18 +12,18 @@ interface Measurement {
 
 /** The figures that are collected from each run, by the check that reports them, and their names. */
 const MEASURED: readonly Measurement[] = [
-  { ids: ['failover.master'], figure: 'advertAfter', name: 'first advert' },
-  { ids: ['failover.outage', 'fault.outage', 'fault.impact'], figure: 'firstLossAfter', name: 'first loss' },
-  { ids: ['failover.outage', 'fault.outage', 'fault.impact'], figure: 'outage', name: 'outage' },
-  { ids: ['failover.outage', 'fault.outage', 'fault.impact'], figure: 'twoMasters', name: 'two masters' },
+  { ids: ['failover.master'], figure: 'firstAdvertMs', name: 'first advert' },
+  { ids: ['failover.outage', 'fault.outage', 'fault.impact'], figure: 'firstLossMs', name: 'first loss' },
+  { ids: ['failover.outage', 'fault.outage', 'fault.impact'], figure: 'outageMs', name: 'outage' },
+  { ids: ['failover.outage', 'fault.outage', 'fault.impact'], figure: 'splitBrainMs', name: 'two masters' },
   {
     ids: ['failover.outage', 'fault.outage', 'fault.impact'],
     figure: 'flowsBroken',
     of: 'flows',
     name: 'held connections broken',
   },
-  { ids: ['return.master'], figure: 'advertAfter', name: 'first advert back' },
-  { ids: ['return.outage', 'heal.outage'], figure: 'outage', name: 'outage on return' },
+  { ids: ['return.master'], figure: 'firstAdvertMs', name: 'first advert back' },
+  { ids: ['return.outage', 'heal.outage'], figure: 'outageMs', name: 'outage on return' },
   { ids: ['return.outage', 'heal.outage'], figure: 'flowsBroken', of: 'flows', name: 'held broken on return' },
 ];
 /** A figure of all runs. */
@@ -37,9 +37,9 @@ export interface Measured {
 export interface Outages {
   readonly measured: readonly Measured[];
   /** The longest outage that was promised, in milliseconds, if there is a limit. */
-  readonly budget: number | undefined;
+  readonly budgetMs: number | undefined;
   /** By how much each time may be wrong, in milliseconds. */
-  readonly error: number;
+  readonly uncertaintyMs: number;
 }
 
 /** Returns the distributions of what clients noticed of a fault, from the results of its runs. */
@@ -53,15 +53,15 @@ export function outagesIn(results: readonly CheckResult[]): Outages {
   const lags = figures(
     results,
     MEASURED.flatMap((m) => m.ids),
-    'worstLag',
+    'maxLagMs',
   );
   return {
     measured,
-    budget: figures(results, ['failover.outage', 'fault.outage'], 'budget')[0],
-    error: Probe.everyMs + Math.max(0, ...lags),
+    budgetMs: figures(results, ['failover.outage', 'fault.outage'], 'budgetMs')[0],
+    uncertaintyMs: Probe.everyMs + Math.max(0, ...lags),
   };
 }
 
 function figures(results: readonly CheckResult[], ids: readonly string[], figure: string): number[] {
-  return results.filter((r) => ids.includes(r.id)).flatMap((r) => r.figures?.[figure] ?? []);
+  return results.filter((r) => ids.includes(r.id)).flatMap((r) => r.metrics?.[figure] ?? []);
 }

@@ -26,7 +26,7 @@ const ASKS = 10;
  */
 function promises(lab: Lab, service: Service) {
   const { time, mask } = found(service.persistence, `persistence of ${service.name}`);
-  const promise = (id: string, promised: string): Promised => ({ id, subject: service.name, promised });
+  const promise = (id: string, promised: string): Promised => ({ id, subject: service.name, expected: promised });
   const client = clientOf(lab, service);
   const own = askingAddress(client, service) ?? '';
   const group = parseSubnet(`${own}/${mask}`);
@@ -164,7 +164,7 @@ function expiryCheck(lab: Lab, service: Service, asked: number): CheckSpec {
         ok: !stands && !early,
         final: early,
         seen: `${stands ? 'still there' : 'gone'} after ${formatMs(after)}`,
-        ...(stands ? {} : { figures: { expired: after } }),
+        ...(stands ? {} : { figures: { expiryMs: after } }),
       };
     },
   };

@@ -58,7 +58,12 @@ export async function testRepeatedly(
   const all: Tested[] = [];
   while (all.length < wanted.times && !signal.aborted && !enough()) {
     const number = all.length + 1;
-    emit({ type: 'run', lab: run.lab.name, run: number, ...(wanted.times === Infinity ? {} : { of: wanted.times }) });
+    emit({
+      type: 'run',
+      lab: run.lab.name,
+      run: number,
+      ...(wanted.times === Infinity ? {} : { total: wanted.times }),
+    });
     const report = ownPath(join(folder, `run-${number}`));
     const before: readonly Report[] = all.map((t) => t.report);
     const tested = await testUntilJudged(engine, { ...run, report, before }, wanted.again, emit, signal);

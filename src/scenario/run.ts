@@ -53,7 +53,7 @@ export function skipScenario(lab: Lab, scenario: readonly Step[], emit: Emit, wh
     const title = storyOf(step).title(lab, step);
     emit({ type: 'step', lab: lab.name, title });
     return promisesOf(lab, step).map((promised): CheckResult => {
-      const result: CheckResult = { ...promised, step: title, verdict: 'skipped', seen: why, evidence: [], ms: 0 };
+      const result: CheckResult = { ...promised, step: title, verdict: 'skipped', actual: why, evidence: [], ms: 0 };
       emit({ type: 'check', lab: lab.name, result });
       return result;
     });

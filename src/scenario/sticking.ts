@@ -18,7 +18,7 @@ export function sticksPromise({ lab, step, service }: Case): Promised {
   return {
     id: 'fault.sticky',
     subject: service.name,
-    promised: `${eachOf(clientsOf(lab, service, SOURCES))} keeps its real server after ${made}`,
+    expected: `${eachOf(clientsOf(lab, service, SOURCES))} keeps its real server after ${made}`,
   };
 }
 

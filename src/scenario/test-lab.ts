@@ -83,8 +83,8 @@ export async function testUntilJudged(
     const { counts, results } = tested.report;
     const stalled = results.filter((r) => r.stalled);
     if (stalled.length === 0 || counts.failed > 0 || tested.failure || earlier.length >= again) return tested;
-    earlier.push(stalled.map((r) => `${r.id} ${r.subject}: ${r.seen}`).join('; '));
-    emit({ type: 'again', lab: run.lab.name });
+    earlier.push(stalled.map((r) => `${r.id} ${r.subject}: ${r.actual}`).join('; '));
+    emit({ type: 'retry', lab: run.lab.name });
     await run.alone?.();
   }
 }
@@ -167,8 +167,8 @@ export async function testLab(
     software: [],
     counts: countResults(results),
     results,
-    earlier: [...earlier],
-    left,
+    retryReasons: [...earlier],
+    cleanupFailures: left,
   };
   await attempt(async () => {
     const seen = running ?? (await observe(engine, lab.name));
@@ -187,7 +187,7 @@ export async function testLab(
   release?.(); // whoever waits tests a lab that stays
   failure ??= evidence.trouble;
   if (left.length > 0) {
-    record({ type: 'left', lab: lab.name, changes: left });
+    record({ type: 'cleanup-failed', lab: lab.name, changes: left });
     failure = notPutBack(lab.name, left, failure);
   }
   report = {
@@ -208,10 +208,10 @@ export async function testLab(
 }
 
 /** Returns why a run ended early, for its report. */
-function early(failure: unknown): Pick<Report, 'error' | 'ending'> {
+function early(failure: unknown): Pick<Report, 'error' | 'errorKind'> {
   return {
     error: failure instanceof Error ? failure.message : String(failure),
-    ending: failure instanceof Failure ? failure.ending : 'environment',
+    errorKind: failure instanceof Failure ? failure.ending : 'environment',
   };
 }
 

@@ -14,11 +14,11 @@ export function standingPromise(of: Case, client: string): Promised {
   const { step } = of;
   const subject = subjectOf(of, client);
   if (step.outage === 'lasts')
-    return { id: 'fault.unreachable', subject, promised: `no answer while ${step.fault.text} is active` };
+    return { id: 'fault.unreachable', subject, expected: `no answer while ${step.fault.text} is active` };
   const budget = budgetOf(of);
   if (budget) return outagePromise(of, 'fault', budget, client);
   const promised = `no budget for this fault: impact reported, not judged${step.flow === undefined ? '' : `, except that ${flowWords(step)}`}`;
-  return { id: 'fault.impact', subject, promised };
+  return { id: 'fault.impact', subject, expected: promised };
 }
 
 /** Returns the promise about how long a client may get no answer. */
@@ -29,7 +29,7 @@ export function outagePromise(of: Case, half: 'fault' | 'heal', budget: Budget, 
   return {
     id: idOf(of, half),
     subject: subjectOf(of, client),
-    promised: budget.lossless
+    expected: budget.lossless
       ? `no request is lost (${budget.words})${flow}`
       : `outage at most ${formatMs(budget.ms)} (${budget.words}), margin ${formatMs(SCHEDULING_MARGIN_MS)}${flow}`,
   };
@@ -62,7 +62,7 @@ export async function tell(run: Run, o: Outage, probe: Probe): Promise<void> {
     [...outageWords(o), ...(stall === undefined ? [] : [stall])].join(', '),
     {
       evidence: [evidenceOf(probe)],
-      figures: figuresOf(o),
+      metrics: figuresOf(o),
       ...(stall === undefined ? {} : { stalled: true }),
     },
   );
@@ -107,10 +107,10 @@ export async function judgeOutage(run: Run, { half, outage: o, budget, probe, si
     parts.join(', '),
     {
       evidence: [evidenceOf(probe)],
-      figures: {
+      metrics: {
         ...figuresOf(o),
-        budget: budget.ms,
-        twoMasters: Math.max(0, ...stretches.map((s) => twoMasters(s.reigns))),
+        budgetMs: budget.ms,
+        splitBrainMs: Math.max(0, ...stretches.map((s) => twoMasters(s.reigns))),
       },
       ...(stall === undefined ? {} : { stalled: true }),
     },
@@ -180,15 +180,15 @@ function streamWords({ sent, lost, again, gap }: Stream): string {
 
 function figuresOf(o: Outage): Record<string, number> {
   return {
-    outage: o.outage,
+    outageMs: o.outage,
     lost: o.lost,
     attempts: o.attempts,
     flaps: o.flaps,
-    worstLag: o.worstLag,
+    maxLagMs: o.worstLag,
     ...(o.flows.open > 0 ? { flows: o.flows.open, flowsBroken: o.flows.open - o.flows.survived } : {}),
-    ...(o.stream ? { streamLost: o.stream.lost, streamAgain: o.stream.again, streamGap: o.stream.gap } : {}),
-    ...(o.firstLossAfter === undefined ? {} : { firstLossAfter: o.firstLossAfter }),
-    ...(o.recoveryAfter === undefined ? {} : { recoveryAfter: o.recoveryAfter }),
+    ...(o.stream ? { streamLost: o.stream.lost, streamDuplicates: o.stream.again, streamGapMs: o.stream.gap } : {}),
+    ...(o.firstLossAfter === undefined ? {} : { firstLossMs: o.firstLossAfter }),
+    ...(o.recoveryAfter === undefined ? {} : { recoveryMs: o.recoveryAfter }),
   };
 }
 

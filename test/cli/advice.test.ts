@@ -41,14 +41,14 @@ describe('advice', () => {
     expect(JSON.parse(stdout)).toMatchObject([
       {
         ok: true,
-        mistakes: [],
-        advice: [
+        errors: [],
+        warnings: [
           {
             id: 'equal-priorities',
             file: 'lab.yaml',
             place: { line: 14, column: 24, length: 2 },
-            why: expect.stringContaining('RFC 5798'),
-            off: 'lint_ignore: { equal-priorities: "the reason" }',
+            reason: expect.stringContaining('RFC 5798'),
+            suppression: 'lint_ignore: { equal-priorities: "the reason" }',
           },
         ],
       },

@@ -15,11 +15,11 @@ function write(name: string, verdict: string, outages: readonly number[], keepal
     subject: 'web',
     step: 'lb1 is killed',
     verdict,
-    promised: 'outage at most 3.61 s',
-    seen: `outage ${outage} ms`,
+    expected: 'outage at most 3.61 s',
+    actual: `outage ${outage} ms`,
     evidence: [],
     ms: 1,
-    figures: { outage, worstLag: 2 },
+    metrics: { outageMs: outage, maxLagMs: 2 },
   }));
   const report = {
     ...{ lab: 'vrrp', engine: { version: '20.10' }, nodes: [], software: [`keepalived ${keepalived}`] },
@@ -64,7 +64,7 @@ describe('lab compare', () => {
     expect(code).toBe(1);
     expect(JSON.parse(stdout)).toMatchObject({
       before: ['vrrp'],
-      changes: [{ kind: 'verdict', way: 'worse', before: 'passed', after: 'failed', seen: 'outage 3000 ms' }],
+      changes: [{ kind: 'verdict', direction: 'worse', before: 'passed', after: 'failed', actual: 'outage 3000 ms' }],
     });
   });
 

@@ -17,7 +17,7 @@ describe('lab explain', () => {
     const { stdout } = await explain('snat-gre', 'by-gre', '--json');
     expect(JSON.parse(stdout)).toMatchObject([
       {
-        head: expect.stringContaining('by-gre'),
+        title: expect.stringContaining('by-gre'),
         legs: [{ name: 'request', hops: [{ packet: { outer: { kind: 'gre' } } }, {}] }, {}, {}, {}],
       },
     ]);

@@ -23,8 +23,8 @@ function write(path: string, name: string, { verdict = 'passed', started = '10:0
     subject: 'web',
     step: 'it answers',
     verdict,
-    promised: 'p',
-    seen: 's',
+    expected: 'p',
+    actual: 's',
     evidence: [],
     ms: 1,
   };
@@ -108,9 +108,9 @@ describe('lab report merge', () => {
 
   it.each([
     ['inconclusive', {}, 3],
-    ['skipped', { error: 'no kernel', ending: 'environment' }, 3],
-    ['passed', { error: 'these nodes did not come up', ending: 'failed' }, 1],
-    ['failed', { error: 'gone', ending: 'environment' }, 1],
+    ['skipped', { error: 'no kernel', errorKind: 'environment' }, 3],
+    ['passed', { error: 'these nodes did not come up', errorKind: 'failed' }, 1],
+    ['failed', { error: 'gone', errorKind: 'environment' }, 1],
   ])('of a run that is %s, with %j, ends with %d, as the run did', async (verdict, more, expected) => {
     write(`ends-${verdict}/a`, 'a', { verdict, more });
     expect((await merge(`ends-${verdict}`)).code).toBe(expected);

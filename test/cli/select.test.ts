@@ -17,7 +17,7 @@ function remember(runs: Readonly<Record<string, boolean>>): void {
 }
 
 function report(name: string, failed: number): void {
-  const result = { id: 'x', subject: 'web', step: 'it answers', verdict: failed > 0 ? 'failed' : 'passed', seen: '' };
+  const result = { id: 'x', subject: 'web', step: 'it answers', verdict: failed > 0 ? 'failed' : 'passed', actual: '' };
   const of = { lab: name, file: name, ms: 1000, interrupted: false, results: [result], nodes: [], software: [] };
   mkdirSync(join(folder, 'earlier', name), { recursive: true });
   writeFileSync(join(folder, 'earlier', name, 'results.json'), JSON.stringify({ ...of, engine: { version: '1' } }));

@@ -38,7 +38,7 @@ export interface Result {
   id: string;
   subject: string;
   verdict: string;
-  seen: string;
+  actual: string;
   stalled?: true;
 }
 
@@ -146,7 +146,7 @@ export function itIsCaught(folder: string, prefix: string, controls: readonly Co
       const outcome = await results(broken(folder, control, control.name), [control.caughtBy, ...(control.also ?? [])]);
       const caught = outcome.results.filter((r) => r.id === control.caughtBy && r.verdict === 'failed');
       expect(caught, outcome.output).not.toHaveLength(0);
-      expect(caught.map((r) => r.seen).join('\n'), outcome.output).toMatch(control.seen);
+      expect(caught.map((r) => r.actual).join('\n'), outcome.output).toMatch(control.seen);
       const failed = outcome.results.filter((r) => r.verdict === 'failed').map((r) => r.id);
       expect(failed).toEqual(expect.arrayContaining([...(control.also ?? [])]));
       expect(outcome.code).toBe(1);

@@ -157,7 +157,7 @@ describe.skipIf(missing !== undefined)('a director with DPVS that is broken', ()
     await labOk(['exec', NAME, 'lb', '--', 'sh', '-ec', mended]);
     const { results } = JSON.parse(stdout) as Report;
     const found = results.find((r) => r.id === caughtBy && r.verdict === 'failed');
-    expect(found?.seen ?? '', stdout).toMatch(seen);
+    expect(found?.actual ?? '', stdout).toMatch(seen);
   });
 
   it('offloads are on at rs1 and on the wire to the director: long answers stall', async () => {
@@ -176,7 +176,7 @@ describe.skipIf(missing !== undefined)('a director with DPVS that is broken', ()
     const { results } = JSON.parse(stdout) as Report;
     // Answers of a hundred bytes are whole segments: the contract of small requests holds.
     expect(results.find((r) => r.id === 'service.responds')?.verdict, stdout).toBe('passed');
-    expect(results.find((r) => r.id === 'run')?.seen ?? '', stdout).toMatch(/^exit code 124/);
+    expect(results.find((r) => r.id === 'run')?.actual ?? '', stdout).toMatch(/^exit code 124/);
   });
 
   it('the LIP has no free port: fnat.ports', async () => {
@@ -190,7 +190,7 @@ describe.skipIf(missing !== undefined)('a director with DPVS that is broken', ()
     for (const command of ['stop', 'start']) await labOk(['exec', NAME, 'lb', '--', 'svc', command, 'dpvs']);
     await addresses('del');
     const { results } = JSON.parse(stdout) as Report;
-    expect(results.find((r) => r.id === 'fnat.ports' && r.verdict === 'failed')?.seen ?? '', stdout).toMatch(
+    expect(results.find((r) => r.id === 'fnat.ports' && r.verdict === 'failed')?.actual ?? '', stdout).toMatch(
       /lb: [1-9]\d* connections found no free port/,
     );
   });
@@ -209,7 +209,7 @@ describe.skipIf(missing !== undefined)('a director with DPVS whose keepalived do
     const { stdout } = await lab(['test', KEPT, '--json', '--report', mkdtempSync(join(folder, 'c-'))]);
     await labOk(['down', KEPT]);
     const { results } = JSON.parse(stdout) as Report;
-    expect(results.find((r) => r.id === 'vip.arp' && r.verdict === 'failed')?.seen ?? '', stdout).toMatch(
+    expect(results.find((r) => r.id === 'vip.arp' && r.verdict === 'failed')?.actual ?? '', stdout).toMatch(
       /^no node answered/,
     );
   });

@@ -82,7 +82,7 @@ describe.skipIf(missing !== undefined)(`a build of DPVS in an image (${missing ?
     const doctor = async () => JSON.parse((await labOk(['doctor', '--json', '--dpvs', image])).stdout) as Doctor;
     const { Id: id } = await docker.getImage(image).inspect();
     await labOk(['images', 'build'], { env: { LAB_DPVS: image } });
-    const { brought, kernels } = await doctor();
+    const { builds: brought, kernels } = await doctor();
     expect(brought).toEqual([
       { driver: 'dpvs', from: expect.stringContaining(`image ${image} of the engine (${id.slice(0, 19)}`) },
     ]);
@@ -120,6 +120,6 @@ describe.skipIf(missing !== undefined)(`a build of DPVS in an image (${missing ?
 });
 
 interface Doctor {
-  readonly brought: readonly { driver: string; from: string }[];
+  readonly builds: readonly { driver: string; from: string }[];
   readonly kernels: readonly { driver: string; usable: boolean }[];
 }

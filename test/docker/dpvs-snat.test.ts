@@ -90,7 +90,7 @@ describe.skipIf(missing !== undefined)(`SNAT by keepalived (${missing ?? 'a buil
     const { stdout } = await lab(['test', CHANGED, '--json', '--report', report()]);
     await labOk(['exec', CHANGED, 'lb', '--', 'sh', '-ec', mended]);
     const { results } = JSON.parse(stdout) as Report;
-    expect(results.find((r) => r.id === caughtBy && r.verdict === 'failed')?.seen ?? '', stdout).toMatch(seen);
+    expect(results.find((r) => r.id === caughtBy && r.verdict === 'failed')?.actual ?? '', stdout).toMatch(seen);
   });
 
   it('passes again when it is mended', async () => {

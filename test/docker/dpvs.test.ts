@@ -33,7 +33,7 @@ describe.skipIf(missing !== undefined)(`labs of kernel LVS, with DPVS (${missing
 
   it.each(DPVS_LABS)('%s passes', (name) => {
     const report = reports.find((r) => r.lab === name);
-    const wrong = report?.results.filter((r) => r.verdict !== 'passed').map((r) => `${r.id} ${r.subject}: ${r.seen}`);
+    const wrong = report?.results.filter((r) => r.verdict !== 'passed').map((r) => `${r.id} ${r.subject}: ${r.actual}`);
     expect([report?.error, wrong], stderr).toEqual([undefined, []]);
     expect(report?.results.length).toBeGreaterThan(0);
   });

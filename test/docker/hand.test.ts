@@ -107,15 +107,15 @@ describe('faults by hand', () => {
     const measurement = JSON.parse(stdout) as {
       fault: string;
       service: string;
-      budget: number;
+      budgetMs: number;
       error: number;
-      measured: Record<string, { runs: number; min: number; max: number; values: number[] }>;
+      metrics: Record<string, { runs: number; min: number; max: number; values: number[] }>;
     };
-    expect(measurement).toMatchObject({ fault: 'stop:lb1/keepalived', service: 'web', budget: 687.5 });
+    expect(measurement).toMatchObject({ fault: 'stop:lb1/keepalived', service: 'web', budgetMs: 687.5 });
     expect(measurement.error).toBeGreaterThanOrEqual(25);
-    expect(measurement.measured['outage']).toMatchObject({ runs: 2 });
-    expect(measurement.measured['outage']?.values).toHaveLength(2);
-    expect(measurement.measured['first advert']?.max).toBeGreaterThan(0);
+    expect(measurement.metrics['outage']).toMatchObject({ runs: 2 });
+    expect(measurement.metrics['outage']?.values).toHaveLength(2);
+    expect(measurement.metrics['first advert']?.max).toBeGreaterThan(0);
   });
 });
 
@@ -174,7 +174,7 @@ describe('lab test --retries', () => {
   it('tests a lab once more where a node stood still, and not where a check failed', async () => {
     // What must hold at once may be broken by a stall.
     const command = 'sleep 2; false';
-    const scenario = [{ check: { run: { on: 'client', command: command, within: '0s' } } }];
+    const scenario = [{ check: { run: { on: 'client', command, within: '0s' } } }];
     const path = writeLab(folder, { ...fnatFile(), lab: 'still', scenario });
     const report = join(folder, 'still-report');
     const { child, done } = startLab(['test', path, '--retries', '5', '--report', report], { env: TELLS_COMMANDS });
@@ -193,8 +193,8 @@ describe('lab test --retries', () => {
     expect(stdout).toMatch(
       /\?\?\?\? run client [\s\S]*rs2 was stalled[\s\S]*inconclusive: a node was stalled; retrying[\s\S]*FAIL run client/,
     );
-    const { earlier, counts } = JSON.parse(readFileSync(join(report, 'results.json'), 'utf8')) as {
-      earlier: string[];
+    const { retryReasons: earlier, counts } = JSON.parse(readFileSync(join(report, 'results.json'), 'utf8')) as {
+      retryReasons: string[];
       counts: object;
     };
     expect(earlier[0]).toContain('rs2 was stalled');

@@ -203,7 +203,7 @@ describe('a node that means ill', () => {
       await labOk(['up', path]);
       await labOk(['exec', 'liars', 'lb', '--', 'sh', '-euc', LIE]);
       const { code, stdout, stderr } = await soon(['test', 'liars', '--json', '--report', join(folder, 'report')]);
-      const { results } = JSON.parse(stdout) as { results: { id: string; verdict: string; seen: string }[] };
+      const { results } = JSON.parse(stdout) as { results: { id: string; verdict: string; actual: string }[] };
       const verdicts = new Map(results.map((r) => [r.id, r.verdict]));
       expect([code, verdicts.get('table.servers'), verdicts.get('service.responds')]).toEqual([1, 'passed', 'failed']);
       expect(stdout + stderr).not.toContain('\u001b');

@@ -12,7 +12,7 @@ interface Report {
   lab: string;
   error?: string;
   software: string[];
-  results: { id: string; subject: string; verdict: string; seen: string }[];
+  results: { id: string; subject: string; verdict: string; actual: string }[];
 }
 
 const labs = readdirSync('labs');
@@ -49,7 +49,7 @@ describe('lab test --all', () => {
     // Without the program that a driver needs, its labs are skipped.
     const missing = file.ok ? whySkipped(file.value) : undefined;
     const due = missing === undefined ? 'passed' : 'skipped';
-    const wrong = report?.results.filter((r) => r.verdict !== due).map((r) => `${r.id} ${r.subject}: ${r.seen}`);
+    const wrong = report?.results.filter((r) => r.verdict !== due).map((r) => `${r.id} ${r.subject}: ${r.actual}`);
     expect([report?.error?.includes(missing ?? '-') ?? false, wrong], outcome.stderr).toEqual([
       missing !== undefined,
       [],

@@ -51,7 +51,11 @@ describe('the library', () => {
       expect(tested.counts.passed).toBeGreaterThan(10);
       const stopped = { type: 'fault', lab: 'library', text: 'nginx on rs1 stopped' };
       expect((await heard.next()).value).toMatchObject(stopped);
-      expect((await heard.next()).value).toMatchObject({ ...stopped, text: 'nginx on rs1 started again', over: true });
+      expect((await heard.next()).value).toMatchObject({
+        ...stopped,
+        text: 'nginx on rs1 started again',
+        healed: true,
+      });
       expect((await heard.next()).value).toMatchObject({ type: 'step' });
       expect(events).toContainEqual(expect.objectContaining({ type: 'lab', state: 'up' }));
     } finally {

@@ -16,7 +16,7 @@ const LABS = TEMPLATE_MODES.flatMap((mode) =>
 interface Report {
   lab: string;
   error?: string;
-  results: { id: string; subject: string; verdict: string; seen: string }[];
+  results: { id: string; subject: string; verdict: string; actual: string }[];
 }
 
 const folder = leavesNothing('matrix', (lab) => lab.startsWith('mx-'));
@@ -64,7 +64,7 @@ describe('mode × family × protocol × arm', () => {
       it(`${of.mode} over IPv${of.family} and ${protocol}, ${of.arm}-arm, keeps its contract`, () => {
         const report = reports.find((r) => r.lab === of.name);
         const results = report?.results.filter(mine) ?? [];
-        const wrong = results.filter((r) => r.verdict !== 'passed').map((r) => `${r.id}: ${r.seen}`);
+        const wrong = results.filter((r) => r.verdict !== 'passed').map((r) => `${r.id}: ${r.actual}`);
         table.push({ ...of, protocol, checks: results.length, passed: wrong.length === 0 && results.length > 0 });
         expect([report?.error, ...wrong]).toEqual([undefined]);
         expect(results.length).toBeGreaterThan(0);

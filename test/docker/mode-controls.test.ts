@@ -834,7 +834,7 @@ describe('a wrong scheduler', () => {
 
   it.each(Object.entries(instead))('%s that is %s is caught by its own check, and by the table', (name, other) => {
     const of = (id: string) => seen.find((r) => r.id === id && r.subject === name);
-    expect(of('table.scheduler')).toMatchObject({ verdict: 'failed', seen: expect.stringContaining(other) });
+    expect(of('table.scheduler')).toMatchObject({ verdict: 'failed', actual: expect.stringContaining(other) });
     expect(of(`scheduler.${name}`)?.verdict).toBe('failed');
   });
 });
@@ -861,11 +861,11 @@ describe('a server that does not answer, or should get nothing', () => {
 
   it.each(keeping)('is seen by the contract of %s', (name) => {
     const of = (id: string) => seen.find((r) => r.id === id && r.subject === name);
-    expect(of('service.servers')).toMatchObject({ verdict: 'failed', seen: expect.stringContaining('rs1') });
+    expect(of('service.servers')).toMatchObject({ verdict: 'failed', actual: expect.stringContaining('rs1') });
   });
   it('is seen where its weight is 0', () => {
     const reach = seen.find((r) => r.id === 'service.servers' && r.subject === 'wrr');
-    expect(reach).toMatchObject({ verdict: 'failed', seen: expect.stringContaining('rs1 was reached') });
+    expect(reach).toMatchObject({ verdict: 'failed', actual: expect.stringContaining('rs1 was reached') });
   });
 });
 
@@ -921,7 +921,7 @@ describe('a node that is changed by hand', () => {
       const commands = changes.map(([node, command]) => [node, ...command.split(' ')] as const);
       const [stands] = await changed('no-hand', 'dr-two-arm', ['nodes.config'], commands);
       expect(stands?.verdict).toBe('failed');
-      for (const [, , words] of changes) expect(stands?.seen).toContain(words);
+      for (const [, , words] of changes) expect(stands?.actual).toContain(words);
     },
     TRIALS_MS,
   );
@@ -946,7 +946,7 @@ describe('a node that is changed by hand', () => {
         ['ospf.pace'],
         [told('switch', 'router ospf', 'timers throttle spf 3000 5000 5000')],
       );
-      expect([...bgp, ...ospf].map((check) => [check?.verdict, check?.seen])).toEqual([
+      expect([...bgp, ...ospf].map((check) => [check?.verdict, check?.actual])).toEqual([
         ['failed', expect.stringContaining('lb1: every 600 ms, 50 misses')],
         ['failed', expect.stringContaining('lb2: 30.00 s')],
         ['failed', expect.stringContaining('switch: 5.00 s')],

@@ -19,10 +19,10 @@ async function tested(before: readonly unknown[]): Promise<readonly string[]> {
   });
   const { stdout, stderr } = await lab(['test', path, '--retries', '2', '--json']);
   const { results } = JSON.parse(stdout || '{"results":[]}') as {
-    results: { id: string; subject: string; step: string; verdict: string; seen: string }[];
+    results: { id: string; subject: string; step: string; verdict: string; actual: string }[];
   };
   expect(
-    results.filter((r) => r.verdict !== 'passed').map((r) => `${r.id}: ${r.seen}`),
+    results.filter((r) => r.verdict !== 'passed').map((r) => `${r.id}: ${r.actual}`),
     stderr,
   ).toEqual([]);
   return results.filter((r) => r.step.includes('killed')).map((r) => `${r.id} ${r.subject}`);

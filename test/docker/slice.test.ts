@@ -21,7 +21,7 @@ function checksOf(file: string): number {
 }
 
 interface Report {
-  results: { id: string; verdict: string; evidence: string[]; figures?: Record<string, number> }[];
+  results: { id: string; verdict: string; evidence: string[]; metrics?: Record<string, number> }[];
   counts: Record<string, number>;
   nodes: { name: string; kernel: string; kernelVersion: string }[];
   interrupted: boolean;
@@ -50,7 +50,7 @@ describe('lab test fnat-keepalived', () => {
     const results = readReport(report);
     expect(results.counts).toEqual({ passed: all, failed: 0, inconclusive: 0, skipped: 0 });
     expect(results.nodes.find((n) => n.name === 'lb1')?.kernelVersion).toMatch(/^\d+\.\d+/);
-    expect(results.results.find((r) => r.id === 'failover.outage')?.figures?.['outage']).toBeGreaterThan(2000);
+    expect(results.results.find((r) => r.id === 'failover.outage')?.metrics?.['outageMs']).toBeGreaterThan(2000);
     for (const name of new Set(results.results.flatMap((r) => r.evidence).map((e) => e.split(' ')[0] as string)))
       expect([name, existsSync(join(report, name))]).toEqual([name, true]);
     for (const name of [

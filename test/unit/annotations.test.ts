@@ -6,14 +6,14 @@ import type { Report } from '../../src/report/report.ts';
 import { summaryMarkdown } from '../../src/report/summary.ts';
 
 function result(verdict: Verdict, seen: string, subject = 'web'): CheckResult {
-  const fixed = { id: 'dr.source', step: 'web, fulfils: it', promised: '100 %', evidence: [], ms: 1 };
-  return { ...fixed, subject, verdict, seen };
+  const fixed = { id: 'dr.source', step: 'web, fulfils: it', expected: '100 %', evidence: [], ms: 1 };
+  return { ...fixed, subject, verdict, actual: seen };
 }
 
 function report(lab: string, results: readonly CheckResult[], more: Partial<Report> = {}): Report {
   const engine = { version: '1', apiVersion: '1', kernel: '1', address: '' };
   const fixed = { lab, file: lab, source: '', started: '', ms: 1500, interrupted: false, engine };
-  const none = { nodes: [], software: [], earlier: [], left: [] };
+  const none = { nodes: [], software: [], retryReasons: [], cleanupFailures: [] };
   return { ...fixed, ...none, results, counts: countResults(results), ...more };
 }
 const at = (of: Report, step: string | undefined) => ({ file: `labs/${of.lab},x:y/lab.yaml`, line: step ? 7 : 1 });

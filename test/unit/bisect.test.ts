@@ -14,7 +14,7 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 const git = (...args: readonly string[]) =>
   execFileSync('git', ['-c', 'user.name=a', '-c', 'user.email=a@b', '-C', folder, ...args], { encoding: 'utf8' });
 
-const result = (id: string, verdict: Verdict) => ({ id, verdict, subject: 'web', seen: 'so' }) as CheckResult;
+const result = (id: string, verdict: Verdict) => ({ id, verdict, subject: 'web', actual: 'so' }) as CheckResult;
 
 describe('a commit', () => {
   it('is good if the check passed wherever it is reported, bad if it failed anywhere', () => {
@@ -36,8 +36,8 @@ describe('a commit', () => {
   });
   it('is bad as to `up` if the lab did not come up, and skipped if the machine could not run it', () => {
     expect(judgedBy({ results: [] }, 'up').verdict).toBe('good');
-    expect(judgedBy({ results: [], error: 'lb did not come up', ending: 'failed' }, 'up').verdict).toBe('bad');
-    expect(judgedBy({ results: [], error: 'the disk is full', ending: 'environment' }, 'up').verdict).toBe('skip');
+    expect(judgedBy({ results: [], error: 'lb did not come up', errorKind: 'failed' }, 'up').verdict).toBe('bad');
+    expect(judgedBy({ results: [], error: 'the disk is full', errorKind: 'environment' }, 'up').verdict).toBe('skip');
   });
 });
 

@@ -48,15 +48,18 @@ describe('what is broken of a lab', () => {
     ['its fabric has ended', running({ fabric: container(undefined, 'ended') })],
   ] as const)('%s, and what mends it', (what, broken) =>
     expect(brokenOf(broken)).toEqual([
-      { what: expect.stringContaining(what), mend: expect.stringMatching(/`lab up .* starts the lab over.*`lab down/) },
+      {
+        problem: expect.stringContaining(what),
+        fix: expect.stringMatching(/`lab up .* starts the lab over.*`lab down/),
+      },
     ]),
   );
 
   it('is told where somebody left it unfinished', () => {
-    expect(brokenOf(running(), 'all')[0]?.what).toBe(
+    expect(brokenOf(running(), 'all')[0]?.problem).toBe(
       'it was never finished: process 1 on here started it, and has ended',
     );
-    expect(brokenOf(running(), ['rs1']).map((b) => b.what)).toEqual(['the start of node rs1 was interrupted']);
+    expect(brokenOf(running(), ['rs1']).map((b) => b.problem)).toEqual(['the start of node rs1 was interrupted']);
   });
 
   it('is told of each node', () => {
@@ -64,10 +67,13 @@ describe('what is broken of a lab', () => {
     nodes.delete('rs2');
     nodes.set('rs1', container('rs1', 'ended'));
     expect(brokenOf(running({ nodes, name: 'second' }))).toEqual([
-      { what: 'node rs1 is not running', mend: expect.stringContaining('`lab logs second rs1` shows its last output') },
       {
-        what: 'node rs2 is gone: its container was removed',
-        mend: '`lab up fnat-keepalived --name second` recreates it',
+        problem: 'node rs1 is not running',
+        fix: expect.stringContaining('`lab logs second rs1` shows its last output'),
+      },
+      {
+        problem: 'node rs2 is gone: its container was removed',
+        fix: '`lab up fnat-keepalived --name second` recreates it',
       },
     ]);
   });

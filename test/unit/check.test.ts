@@ -19,7 +19,7 @@ async function judged(within: number, takes: number, seen: readonly (boolean | '
     return { ok: given === true, seen: `look ${looks}`, ...(given === 'final' ? { final: true } : {}) };
   };
   const spec = { id: 'it', subject: 'web', promise: 'it holds', within, every: 10, look };
-  const { verdict, seen: words, stalled } = await runCheck(spec, bed, 'a step');
+  const { verdict, actual: words, stalled } = await runCheck(spec, bed, 'a step');
   return { verdict, words, looks, ...(stalled ? { stalled } : {}) };
 }
 
@@ -38,7 +38,7 @@ describe('a check', () => {
     packets = 0;
     const look = async () => ({ ok: packets > 0, seen: `${packets} packets` });
     const spec = { id: 'it', subject: 'web', promise: 'it holds', within: 20, every: 5, look };
-    expect(await runCheck(spec, bed, 'a step')).toMatchObject({ verdict: 'passed', seen: '1 packets' });
+    expect(await runCheck(spec, bed, 'a step')).toMatchObject({ verdict: 'passed', actual: '1 packets' });
   });
   it('that nothing later can change ends at once', async () => {
     expect(await judged(60_000, 1, ['final'])).toEqual({ verdict: 'failed', words: 'look 1', looks: 1 });

@@ -39,8 +39,8 @@ describe('the rank-sum test', () => {
 });
 
 function result(verdict: Verdict, figures?: Record<string, number>): CheckResult {
-  const fixed = { id: 'fault.outage', subject: 'web', step: 'lb1 is killed', promised: 'little', evidence: [], ms: 1 };
-  return { ...fixed, verdict, seen: `it ${verdict}`, ...(figures ? { figures } : {}) };
+  const fixed = { id: 'fault.outage', subject: 'web', step: 'lb1 is killed', expected: 'little', evidence: [], ms: 1 };
+  return { ...fixed, verdict, actual: `it ${verdict}`, ...(figures ? { metrics: figures } : {}) };
 }
 
 function report(results: readonly CheckResult[], software = 'keepalived 2.2.7'): Report {
@@ -53,7 +53,9 @@ function report(results: readonly CheckResult[], software = 'keepalived 2.2.7'):
   } as unknown as Report;
 }
 
-const outages = (all: readonly number[]) => [report(all.map((outage) => result('passed', { outage, worstLag: 5 })))];
+const outages = (all: readonly number[]) => [
+  report(all.map((outage) => result('passed', { outageMs: outage, maxLagMs: 5 }))),
+];
 
 describe('two reports', () => {
   it.each([
@@ -65,23 +67,28 @@ describe('two reports', () => {
     ['inconclusive', 'failed', 'worse'],
     ['failed', 'inconclusive', 'other'],
   ] as const)('of which a check %s, and now %s, are %s', (before, after, way) => {
-    const { changes, same } = compare([report([result(before)])], [report([result(after)])], 25);
-    expect(changes).toEqual([expect.objectContaining({ kind: 'verdict', way, before, after, seen: `it ${after}` })]);
+    const { changes, unchanged: same } = compare([report([result(before)])], [report([result(after)])], 25);
+    expect(changes).toEqual([
+      expect.objectContaining({ kind: 'verdict', direction: way, before, after, actual: `it ${after}` }),
+    ]);
     expect(same).toBe(0);
   });
 
   it('are worse without a check that passed, and better with a new one that passes', () => {
     const [none, one] = [[report([])], [report([result('passed')])]];
-    expect(compare(one, none, 25).changes).toMatchObject([{ way: 'worse', before: 'passed', after: undefined }]);
-    expect(compare(none, one, 25).changes).toMatchObject([{ way: 'better', before: undefined, after: 'passed' }]);
+    expect(compare(one, none, 25).changes).toMatchObject([{ direction: 'worse', before: 'passed', after: undefined }]);
+    expect(compare(none, one, 25).changes).toMatchObject([{ direction: 'better', before: undefined, after: 'passed' }]);
   });
 
   it('of copies of one lab, which have names of their own, are of that lab', () => {
     const cell = (lab: string, verdict: Verdict): Report => ({ ...report([result(verdict)]), lab, file: 'vrrp' });
-    const { changes, same } = compare([cell('vrrp-1', 'passed')], [cell('vrrp-2', 'failed')], 25);
-    expect([changes, same]).toEqual([[expect.objectContaining({ lab: 'vrrp-1', way: 'worse', after: 'failed' })], 0]);
+    const { changes, unchanged: same } = compare([cell('vrrp-1', 'passed')], [cell('vrrp-2', 'failed')], 25);
+    expect([changes, same]).toEqual([
+      [expect.objectContaining({ lab: 'vrrp-1', direction: 'worse', after: 'failed' })],
+      0,
+    ]);
     const matrix = [cell('vrrp-1', 'passed'), cell('vrrp-2', 'failed')];
-    expect(compare(matrix, matrix, 25)).toMatchObject({ changes: [], same: 2 });
+    expect(compare(matrix, matrix, 25)).toMatchObject({ changes: [], unchanged: 2 });
   });
 
   it('of which one has nothing of a lab tell so once, with the reason', () => {
@@ -89,53 +96,62 @@ describe('two reports', () => {
     const ended = (more: Partial<Report>): Report => ({ ...report([]), ...more });
     const now = (of: readonly Report[]) => compare([tested], of, 25);
     const change = { kind: 'lab', lab: 'vrrp', before: undefined };
-    expect(now([]).changes).toEqual([{ ...change, way: 'other', after: 'not tested' }]);
-    expect(now([ended({ error: 'lb1 did not come up\nand more', ending: 'failed' })]).changes).toEqual([
-      { ...change, way: 'worse', after: 'lb1 did not come up' },
+    expect(now([]).changes).toEqual([{ ...change, direction: 'other', after: 'not tested' }]);
+    expect(now([ended({ error: 'lb1 did not come up\nand more', errorKind: 'failed' })]).changes).toEqual([
+      { ...change, direction: 'worse', after: 'lb1 did not come up' },
     ]);
-    expect(now([ended({ error: 'the disk is full', ending: 'environment' })]).changes).toEqual([
-      { ...change, way: 'other', after: 'the disk is full' },
+    expect(now([ended({ error: 'the disk is full', errorKind: 'environment' })]).changes).toEqual([
+      { ...change, direction: 'other', after: 'the disk is full' },
     ]);
-    expect(compare([], [tested], 25).changes).toMatchObject([{ kind: 'lab', way: 'other', before: 'not tested' }]);
+    expect(compare([], [tested], 25).changes).toMatchObject([
+      { kind: 'lab', direction: 'other', before: 'not tested' },
+    ]);
   });
 
   it('are not worse by checks to which an interrupted run did not come', () => {
     const after = { ...report([{ ...result('passed'), id: 'first' }]), interrupted: true };
     const before = report([{ ...result('passed'), id: 'first' }, result('passed')]);
-    expect(compare([before], [after], 25).changes).toMatchObject([{ kind: 'verdict', way: 'other', after: undefined }]);
+    expect(compare([before], [after], 25).changes).toMatchObject([
+      { kind: 'verdict', direction: 'other', after: undefined },
+    ]);
   });
 
   it('of many runs failed if one of them failed', () => {
     const before = [report([result('passed')]), report([result('passed')])];
     const after = [report([result('passed')]), report([result('failed')])];
-    expect(compare(before, after, 25).changes).toMatchObject([{ way: 'worse', after: 'failed' }]);
+    expect(compare(before, after, 25).changes).toMatchObject([{ direction: 'worse', after: 'failed' }]);
   });
 
   it('differ in an outage that is longer in every run, by more than the probe can tell', () => {
-    const { changes, judged } = compare(outages(upTo(8, 3000)), outages(upTo(8, 3200)), 25);
+    const { changes, metricsCompared: judged } = compare(outages(upTo(8, 3000)), outages(upTo(8, 3200)), 25);
     expect(changes).toEqual([
       expect.objectContaining({
-        kind: 'figure',
-        figure: 'outage',
-        way: 'worse',
+        kind: 'metric',
+        metric: 'outage',
+        direction: 'worse',
         before: 3003,
         after: 3203,
-        error: 30,
+        uncertainty: 30,
       }),
     ]);
     expect(judged).toBe(1);
-    expect(compare(outages(upTo(8, 3200)), outages(upTo(8, 3000)), 25).changes).toMatchObject([{ way: 'better' }]);
+    expect(compare(outages(upTo(8, 3200)), outages(upTo(8, 3000)), 25).changes).toMatchObject([
+      { direction: 'better' },
+    ]);
   });
 
   it('do not differ in an outage that chance explains, or that the probe cannot tell', () => {
     expect(compare(outages([3000, 3400, 3100]), outages([3300, 3500, 3200]), 25)).toMatchObject({
       changes: [],
-      same: 1,
-      judged: 0,
-      unjudged: 1,
+      unchanged: 1,
+      metricsCompared: 0,
+      metricsSkipped: 1,
     });
     expect(compare(outages(upTo(8, 3000)), outages(upTo(8, 3020)), 25).changes).toEqual([]);
-    expect(compare(outages(upTo(8, 3000)), outages(upTo(8, 3000)), 25)).toMatchObject({ changes: [], judged: 1 });
+    expect(compare(outages(upTo(8, 3000)), outages(upTo(8, 3000)), 25)).toMatchObject({
+      changes: [],
+      metricsCompared: 1,
+    });
   });
 
   it('tell what they ran on where it differs', () => {

@@ -30,12 +30,12 @@ function terminal(isTTY = true) {
 }
 
 function result(id: string, verdict: Verdict): CheckResult {
-  return { id, subject: 'web', step: 's', verdict, promised: 'much', seen: 'little', evidence: [], ms: 80 };
+  return { id, subject: 'web', step: 's', verdict, expected: 'much', actual: 'little', evidence: [], ms: 80 };
 }
 const EVENTS: readonly Event[] = [
   { type: 'step', lab: 'x', title: 'web works' },
-  { type: 'checking', lab: 'x', id: 'dr.source', subject: 'web', within: 3000 },
-  { type: 'checking', lab: 'x', id: 'traffic.errors', subject: 'web', within: 0 },
+  { type: 'checking', lab: 'x', id: 'dr.source', subject: 'web', timeoutMs: 3000 },
+  { type: 'checking', lab: 'x', id: 'traffic.errors', subject: 'web', timeoutMs: 0 },
 ];
 const FULL = ['       promised  much', '       seen      little'];
 

@@ -224,7 +224,7 @@ describe('a lab without a build of DPVS', () => {
     const promised = lab.scenario.flatMap((step) => promisesOf(lab, step));
     expect(promised.length).toBeGreaterThan(0);
     expect(tested.report.counts).toEqual({ passed: 0, failed: 0, inconclusive: 0, skipped: promised.length });
-    for (const { seen } of tested.report.results)
+    for (const { actual: seen } of tested.report.results)
       expect(seen).toBe(
         `driver dpvs is not available: there is no build of DPVS: LAB_DPVS or --dpvs names ${build}, which is no folder; set LAB_DPVS or --dpvs to the bin folder of your own build, or to an image that has it`,
       );

@@ -35,12 +35,12 @@ function report(lab: string, seen = ''): Report {
     subject: 's',
     step: 'x',
     verdict: 'passed',
-    promised: '',
-    seen,
+    expected: '',
+    actual: seen,
     evidence: [],
     ms: 1,
   } as const;
-  const { error: _, ending: __, ...rest } = unreported(lab, '');
+  const { error: _, errorKind: __, ...rest } = unreported(lab, '');
   return { ...rest, results: [passed], counts: countResults([passed]) };
 }
 
@@ -155,7 +155,7 @@ describe('what tasks print', () => {
     const second = lines(0, 'b', [begin('m2'), { type: 'end', report: report('one', 'second') }]);
     const other = lines(1, 'c', [begin('m2'), { type: 'end', report: report('two') }], 'other');
     const settled = [...first, ...second, ...other, ...first].flatMap((line) => collector.line(line) ?? []);
-    expect(settled.map((s) => [s.task, s.machine, s.report.results[0]?.seen])).toEqual([[0, 'm1', 'first']]);
+    expect(settled.map((s) => [s.task, s.machine, s.report.results[0]?.actual])).toEqual([[0, 'm1', 'first']]);
     expect(collector.notes).toEqual([expect.stringMatching(/one was tested on m1 and again on m2/)]);
   });
 

@@ -62,7 +62,7 @@ describe('a check that failed while a node was stalled', () => {
   it('is inconclusive if it holds a little later', async () => {
     expect(await judged({ stalled: 20, lasting: true, holdsLater: true })).toMatchObject({
       verdict: 'inconclusive',
-      seen: 'not yet; lb was stalled for 20',
+      actual: 'not yet; lb was stalled for 20',
     });
   });
   it('is inconclusive if it ends at once again: it has not lasted', async () => {
@@ -79,7 +79,7 @@ describe('a check that failed while a node was stalled', () => {
     expect(await judged({ stalled: 20, excuse: async () => undefined })).toMatchObject({ verdict: 'failed' });
     const seen = 'not yet; lb1 and lb2 were master';
     expect(await judged({ stalled: 0, excuse: async () => 'lb1 and lb2 were master' })).toMatchObject({
-      ...{ verdict: 'inconclusive', stalled: true, seen },
+      ...{ verdict: 'inconclusive', stalled: true, actual: seen },
     });
   });
 });

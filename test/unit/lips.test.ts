@@ -74,10 +74,10 @@ local_address_group laddr_g3 {
 
   it('is promised to use these only, on the wire and where real servers ask for them', () => {
     const promised = lab.scenario.flatMap((step) => promisesOf(lab, step)).filter((p) => p.subject === 'web');
-    expect(promised.find((p) => p.id === 'fnat.lip')?.promised).toMatch(
+    expect(promised.find((p) => p.id === 'fnat.lip')?.expected).toMatch(
       /: 192\.168\.100\.201 on lb1, 192\.168\.100\.203 on lb2$/,
     );
-    expect(promised.map((p) => p.promised)).toContainEqual(
+    expect(promised.map((p) => p.expected)).toContainEqual(
       expect.stringMatching(/come from a LIP of the service, 192\.168\.100\.201 or 192\.168\.100\.203,/),
     );
   });

@@ -63,7 +63,7 @@ describe('a matrix', () => {
       ({
         ...{ lab: `pair-${cell.length}`, cell, ms: 1000, interrupted: false },
         counts: { passed: 3, failed, inconclusive: 0, skipped: 0 },
-        results: [{ id: 'fault.outage', figures: { outage } }],
+        results: [{ id: 'fault.outage', metrics: { outageMs: outage } }],
       }) as unknown as Report;
     const text = matrixText(
       [report('qemu=6.1', 3000, 0), report('qemu=5.10', 3500, 1)],

@@ -114,8 +114,8 @@ describe('a report', () => {
   const base = {
     subject: 'web',
     step: 'a <step>',
-    promised: 'p',
-    seen: 'x < y & "z"\u0001',
+    expected: 'p',
+    actual: 'x < y & "z"\u0001',
     evidence: ['lan.pcap'],
     ms: 12,
   };
@@ -130,8 +130,8 @@ describe('a report', () => {
     nodes: [{ name: 'lb1', kind: 'director', kernel: 'uml', kernelVersion: '7.2.7' }],
     software: ['keepalived 2.3.3'],
     counts: { passed: 1, failed: 1, inconclusive: 1, skipped: 1 },
-    earlier: [],
-    left: [],
+    retryReasons: [],
+    cleanupFailures: [],
     results: (['passed', 'failed', 'inconclusive', 'skipped'] as const).map((verdict) => ({
       ...base,
       id: verdict,

@@ -46,7 +46,7 @@ function catalogued(name: string): Lab {
 describe('a lab that runs commands in its nodes', () => {
   const reload = lab('{ on: lb, command: reload }');
   const services = (of: Lab) =>
-    of.scenario.flatMap((step) => promisesOf(of, step).flatMap((p) => (p.id === 'table.services' ? [p.promised] : [])));
+    of.scenario.flatMap((step) => promisesOf(of, step).flatMap((p) => (p.id === 'table.services' ? [p.expected] : [])));
 
   it('expects a service that a command sets up from its own contract on', () => {
     expect(services(reload)).toEqual([

@@ -212,12 +212,12 @@ describe('the timeline of a fault', () => {
     expect(timeline?.probes[0]?.fresh.lost.length).toBe(figures['lost']);
     expect(outage).toMatchObject({
       check: 'failover.outage:web',
-      outage: figures['outage'],
+      outage: figures['outageMs'],
       budget: 3687.5,
       margin: 1000,
       words: '3 × 1.00 s + (256 − 80)/256 × 1.00 s',
     });
-    expect(outage?.from).toBeCloseTo(found(figures['firstLossAfter'], 'first loss'), 0);
+    expect(outage?.from).toBeCloseTo(found(figures['firstLossMs'], 'first loss'), 0);
   });
 
   it('shows who was master: one, then the other', () => {
@@ -225,7 +225,7 @@ describe('the timeline of a fault', () => {
     const [before, taken] = [lanes['lb1']?.reigns[0], lanes['lb2']?.reigns[0]];
     expect(before?.to).toBeLessThan(100);
     expect(taken?.from).toBeCloseTo(
-      found(checkOf(read(), 'fnat-keepalived', 'failover.master').figures['advertAfter'], 'advert'),
+      found(checkOf(read(), 'fnat-keepalived', 'failover.master').figures['firstAdvertMs'], 'advert'),
       0,
     );
     expect(lanes['lb2']?.announced[0]?.address).toBe('192.168.100.254');

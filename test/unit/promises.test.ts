@@ -24,7 +24,7 @@ describe('what a lab will tell of', () => {
     for (const step of lab.scenario) {
       const promises = promisesOf(lab, step);
       expect(promises.length).toBeGreaterThan(0);
-      expect(promises.every((p) => p.id !== '' && p.subject !== '' && p.promised !== '')).toBe(true);
+      expect(promises.every((p) => p.id !== '' && p.subject !== '' && p.expected !== '')).toBe(true);
     }
   });
 
@@ -60,7 +60,7 @@ vrrp:
   L: { on: lan, id: 52, advert: 2s, sync: G, priorities: { lb1: 100, lb2: 90 }, addresses: [10.20.0.1] }
 scenario: [${step}]
 `);
-    return lab.scenario.flatMap((s) => promisesOf(lab, s)).map((p) => `${p.id}: ${p.promised}`);
+    return lab.scenario.flatMap((s) => promisesOf(lab, s)).map((p) => `${p.id}: ${p.expected}`);
   };
 
   it('of the end of a fault that took the service away is the time in which real servers are added again', () => {
@@ -85,7 +85,7 @@ scenario: [${step}]
 });
 
 describe('a part of a step', () => {
-  const promise = (id: string): Promised => ({ id, subject: 'web', promised: `${id} holds` });
+  const promise = (id: string): Promised => ({ id, subject: 'web', expected: `${id} holds` });
   const both = [promise('first'), promise('second')];
 
   /** Runs a part that tells of these, and then ends as it may. */
@@ -106,7 +106,7 @@ describe('a part of a step', () => {
     return results;
   }
 
-  const verdicts = (results: readonly CheckResult[]) => results.map((r) => `${r.id} ${r.verdict}: ${r.seen}`);
+  const verdicts = (results: readonly CheckResult[]) => results.map((r) => `${r.id} ${r.verdict}: ${r.actual}`);
 
   it('tells of all that it has announced', async () => {
     expect(verdicts(await part(['first', 'second']))).toEqual(['first passed: so it is', 'second passed: so it is']);

@@ -11,14 +11,14 @@ import { storyOf } from '../../src/scenario/steps.ts';
 import { fnatLab } from './lab.ts';
 
 function result(verdict: Verdict, subject = 'web'): CheckResult {
-  const fixed = { id: 'dr.source', step: 'web fulfils the contract', promised: 'the client', evidence: [], ms: 1 };
-  return { ...fixed, subject, verdict, seen: `it ${verdict}` };
+  const fixed = { id: 'dr.source', step: 'web fulfils the contract', expected: 'the client', evidence: [], ms: 1 };
+  return { ...fixed, subject, verdict, actual: `it ${verdict}` };
 }
 
 function report(results: readonly CheckResult[], more: Partial<Report> = {}): Report {
   const engine = { version: '1', apiVersion: '1', kernel: '1', address: '' };
   const fixed = { lab: 'x', file: 'labs/x', source: '', started: '', ms: 1500, interrupted: false, engine };
-  const none = { nodes: [], software: [], earlier: [], left: [] };
+  const none = { nodes: [], software: [], retryReasons: [], cleanupFailures: [] };
   return { ...fixed, ...none, results, counts: countResults(results), ...more };
 }
 
@@ -89,7 +89,7 @@ describe('a lab that is tested several times', () => {
     expect(historyOf(runs)).toEqual({
       runs: ['passed', 'failed', 'passed'],
       flaky: true,
-      unsteady: [
+      unstableChecks: [
         { check: 'dr.source web', step: 'web fulfils the contract', verdicts: ['passed', 'failed', 'passed'] },
       ],
     });

@@ -40,7 +40,7 @@ describe('a lab whose directors cannot run on this engine', () => {
       promised.map(({ id, subject }) => ({ id, subject })),
     );
     expect(counts).toEqual({ passed: 0, failed: 0, inconclusive: 0, skipped: promised.length });
-    for (const { seen } of results)
+    for (const { actual: seen } of results)
       expect(seen).toBe(
         'no kernel here can run a director (uml: ip_vs: no such module; host: ip_vs: no such module; qemu: ip_vs: no such module)',
       );
@@ -59,8 +59,12 @@ describe('a lab whose directors cannot run on this engine', () => {
       () => undefined,
       new AbortController().signal,
     );
-    expect(report).toMatchObject({ cell: 'keepalived=9.9.9', counts: { passed: 0, failed: 0 }, ending: 'environment' });
+    expect(report).toMatchObject({
+      cell: 'keepalived=9.9.9',
+      counts: { passed: 0, failed: 0 },
+      errorKind: 'environment',
+    });
     expect(report.counts.skipped).toBeGreaterThan(0);
-    expect(report.results.every((r) => r.seen.includes('no Debian release carries it'))).toBe(true);
+    expect(report.results.every((r) => r.actual.includes('no Debian release carries it'))).toBe(true);
   });
 });

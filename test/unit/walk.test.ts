@@ -25,8 +25,8 @@ const ALL = labNames().map((name) => ({ name, walks: walksIn(lab(findLabFile(nam
 const BY_SCRIPT = ['dr-host-route'];
 
 /** A walk on one line: nodes and segments, with what is different on each leg. */
-function short({ head, legs, alike }: Walk): string {
-  const way = legs.map(({ name, hops, proved }) => {
+function short({ title: head, legs, similarNodes: alike }: Walk): string {
+  const way = legs.map(({ name, hops, checks: proved }) => {
     const each = hops.map(
       (h) => `${h.from.node} ${h.segment} ${h.to.node}${h.packet.outer ? ` (${h.packet.outer.kind})` : ''}`,
     );
@@ -44,10 +44,10 @@ describe('how packets travel in the labs', () => {
   });
 
   it.each(ALL)('of $name is whole: each hop has its cards, each leg a check that proves it', ({ name, walks }) => {
-    for (const { head, legs } of walks) {
+    for (const { title: head, legs } of walks) {
       for (const leg of legs) {
         const what = `${head}: ${leg.name}`;
-        expect(leg.proved.length, what).toBeGreaterThan(0);
+        expect(leg.checks.length, what).toBeGreaterThan(0);
         if (!BY_SCRIPT.includes(name)) expect(leg.open, what).toBeUndefined();
         for (const { from, to, segment } of leg.hops)
           expect([from, to].flatMap((e) => [e.node, e.link, e.mac]).concat(segment), what).not.toContain('');
@@ -57,7 +57,7 @@ describe('how packets travel in the labs', () => {
       }
       const hops = legs.flatMap((leg) => leg.hops);
       // It ends where it began, unless nobody answers.
-      const answered = legs.some((leg) => leg.way === 'back');
+      const answered = legs.some((leg) => leg.direction === 'back');
       expect(answered, head).toBe(!head.startsWith('logs: '));
       if (answered && !BY_SCRIPT.includes(name)) expect(hops.at(-1)?.to.node, head).toBe(hops[0]?.from.node);
     }
@@ -75,7 +75,7 @@ describe('recorded contracts', () => {
   it.each(whole)('%s: each hop is a frame that was captured', (name) => {
     const of = lab(join(RECORDED, name, 'lab.yaml'));
     const packets = of.segments.flatMap((s) => packetsOf(join(RECORDED, name), s.name));
-    for (const { head, legs } of walksIn(of))
+    for (const { title: head, legs } of walksIn(of))
       for (const { hops } of legs)
         for (const { from, to, segment, packet } of hops) {
           const found = packets.find(
@@ -127,7 +127,7 @@ services: { web: { vip: 10.0.0.100, port: 80, mode: nat, reals: { rs: 1 } } }
 `;
     const [walk] = walksIn(labOf(file));
     expect(walk?.legs.map((l) => l.name)).toEqual(['request', 'forwarded', 'reply']);
-    expect(walk?.legs.at(-1)?.does).toMatch(
+    expect(walk?.legs.at(-1)?.action).toMatch(
       /past lb, which cannot put back 10\.0\.0\.100:80: c never asked 10\.0\.0\.3:80/,
     );
     const [manual] = walksIn(labOf(file.replace('lan: 10.0.0.3', 'lan: 10.0.0.3, manual: true')));

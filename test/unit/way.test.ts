@@ -114,7 +114,7 @@ nodes:
 services:
   web: { vip: 10.3.0.100, port: 80, mode: dr, reals: { rs: 1 }, persistence: { time: 5s, mask: 24 } }
 `);
-    const promised = persistence.promises(read, { kind: 'persistence', service: 'web' }).map((p) => p.promised);
+    const promised = persistence.promises(read, { kind: 'persistence', service: 'web' }).map((p) => p.expected);
     expect(promised).toContain('10.2.0.49 shares 24 leading bits with 10.2.0.48, and so its real server');
   });
 });

@@ -55,8 +55,8 @@ const result: fc.Arbitrary<CheckResult> = fc.record({
   id: hostile,
   subject: hostile,
   step: hostile,
-  promised: hostile,
-  seen: hostile,
+  expected: hostile,
+  actual: hostile,
   verdict: fc.constantFrom('passed', 'failed', 'inconclusive', 'skipped'),
   evidence: fc.array(hostile, { maxLength: 2 }),
   ms: fc.nat(100_000),
@@ -76,8 +76,8 @@ const report: fc.Arbitrary<Report> = fc.record({
   }),
   software: fc.array(hostile, { maxLength: 2 }),
   counts: fc.record({ passed: fc.nat(9), failed: fc.nat(9), inconclusive: fc.nat(9), skipped: fc.nat(9) }),
-  earlier: fc.constant([]),
-  left: fc.constant([]),
+  retryReasons: fc.constant([]),
+  cleanupFailures: fc.constant([]),
   results: fc.array(result, { maxLength: 4 }),
 });
 
@@ -99,8 +99,8 @@ describe('JUnit', () => {
             { passed: undefined, failed: 'failure', inconclusive: 'error', skipped: 'skipped' }[of.verdict],
           );
           if (of.verdict === 'failed' || of.verdict === 'inconclusive')
-            expect(outcome?.text).toBe(seenAsText(`promised: ${of.promised}\nseen: ${of.seen}`));
-          if (of.verdict === 'failed') expect(outcome?.attributes['message']).toBe(seen(of.seen));
+            expect(outcome?.text).toBe(seenAsText(`promised: ${of.expected}\nseen: ${of.actual}`));
+          if (of.verdict === 'failed') expect(outcome?.attributes['message']).toBe(seen(of.actual));
           const output = children.find((c) => c.name === 'system-out')?.text ?? '';
           expect(output).toBe(seenAsText(of.evidence.map((e) => `evidence: ${e}`).join('\n')));
         }

@@ -65,11 +65,11 @@ export function CheckRow({ check, anchor, open, current }: CheckRowProps) {
 }
 
 /** The figures that are no time: counts. */
-const COUNTS = new Set(['lost', 'attempts', 'flaps', 'flows', 'flowsBroken', 'streamLost', 'streamAgain']);
+const COUNTS = new Set(['lost', 'attempts', 'flaps', 'flows', 'flowsBroken', 'streamLost', 'streamDuplicates']);
 
 /** Words a figure's name: `firstLossAfter` is `first loss after`. */
 function worded(name: string): string {
-  return name.replace(/[A-Z]/g, (c) => ` ${c.toLowerCase()}`);
+  return name.replace(/Ms$/, '').replace(/[A-Z]/g, (c) => ` ${c.toLowerCase()}`);
 }
 
 function Figures({ figures }: Pick<CheckPage, 'figures'>) {
