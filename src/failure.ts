@@ -14,12 +14,12 @@ export const EXIT = { ok: 0, failed: 1, usage: 2, environment: 3, interrupted: 1
 export class Failure<R extends FailureReason = FailureReason> extends Error {
   override readonly name = 'Failure';
   readonly reason: R;
-  readonly facts: Facts<R>;
+  readonly details: Facts<R>;
   /**
    * How the command ends: `usage`: the user can correct the command or the file; `environment`: the machine is the
    * cause.
    */
-  readonly ending: Ending;
+  readonly kind: Ending;
   /** What to do about it, in one line. */
   readonly hint: string | undefined;
 
@@ -27,13 +27,13 @@ export class Failure<R extends FailureReason = FailureReason> extends Error {
     const { ending, message, hint } = failureWords(reason, facts);
     super(message);
     this.reason = reason;
-    this.facts = facts;
-    this.ending = ending;
+    this.details = facts;
+    this.kind = ending;
     this.hint = hint;
   }
 
   /** The process's exit code for this failure. */
   get exitCode(): number {
-    return EXIT[this.ending];
+    return EXIT[this.kind];
   }
 }

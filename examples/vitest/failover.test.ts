@@ -19,6 +19,6 @@ test('both servers answer behind the VIP', async () => {
 }, 30_000);
 
 test('clients notice the loss of the master no longer than its timers promise', async () => {
-  const { figures, budget = 0, error } = await lab.outage({ fault: 'kill:lb1' });
-  expect(figures['outage']?.max).toBeLessThan(budget + error + 1000);
+  const { metrics, budgetMs = 0, uncertaintyMs } = await lab.outage({ fault: 'kill:lb1' });
+  expect(metrics['outage']?.max).toBeLessThan(budgetMs + uncertaintyMs + 1000);
 }, 180_000);

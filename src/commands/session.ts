@@ -48,7 +48,7 @@ export async function withSession<T>(
     return await work({ engine, emit: display.emit, signal: controller.signal });
   } catch (error) {
     // Whatever failed after the user interrupted, the result is: interrupted, with what could not be undone.
-    const interrupted = error instanceof Failure && error.ending === 'interrupted';
+    const interrupted = error instanceof Failure && error.kind === 'interrupted';
     throw controller.signal.aborted && !interrupted ? INTERRUPTED : error;
   } finally {
     display.close();

@@ -4,4 +4,12 @@ export { Failure } from '../failure.ts';
 export type { Distribution } from '../report/distribution.ts';
 export type { Report } from '../report/report.ts';
 export { Lab } from './lab.ts';
-export type { Asked, Capture, CaptureOptions, Outages, Ran, TestOptions, UpOptions } from './options.ts';
+export type {
+  Capture,
+  CaptureOptions,
+  ExecResult,
+  OutageOptions,
+  OutageResult,
+  TestOptions,
+  UpOptions,
+} from './options.ts';

@@ -27,12 +27,12 @@ import { testLab } from '../scenario/test-lab.ts';
 import { capturing } from './capture.ts';
 import { Channel } from './channel.ts';
 import {
-  type Asked,
   type Capture,
   type CaptureOptions,
+  type ExecResult,
   labOptions,
-  type Outages,
-  type Ran,
+  type OutageOptions,
+  type OutageResult,
   type TestOptions,
   type UpOptions,
 } from './options.ts';
@@ -105,7 +105,7 @@ export class Lab implements AsyncDisposable {
   }
 
   /** Runs a command in a node, in the kernel that has its network. A command that fails is a result, not an error. */
-  async exec(node: string, ...command: readonly string[]): Promise<Ran> {
+  async exec(node: string, ...command: readonly string[]): Promise<ExecResult> {
     if (command.length === 0) throw new Failure('no-command', { node });
     const hand = await this.#hand();
     const { running } = await mustHaveNode(hand.running, node);
@@ -141,14 +141,19 @@ export class Lab implements AsyncDisposable {
   }
 
   /** Injects a fault and heals it, several times, and returns what clients noticed. */
-  async outage(asked: Asked): Promise<Outages> {
+  async outage(asked: OutageOptions): Promise<OutageResult> {
     const measuring = { runs: 1, flows: 1, ...asked };
     mustBeMeasurable(measuring);
     const { lab } = await this.#running();
     const step = stepOf(lab, measuring);
     const report = await this.#tested({ ...lab, scenario: [step] }, asked);
     const { measured, budgetMs: budget, uncertaintyMs: error } = outagesIn(report.results);
-    return { report, budget, error, figures: Object.fromEntries(measured.map((m) => [m.name, m.distribution])) };
+    return {
+      report,
+      budgetMs: budget,
+      uncertaintyMs: error,
+      metrics: Object.fromEntries(measured.map((m) => [m.name, m.distribution])),
+    };
   }
 
   /**
@@ -212,7 +217,7 @@ export class Lab implements AsyncDisposable {
 }
 
 /** Options that are no matter of the lab, but of this object. */
-type Own = Pick<UpOptions, 'signal' | 'start' | 'onEvent'>;
+type Own = Pick<UpOptions, 'signal' | 'startTimeoutMs' | 'onEvent'>;
 
 /** What a lab works with. */
 interface Parts {
@@ -235,7 +240,7 @@ function interruptible(): { readonly signal: AbortSignal; readonly abort: () => 
   return { signal: controller.signal, abort: () => controller.abort(new Failure('interrupted', {})) };
 }
 
-async function open({ signal, start, onEvent }: Own): Promise<Parts> {
+async function open({ signal, startTimeoutMs: start, onEvent }: Own): Promise<Parts> {
   const engine = dockerEngine();
   const { signal: own, abort } = interruptible();
   if (signal?.aborted) abort();

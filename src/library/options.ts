@@ -37,7 +37,7 @@ export interface UpOptions {
   /** Told everything that happens, from the start of the lab on. */
   readonly onEvent?: (event: Event) => void;
   /** Milliseconds that nodes may take to start; 60,000 if absent. */
-  readonly start?: number;
+  readonly startTimeoutMs?: number;
 }
 
 /** How a lab is tested. */
@@ -65,7 +65,7 @@ export interface Capture extends AsyncDisposable {
 }
 
 /** What is measured of a fault. */
-export interface Asked extends TestOptions {
+export interface OutageOptions extends TestOptions {
   /** The fault, such as `kill:lb1`. */
   readonly fault: string;
   /** How often it is injected and healed; once if absent. */
@@ -79,18 +79,18 @@ export interface Asked extends TestOptions {
 }
 
 /** What clients noticed of a fault. */
-export interface Outages {
+export interface OutageResult {
   /** Distributions over the runs by name, such as `outage` and `first advert`: milliseconds, or percent of held connections. */
-  readonly figures: Readonly<Record<string, Distribution>>;
+  readonly metrics: Readonly<Record<string, Distribution>>;
   /** The longest outage that the lab promises, in milliseconds, if there is a limit. */
-  readonly budget: number | undefined;
+  readonly budgetMs: number | undefined;
   /** By how much each time may be wrong, in milliseconds. */
-  readonly error: number;
+  readonly uncertaintyMs: number;
   readonly report: Report;
 }
 
 /** A command that has ended. */
-export interface Ran {
+export interface ExecResult {
   readonly code: number;
   readonly stdout: string;
   readonly stderr: string;

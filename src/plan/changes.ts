@@ -25,7 +25,7 @@ export function notPutBack(lab: string, left: readonly string[], why?: unknown):
   return new Failure('not-undone', {
     lab,
     left,
-    beside: { message, ending: why instanceof Failure ? why.ending : 'environment' },
+    beside: { message, ending: why instanceof Failure ? why.kind : 'environment' },
   });
 }
 

@@ -34,7 +34,7 @@ export function repeats({ times, untilFailure }: Repeats): boolean {
 
 /** Returns whether a run failed: a check, or the lab itself. Machines that cannot run it are no failure of the lab. */
 export function hasFailed({ report, failure }: Tested): boolean {
-  return report.counts.failed > 0 || (failure instanceof Failure && failure.ending === 'failed');
+  return report.counts.failed > 0 || (failure instanceof Failure && failure.kind === 'failed');
 }
 
 /**

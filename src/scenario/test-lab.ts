@@ -211,7 +211,7 @@ export async function testLab(
 function early(failure: unknown): Pick<Report, 'error' | 'errorKind'> {
   return {
     error: failure instanceof Error ? failure.message : String(failure),
-    errorKind: failure instanceof Failure ? failure.ending : 'environment',
+    errorKind: failure instanceof Failure ? failure.kind : 'environment',
   };
 }
 

@@ -24,8 +24,8 @@ try {
   const container = { getId: () => 'id', getLabels: () => ({}) };
   await new TestLab('no-such-lab').realServer(container).start();
   const lab = await Lab.up('no-such-lab', { onEvent: (event) => told.push(event) });
-  const { figures } = await lab.outage({ fault: 'kill:lb1', runs: 3 });
-  const median: number | undefined = figures['outage']?.median;
+  const { metrics } = await lab.outage({ fault: 'kill:lb1', runs: 3 });
+  const median: number | undefined = metrics['outage']?.median;
   for await (const event of lab.events()) if (event.type === 'summary') break;
   throw new Error(String(median));
 } catch (error) {

@@ -41,7 +41,12 @@ describe('the library', () => {
       expect(await lab.heal('stop:rs1/nginx')).toEqual([expect.stringContaining('nginx on rs1 started again')]);
       expect(await lab.heal()).toEqual(['no active faults']);
 
-      const { figures, budget, error, report } = await lab.outage({ fault: 'kill:lb1', runs: 2 });
+      const {
+        metrics: figures,
+        budgetMs: budget,
+        uncertaintyMs: error,
+        report,
+      } = await lab.outage({ fault: 'kill:lb1', runs: 2 });
       expect(figures['outage']?.runs).toBe(2);
       expect(budget).toBeGreaterThan(3000);
       expect(error).toBeGreaterThan(0);

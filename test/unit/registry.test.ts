@@ -131,7 +131,7 @@ describe('the record of pushed images', () => {
     const { engine } = engineWith();
     await expect(pullImage(engine, TAG, REGISTRY, () => undefined)).rejects.toMatchObject({
       reason: 'no-image-record',
-      facts: { file: join(folder, 'pushed.json') },
+      details: { file: join(folder, 'pushed.json') },
     });
   });
 });

@@ -83,7 +83,7 @@ describe('the address of a store', () => {
     } catch (error) {
       refused = error;
     }
-    expect(refused).toMatchObject({ ending: 'usage', message: expect.stringMatching(why) });
+    expect(refused).toMatchObject({ kind: 'usage', message: expect.stringMatching(why) });
     expect(inspect(refused)).not.toMatch(SECRETS);
   });
 });
