@@ -20,6 +20,7 @@ const GUIDES: Readonly<Record<string, Page['part']>> = {
   'docs/where.md': 'Guides',
   'docs/lab-file.md': 'Reference',
   'docs/advice.md': 'Reference',
+  'docs/deprecations.md': 'Reference',
   'docs/dpvs-checklist.md': 'Reference',
   'ARCHITECTURE.md': 'About lvslab',
   'CONTRIBUTING.md': 'About lvslab',

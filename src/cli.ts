@@ -1,8 +1,10 @@
-import { Command, CommanderError } from 'commander';
+import { Command, CommanderError, Option } from 'commander';
 import type { Verb } from './commands/verb.ts';
 import { verbs } from './commands/verbs.ts';
 import { useSettings } from './config.ts';
+import { describeAliasConflict, getAliases } from './deprecations.ts';
 import { EXIT, Failure } from './failure.ts';
+import { warnDeprecated } from './output/deprecation-warnings.ts';
 import { complain, outputLost, print } from './output/print.ts';
 import { noAccess } from './own-file.ts';
 
@@ -18,6 +20,7 @@ function register(under: Command, verb: Verb): void {
   for (const { form, help } of Object.values(verb.arguments)) command.argument(form, help);
   for (const { option, required } of Object.values(verb.flags))
     command.addOption(required ? option.makeOptionMandatory() : option);
+  addDeprecatedFlags(command);
   const names = Object.keys(verb.arguments);
   command.action(async (...given: readonly unknown[]) => {
     useSettings();
@@ -25,6 +28,24 @@ function register(under: Command, verb: Verb): void {
   });
   if (verb.notes.length > 0) command.addHelpText('after', `\n${verb.notes.join('\n')}`);
   examples(command, verb.examples);
+}
+
+/** Accepts the old names of a command's flags without listing them in its help. */
+function addDeprecatedFlags(command: Command): void {
+  for (const [oldName, newName] of getAliases('flag', [command.name()])) {
+    const current = command.options.find((option) => option.long === newName);
+    if (!current) continue;
+    const alias = new Option(current.flags.replace(newName, oldName)).hideHelp();
+    if (current.parseArg) alias.argParser(current.parseArg);
+    command.addOption(alias).hook('preAction', () => {
+      const value: unknown = command.getOptionValue(alias.attributeName());
+      if (value === undefined) return;
+      if (command.getOptionValueSource(current.attributeName()) === 'cli')
+        command.error(`error: ${describeAliasConflict(oldName, newName)}`);
+      warnDeprecated(oldName, newName);
+      command.setOptionValue(current.attributeName(), value);
+    });
+  }
 }
 
 function program(): Command {

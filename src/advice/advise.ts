@@ -1,3 +1,4 @@
+import { describeDeprecation, getAliases, getOldNames } from '../deprecations.ts';
 import { type Place, shownPath } from '../import/notes.ts';
 import type { Diagnostic } from '../lab/diagnostic.ts';
 import type { LabFile } from '../lab/read.ts';
@@ -5,6 +6,8 @@ import type { AdviceId } from '../model/words.ts';
 import { ADVICE } from '../model/words.ts';
 import { type Confs, confsOf } from './confs.ts';
 import { rules } from './index.ts';
+
+const IGNORE_DIRECTIVES = ['lint_ignore', ...getOldNames('lintComment', 'lint_ignore')].join('|');
 
 /** A piece of advice about a lab: its place, what was found there, why it matters, and how to turn it off. */
 export interface Advice extends Diagnostic {
@@ -41,7 +44,8 @@ export function adviceOn({ lab, source, folder }: LabFile): readonly Advice[] {
 
 /** Returns whether a comment gives the reason against a piece of advice: on its line, or on the lines of comments above. */
 function isOffAt(lines: readonly string[], line: number, id: AdviceId): boolean {
-  const reason = new RegExp(`[#!]\\s*lint_ignore ${id}:\\s*\\S`);
+  const ids = [id, ...getOldNames('lintRule', id)].join('|');
+  const reason = new RegExp(`[#!]\\s*(?:${IGNORE_DIRECTIVES}) (?:${ids}):\\s*\\S`);
   let above = line - 1;
   while (/^\s*[#!]/.test(lines[above - 1] ?? '')) above--;
   return lines.slice(above, line).some((text) => reason.test(text));
@@ -66,4 +70,35 @@ function atLine(confs: Confs, { file, line }: Place, message: string): Diagnosti
     place: { line, column: indent + 1, length: Math.max(1, text.length - indent) },
     source: text,
   };
+}
+
+/** Finds deprecated names in a lab file, and in the suppression comments of it and its keepalived configurations. */
+export function findDeprecations({ lab, source, folder }: LabFile): readonly Diagnostic[] {
+  const confs = confsOf(lab, folder);
+  return [
+    ...source.deprecations,
+    ...findDeprecatedComments(source.file, source.lines),
+    ...confs.files.flatMap(({ local }) => findDeprecatedComments(shownPath(local), linesOf(confs, local))),
+  ];
+}
+
+function findDeprecatedComments(file: string, lines: readonly string[]): readonly Diagnostic[] {
+  const comment = new RegExp(`[#!]\\s*(${IGNORE_DIRECTIVES}) ([a-z-]+):`);
+  const aliases = new Map([...getAliases('lintComment'), ...getAliases('lintRule')]);
+  return lines.flatMap((text, i) => {
+    const match = comment.exec(text);
+    if (!match) return [];
+    return match.slice(1).flatMap((oldName) => {
+      const newName = aliases.get(oldName);
+      if (newName === undefined) return [];
+      const column = text.indexOf(oldName, match.index) + 1;
+      return [
+        {
+          file,
+          message: describeDeprecation(oldName, newName),
+          place: { line: i + 1, column, length: oldName.length },
+        },
+      ];
+    });
+  });
 }

@@ -5,6 +5,7 @@ import { join, resolve } from 'node:path';
 import { EXIT, Failure } from '../failure.ts';
 import type { Lab } from '../model/lab.ts';
 import { nearest } from '../nearest.ts';
+import { resolveDeprecatedName } from '../output/deprecation-warnings.ts';
 import { print } from '../output/print.ts';
 import { ownImagesOf, runsOwn } from '../plan/choose-kernels.ts';
 import type { Report } from '../report/report.ts';
@@ -48,7 +49,8 @@ const UP = 'up';
  * `lab bisect`: finds the commit with which a check begins to fail, by `git bisect`: each commit that git chooses is built by
  * the user's command, and judged by the lab. Returns 3 if the commit is not found.
  */
-export async function bisect(argument: string, command: readonly string[], options: BisectOptions): Promise<number> {
+export async function bisect(argument: string, command: readonly string[], flags: BisectOptions): Promise<number> {
+  const options = { ...flags, check: resolveDeprecatedName('checkId', flags.check) };
   const lab = upTo(loadLab(argument, options), options.check); // its mistakes come first
   if (!runsOwn(lab)) throw new Failure('nothing-bisected', { lab: lab.name });
   const repository = new Repository(resolve(options.repo ?? '.'));

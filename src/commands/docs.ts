@@ -2,6 +2,7 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Failure } from '../failure.ts';
 import { HOME } from '../home.ts';
+import { resolveDeprecatedName } from '../output/deprecation-warnings.ts';
 import { openPage } from './browser.ts';
 
 /** The folder of the manual (scripts/docs.mjs). */
@@ -11,9 +12,10 @@ const KINDS = ['', 'mode-', 'scheduler-', 'fault-', 'check-', 'lab-', 'document-
 
 /** `lab docs`: opens the manual, or the page that a word names: a mode, a scheduler, a fault, a check, a lab, a document. */
 export async function docs(word: string | undefined): Promise<number> {
+  const topic = resolveDeprecatedName('checkId', word?.toLowerCase() ?? 'index');
   const pages = pagesOf(SITE);
   if (pages.length === 0) throw new Failure('no-manual', { folder: SITE });
-  const name = word?.toLowerCase().replaceAll(/[. ]/g, '-') ?? 'index';
+  const name = topic.replaceAll(/[. ]/g, '-');
   const page = KINDS.map((kind) => `${kind}${name}`).find((known) => pages.includes(known));
   if (word !== undefined && page === undefined) {
     const words = pages.map((known) => known.replace(/^(mode|scheduler|fault|check|lab|document)-/, ''));

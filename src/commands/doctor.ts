@@ -27,10 +27,10 @@ export async function doctorOf(argument: string, options: LabOptions & { json?: 
     const refused = await refusalOf(engine);
     if (refused) throw refused;
     const chosen = await explainKernels(engine, lab, (image) => ensure([image]));
-    return [...chosen].map(([node, { kernel, why }]) => ({ node, kernel, why }));
+    return [...chosen].map(([node, { kernel, why }]) => ({ node, kernel, reason: why }));
   });
   if (options.json) printJson(rows);
-  else print(table([['NODE', 'KERNEL', 'WHY'], ...rows.map((r) => [r.node, r.kernel, r.why])]));
+  else print(table([['NODE', 'KERNEL', 'WHY'], ...rows.map((r) => [r.node, r.kernel, r.reason])]));
   return EXIT.ok;
 }
 

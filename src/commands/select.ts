@@ -1,6 +1,7 @@
 import { statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { Failure } from '../failure.ts';
+import { warnDeprecatedInPattern } from '../output/deprecation-warnings.ts';
 import { DURATIONS, readDurations } from '../report/durations.ts';
 import { byLab } from '../report/history.ts';
 import { type LastRun, lastRuns, runsIn } from '../report/last-runs.ts';
@@ -43,6 +44,7 @@ export function select(
   failed: readonly LastRun[] | undefined,
 ): { readonly wanted: readonly Wanted[]; readonly divided?: Divided } {
   const { grep, shard } = selection;
+  if (grep) warnDeprecatedInPattern(grep);
   if (selection.durations !== undefined && !shard && selection.on === undefined)
     throw new Failure('durations-without-shard', {});
   if (!grep && !shard && !failed) return { wanted };

@@ -1,6 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { resolve } from 'node:path';
-import { adviceOn } from '../advice/advise.ts';
+import { adviceOn, findDeprecations } from '../advice/advise.ts';
 import { counted } from '../counted.ts';
 import { drivers, hugeMbOf } from '../drivers/index.ts';
 import { dockerEngine } from '../engine/docker.ts';
@@ -15,6 +15,7 @@ import { needsKernel } from '../layout/kernel-needs.ts';
 import type { Lab } from '../model/lab.ts';
 import type { DriverName, KernelChoice, Ports } from '../model/words.ts';
 import { adviceBrief } from '../output/advice.ts';
+import { warnDeprecatedInFile } from '../output/deprecation-warnings.ts';
 import { type Display, openDisplay, silentDisplay } from '../output/display.ts';
 import { type Channel, complain } from '../output/print.ts';
 
@@ -110,6 +111,7 @@ export function loadLab(argument: string, options: LabOptions = {}, { advises = 
       mistakes: result.error.map(formatDiagnostic).join('\n'),
       summary: `${counted(result.error.length, 'mistake')} in ${file}`,
     });
+  warnDeprecatedInFile(advises ? findDeprecations(result.value) : result.value.source.deprecations);
   const brief = advises ? adviceBrief(argument, adviceOn(result.value)) : '';
   if (brief !== '') complain(brief);
   const lab = { ...result.value.lab, ...(labNames().includes(argument) ? {} : { from: resolve(argument) }) };

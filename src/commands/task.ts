@@ -10,6 +10,7 @@ import { keepCaptures, type Place, placeIn } from '../fleet/captures.ts';
 import { filesToSend } from '../fleet/evidence.ts';
 import { copyName, isOrphan, type Job, jobOf, parseJob, type Task, tasksOf } from '../fleet/job.ts';
 import { lineWriter, type Message, packFile } from '../fleet/lines.ts';
+import { resolveDeprecatedName } from '../output/deprecation-warnings.ts';
 import { print } from '../output/print.ts';
 import { CannotRun, imagesBefore } from '../plan/choose-kernels.ts';
 import { takeDown } from '../plan/lifecycle.ts';
@@ -24,7 +25,8 @@ const WORKS: readonly string[] = ['run', 'preflight', 'cleanup'];
 type Say = (message: Message) => void;
 
 /** `lab task`: does one task of a job, and prints what comes of it. */
-export async function task(work = 'run'): Promise<number> {
+export async function task(action = 'run'): Promise<number> {
+  const work = resolveDeprecatedName('taskAction', action);
   if (!WORKS.includes(work)) throw new Failure('no-such-work', { given: work, works: WORKS });
   const job = readJob();
   const folder = mkdtempSync(join(tmpdir(), 'lvslab-task-'));

@@ -1,9 +1,10 @@
-import { adviceOn } from '../advice/advise.ts';
+import { adviceOn, findDeprecations } from '../advice/advise.ts';
 import { counted } from '../counted.ts';
 import { EXIT } from '../failure.ts';
 import { formatDiagnostic } from '../lab/diagnostic.ts';
 import { findLabFile, readLabFile } from '../lab/read.ts';
 import { adviceText } from '../output/advice.ts';
+import { warnDeprecatedInFile } from '../output/deprecation-warnings.ts';
 import { complain, print, printJson } from '../output/print.ts';
 
 /** `lab validate`: checks lab files and reports every mistake, and advice about those that are valid. Needs no engine. */
@@ -14,6 +15,7 @@ export async function validate(
   const results = names.map((name) => {
     const file = findLabFile(name);
     const result = readLabFile(file, options);
+    if (result.ok) warnDeprecatedInFile(findDeprecations(result.value));
     const lab = result.ok ? result.value.lab : undefined;
     return {
       file,

@@ -1,5 +1,6 @@
 import { gunzipSync, gzipSync } from 'node:zlib';
 import * as z from 'zod';
+import { upgradeEvent, upgradeReport } from '../deprecations.ts';
 import type { Event } from '../events.ts';
 import { REPORT } from '../report/read.ts';
 import type { Report } from '../report/report.ts';
@@ -97,7 +98,7 @@ export class LineReader {
     this.#open.delete(key);
     this.#given.add(key);
     try {
-      const message = JSON.parse(open.parts.join('')) as Message;
+      const message = upgradeMessage(JSON.parse(open.parts.join('')) as Message);
       if (!shape.safeParse(message).success) return undefined;
       return { from: { job: line.job, task: line.task, try: line.try }, message };
     } catch {
@@ -136,4 +137,11 @@ const MOST_BYTES = 64 * 1024 * 1024;
 /** Returns the bytes of a file in a message. */
 export function unpackFile(gz: string): Buffer {
   return gunzipSync(Buffer.from(gz, 'base64'), { maxOutputLength: MOST_BYTES });
+}
+
+/** Saved task output may have been written by an earlier version. */
+function upgradeMessage(message: Message): Message {
+  if (message.type === 'end') return { ...message, report: upgradeReport(message.report) as Report };
+  if (message.type === 'event') return { ...message, event: upgradeEvent(message.event) as Event };
+  return message;
 }

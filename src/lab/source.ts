@@ -14,6 +14,7 @@ import {
   parseDocument,
   visit,
 } from 'yaml';
+import { describeAliasConflict, describeDeprecation, getOldNames, upgradeLabFile } from '../deprecations.ts';
 import { fail, ok, type Result } from '../result.ts';
 import { type Diagnostic, Mistakes, type Place } from './diagnostic.ts';
 import { type Excess, excess, excessOf, LIMITS } from './limits.ts';
@@ -28,6 +29,8 @@ export interface Source {
   readonly file: string;
   readonly value: unknown;
   readonly lines: readonly string[];
+  /** Uses of deprecated keys and values. `value` contains only current names. */
+  readonly deprecations: readonly Diagnostic[];
   /** Mistakes of form: syntax, duplicate keys. */
   readonly mistakes: Mistakes;
   /**
@@ -56,6 +59,7 @@ export interface Earlier {
 class YamlSource implements Source {
   readonly file: string;
   value: unknown = undefined;
+  readonly deprecations: Diagnostic[] = [];
   readonly mistakes: Mistakes;
   readonly unread = new Set<string>();
   readonly read = new Set<string>();
@@ -90,6 +94,17 @@ class YamlSource implements Source {
     );
   }
 
+  /** Stores the parsed document, with deprecated names replaced by current ones. */
+  setValue(parsed: unknown): void {
+    const { value, uses } = upgradeLabFile(parsed);
+    this.value = value;
+    for (const { path, oldName, newName, hasConflict } of uses) {
+      const target = path.at(-1) === oldName ? 'key' : 'value';
+      if (hasConflict) this.mistakes.add(() => this.at(path, describeAliasConflict(oldName, newName), target));
+      else this.deprecations.push(this.at(path, describeDeprecation(oldName, newName), target));
+    }
+  }
+
   span(start: number, end: number, message: string, related?: { message: string; line: number }): Diagnostic {
     const from = this.#counter.linePos(start);
     const to = this.#counter.linePos(end);
@@ -109,7 +124,7 @@ class YamlSource implements Source {
       if (isAlias(node)) node = this.targets.get(node);
       const last = i === path.length - 1;
       if (isMap(node)) {
-        const pair = node.items.findLast((p) => isPair(p) && isScalar(p.key) && String(p.key.value) === String(key));
+        const pair = findPair(node.items, String(key), path.slice(0, i));
         if (!pair) break;
         const target = last && where === 'value' && isNode(pair.value) && pair.value.range ? pair.value : pair.key;
         if (isNode(target) && target.range) range = spanOf(target, last && where === 'value' && target !== pair.key);
@@ -273,7 +288,7 @@ function earlierOf({ file, unread, read }: Source, text: string): Earlier | unde
   // Without a later anchor of the same name, an alias may stand for more.
   if (walk.values(document.contents) > LIMITS.values || walk.mistakes.count > 0) return undefined;
   try {
-    source.value = document.toJS({ maxAliasCount: -1 });
+    source.setValue(document.toJS({ maxAliasCount: -1 }));
   } catch {
     return undefined;
   }
@@ -334,7 +349,7 @@ export function readSource(file: string, bytes: Buffer): Result<Source, readonly
   if (values > LIMITS.values)
     return fail([{ file, message: excess('keys and values, with its aliases followed', LIMITS.values) }]);
   try {
-    source.value = document.toJS({ maxAliasCount: -1 }); // the values behind aliases are counted already
+    source.setValue(document.toJS({ maxAliasCount: -1 })); // the values behind aliases are counted already
   } catch (error) {
     if (mistakes.count > 0) return fail(mistakes.all());
     return fail([{ file, message: `its merge keys cannot be resolved: ${lowerFirst((error as Error).message)}` }]);
@@ -353,4 +368,13 @@ function placed(file: string, text: string, { at, message }: Excess): Diagnostic
 
 function lowerFirst(text: string): string {
   return text.charAt(0).toLowerCase() + text.slice(1);
+}
+
+/** Finds a key in the mapping at `path`, where the file may spell it with a deprecated alias. */
+function findPair(pairs: readonly Pair[], key: string, path: Path): Pair | undefined {
+  for (const name of [key, ...getOldNames('labKey', key, path), ...getOldNames('lintRule', key, path)]) {
+    const pair = pairs.findLast((p) => isPair(p) && isScalar(p.key) && String(p.key.value) === name);
+    if (pair) return pair;
+  }
+  return undefined;
 }

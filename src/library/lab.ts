@@ -5,6 +5,7 @@ import { firstAnswers } from '../checks/answer.ts';
 import { captureCommand } from '../commands/capture.ts';
 import { mustBeMeasurable, stepOf } from '../commands/measure.ts';
 import { loadLab, useBuild } from '../commands/session.ts';
+import { describeAliasConflict } from '../deprecations.ts';
 import { drivers } from '../drivers/index.ts';
 import { dockerEngine } from '../engine/docker.ts';
 import type { Engine } from '../engine/engine.ts';
@@ -17,6 +18,7 @@ import { startLab } from '../faults/start.ts';
 import { injectToStay } from '../faults/stay.ts';
 import { withContainers } from '../lab/containers.ts';
 import type { Lab as LabModel } from '../model/lab.ts';
+import { warnDeprecated } from '../output/deprecation-warnings.ts';
 import { upCommand } from '../plan/broken.ts';
 import { Hand } from '../plan/hand.ts';
 import { takeDown } from '../plan/lifecycle.ts';
@@ -217,7 +219,7 @@ export class Lab implements AsyncDisposable {
 }
 
 /** Options that are no matter of the lab, but of this object. */
-type Own = Pick<UpOptions, 'signal' | 'startTimeoutMs' | 'onEvent'>;
+type Own = Pick<UpOptions, 'signal' | 'startTimeoutMs' | 'start' | 'onEvent'>;
 
 /** What a lab works with. */
 interface Parts {
@@ -240,11 +242,15 @@ function interruptible(): { readonly signal: AbortSignal; readonly abort: () => 
   return { signal: controller.signal, abort: () => controller.abort(new Failure('interrupted', {})) };
 }
 
-async function open({ signal, startTimeoutMs: start, onEvent }: Own): Promise<Parts> {
+async function open({ signal, startTimeoutMs, start, onEvent }: Own): Promise<Parts> {
+  if (start !== undefined) {
+    if (startTimeoutMs !== undefined) throw new TypeError(describeAliasConflict('start', 'startTimeoutMs'));
+    warnDeprecated('start', 'startTimeoutMs');
+  }
   const engine = dockerEngine();
   const { signal: own, abort } = interruptible();
   if (signal?.aborted) abort();
   signal?.addEventListener('abort', abort, { once: true });
   for (const driver of Object.values(drivers)) await driver.look?.(engine);
-  return { engine, events: new Channel(onEvent), signal: own, start: start ?? START_MS };
+  return { engine, events: new Channel(onEvent), signal: own, start: startTimeoutMs ?? start ?? START_MS };
 }

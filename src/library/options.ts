@@ -38,6 +38,8 @@ export interface UpOptions {
   readonly onEvent?: (event: Event) => void;
   /** Milliseconds that nodes may take to start; 60,000 if absent. */
   readonly startTimeoutMs?: number;
+  /** @deprecated Use `startTimeoutMs`. */
+  readonly start?: number;
 }
 
 /** How a lab is tested. */

@@ -1,4 +1,5 @@
 import * as z from 'zod';
+import { upgradeEvent } from '../deprecations.ts';
 import type { Lab } from '../model/lab.ts';
 import { DEVICES, MODES, NODE_KINDS, PROTOCOLS, SCHEDULERS } from '../model/words.ts';
 
@@ -72,7 +73,10 @@ export const TABLE = z.object({
 });
 
 /** A line of events.ndjson that a timeline shows: a fault, its end, or what is waited for. */
-export const HAPPENING = z.union([
-  z.object({ type: z.literal('fault'), text: z.string(), timeUs: z.number(), healed: z.literal(true).optional() }),
-  z.object({ type: z.literal('wait'), text: z.string(), at: z.string() }),
-]);
+export const HAPPENING = z.preprocess(
+  upgradeEvent,
+  z.union([
+    z.object({ type: z.literal('fault'), text: z.string(), timeUs: z.number(), healed: z.literal(true).optional() }),
+    z.object({ type: z.literal('wait'), text: z.string(), at: z.string() }),
+  ]),
+);

@@ -1,5 +1,6 @@
 import { cpSync, existsSync, lstatSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join, resolve, sep } from 'node:path';
+import { upgradeEvent } from '../deprecations.ts';
 import { Failure } from '../failure.ts';
 import { makeFolder } from '../own-file.ts';
 import { visibleJson } from '../visible.ts';
@@ -90,7 +91,7 @@ function events(kept: readonly Kept[]): string {
 /** Returns an event with its report; none for a line that is cut off, as the last one of a killed run. */
 function eventOf(line: string, report: string): readonly { readonly at: string; readonly report: string }[] {
   try {
-    const event = JSON.parse(line) as { readonly at: string } | null;
+    const event = upgradeEvent(JSON.parse(line)) as { readonly at: string } | null;
     return event && typeof event.at === 'string' ? [{ ...event, report }] : [];
   } catch {
     return [];

@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import * as z from 'zod';
+import { upgradeReport } from '../deprecations.ts';
 import { countResults } from '../events.ts';
 import { Failure } from '../failure.ts';
 import type { Report } from './report.ts';
@@ -102,7 +103,7 @@ export function reportsIn(path: string): readonly Report[] {
   } catch {
     throw new Failure('no-report', { path, why: 'it is no JSON' });
   }
-  const parsed = file.safeParse(value);
+  const parsed = file.safeParse(Array.isArray(value) ? value.map(upgradeReport) : upgradeReport(value));
   // A report has no undefined keys: JSON has none. Keys beside these are as the writer of the report left them.
   if (parsed.success) return parsed.data as readonly unknown[] as readonly Report[];
   throw new Failure('no-report', { path, why: 'it is not what `lab test --json` or `--report` writes' });

@@ -1,3 +1,4 @@
+import { getOldNames } from '../deprecations.ts';
 import type { Lab } from '../model/lab.ts';
 import { promisesOf } from './run.ts';
 import { storyOf } from './steps.ts';
@@ -9,7 +10,9 @@ import { storyOf } from './steps.ts';
 export function grepLab(lab: Lab, pattern: RegExp): Lab | undefined {
   const scenario = lab.scenario.filter((step) => {
     const title = `${lab.name} ${storyOf(step).title(lab, step)}`;
-    const checks = promisesOf(lab, step).map(({ id, subject }) => `${title} ${id} ${subject}`);
+    const checks = promisesOf(lab, step).flatMap(({ id, subject }) =>
+      [id, ...getOldNames('checkId', id)].map((name) => `${title} ${name} ${subject}`),
+    );
     return [title, ...checks].some((text) => pattern.test(text));
   });
   return scenario.length > 0 ? { ...lab, scenario } : undefined;
