@@ -114,7 +114,7 @@ async function anew({ name, path }) {
 
 /** Returns the result of the lab's test: which checks fail, or that none does. */
 async function verdict({ name }) {
-  const { code, stdout, stderr } = await lab('test', name, '--json', '--bail', '--again', '1');
+  const { code, stdout, stderr } = await lab('test', name, '--json', '--bail', '--retries', '1');
   let report;
   try {
     report = JSON.parse(stdout);
@@ -124,7 +124,7 @@ async function verdict({ name }) {
   const failed = report.results.filter((r) => r.verdict === 'failed');
   const by = [...new Set(failed.map((r) => r.id))];
   if (by.length > 0) return { result: 'caught', by };
-  const open = report.results.filter((r) => r.verdict === 'inconclusive').map((r) => `${r.id}: ${r.seen}`);
+  const open = report.results.filter((r) => r.verdict === 'inconclusive').map((r) => `${r.id}: ${r.actual}`);
   return open.length > 0 || code !== 0
     ? { result: 'inconclusive', by: [], told: open.join('; ').slice(0, 300) }
     : { result: 'survived', by: [] };

@@ -16,7 +16,7 @@ const say = (line) => process.stdout.write(`${line}\n`);
 const lab = (...args) => spawnSync('bin/lab', args, { encoding: 'utf8', maxBuffer: 2 ** 30 });
 
 /** Advice that a lab does not work as it is written. */
-const BROKEN = /reply-dropped|hash-drained|route-around|nat-client-segment|few-connections|tunnel-mtu/;
+const BROKEN = /reply-dropped|hash-drained|asymmetric-route|nat-client-segment|ovf-low-weights|tunnel-mtu/;
 const labs = [];
 const refused = [];
 for (let number = Number(from); number <= Number(to); number++) {
@@ -35,7 +35,7 @@ for (let number = Number(from); number <= Number(to); number++) {
 say(`${labs.length} labs are valid, of ${Number(to) - Number(from) + 1}`);
 for (const line of refused) say(`  ${line}`);
 if (labs.length === 0) process.exit(2);
-const { stdout, stderr } = lab('test', ...labs, '--again', '2', '--report', join(folder, 'report'));
+const { stdout, stderr } = lab('test', ...labs, '--retries', '2', '--report', join(folder, 'report'));
 say(stdout.split('\n').findLast((line) => line.includes(' passed')) ?? '');
 for (const path of labs) {
   const results = join(folder, 'report', path.slice(folder.length + 1), 'results.json');
@@ -44,7 +44,7 @@ for (const path of labs) {
     continue;
   }
   const all = JSON.parse(readFileSync(results, 'utf8')).results;
-  for (const { verdict, id, subject, promised, seen } of all)
+  for (const { verdict, id, subject, expected: promised, actual: seen } of all)
     if (verdict === 'failed' || verdict === 'inconclusive')
       say(`\n${path}\n  ${verdict} ${id} ${subject}\n  promised  ${promised}\n  seen      ${seen}`);
 }

@@ -1,3 +1,4 @@
+import { describeDeprecation, getAliases, getOldNames } from '../deprecations.ts';
 import { type Place, shownPath } from '../import/source-location.ts';
 import type { Diagnostic } from '../lab/diagnostic.ts';
 import type { LabFile } from '../lab/read.ts';
@@ -5,13 +6,15 @@ import { ADVICE, type AdviceId } from '../model/words.ts';
 import { type Confs, confsOf } from './confs.ts';
 import { rules } from './index.ts';
 
+const IGNORE_DIRECTIVES = ['lint_ignore', ...getOldNames('lintComment', 'lint_ignore')].join('|');
+
 /** A piece of advice about a lab: its place, what was found there, why it matters, and how to turn it off. */
 export interface Advice extends Diagnostic {
   readonly id: AdviceId;
-  readonly why: string;
-  readonly instead: string;
+  readonly reason: string;
+  readonly fix: string;
   /** What to write at the top of the lab file to turn it off. */
-  readonly off: string;
+  readonly suppression: string;
 }
 
 /**
@@ -23,12 +26,14 @@ export function adviceOn({ lab, source, folder }: LabFile): readonly Advice[] {
   const subject = { lab, confs: confs.directors, refused: confs.refused };
   return ADVICE.filter((id) => lab.advice?.[id] === undefined).flatMap((id) => {
     const { why, instead, find } = rules[id];
-    const off = `advice: { ${id}: "the reason" }`;
+    const off = `lint_ignore: { ${id}: "the reason" }`;
     const all = find(subject).flatMap(({ at, message }) => {
       const inLab = 'path' in at;
       const diagnostic = inLab ? source.at(at.path, message, at.where) : atLine(confs, at.place, message);
       const lines = inLab ? source.lines : linesOf(confs, at.place.file);
-      return isOffAt(lines, diagnostic.place?.line ?? 0, id) ? [] : [{ ...diagnostic, id, why, instead, off }];
+      return isOffAt(lines, diagnostic.place?.line ?? 0, id)
+        ? []
+        : [{ ...diagnostic, id, reason: why, fix: instead, suppression: off }];
     });
     // The members of a virtual_server_group share their lines.
     const key = ({ file, place, message }: Advice) => `${file}:${place?.line}:${place?.column} ${message}`;
@@ -38,7 +43,8 @@ export function adviceOn({ lab, source, folder }: LabFile): readonly Advice[] {
 
 /** Returns whether a comment gives the reason against a piece of advice: on its line, or on the lines of comments above. */
 function isOffAt(lines: readonly string[], line: number, id: AdviceId): boolean {
-  const reason = new RegExp(`[#!]\\s*advice ${id}:\\s*\\S`);
+  const ids = [id, ...getOldNames('lintRule', id)].join('|');
+  const reason = new RegExp(`[#!]\\s*(?:${IGNORE_DIRECTIVES}) (?:${ids}):\\s*\\S`);
   let above = line - 1;
   while (/^\s*[#!]/.test(lines[above - 1] ?? '')) above--;
   return lines.slice(above, line).some((text) => reason.test(text));
@@ -63,4 +69,35 @@ function atLine(confs: Confs, { file, line }: Place, message: string): Diagnosti
     place: { line, column: indent + 1, length: Math.max(1, text.length - indent) },
     source: text,
   };
+}
+
+/** Finds deprecated names in a lab file, and in the suppression comments of it and its keepalived configurations. */
+export function findDeprecations({ lab, source, folder }: LabFile): readonly Diagnostic[] {
+  const confs = confsOf(lab, folder);
+  return [
+    ...source.deprecations,
+    ...findDeprecatedComments(source.file, source.lines),
+    ...confs.files.flatMap(({ local }) => findDeprecatedComments(shownPath(local), linesOf(confs, local))),
+  ];
+}
+
+function findDeprecatedComments(file: string, lines: readonly string[]): readonly Diagnostic[] {
+  const comment = new RegExp(`[#!]\\s*(${IGNORE_DIRECTIVES}) ([a-z-]+):`);
+  const aliases = new Map([...getAliases('lintComment'), ...getAliases('lintRule')]);
+  return lines.flatMap((text, i) => {
+    const match = comment.exec(text);
+    if (!match) return [];
+    return match.slice(1).flatMap((oldName) => {
+      const newName = aliases.get(oldName);
+      if (newName === undefined) return [];
+      const column = text.indexOf(oldName, match.index) + 1;
+      return [
+        {
+          file,
+          message: describeDeprecation(oldName, newName),
+          place: { line: i + 1, column, length: oldName.length },
+        },
+      ];
+    });
+  });
 }

@@ -34,35 +34,35 @@ import { secondWord, unknownWord } from './words-refused.ts';
 export const rules: Readonly<Record<AdviceId, Rule>> = {
   'equal-priorities': equalPriorities,
   'track-weight': trackWeight,
-  'tracked-cable': trackedCable,
+  'tracked-peer-link': trackedCable,
   'nopreempt-weight': nopreemptWeight,
   'nopreempt-master': nopreemptMaster,
   'preempt-delay': preemptDelay,
-  'advert-differs': advertDiffers,
-  'adverts-refused': advertsRefused,
+  'advert-interval-mismatch': advertDiffers,
+  'adverts-rejected': advertsRefused,
   'slow-health': slowHealth,
-  'silence-unnoticed': silenceUnnoticed,
-  'conf-differs': confDiffers,
+  'dead-host-undetected': silenceUnnoticed,
+  'config-mismatch': confDiffers,
   'mapped-port': mappedPort,
-  'checked-port': checkedPort,
-  'second-word': secondWord,
-  'unknown-word': unknownWord,
+  'health-port-zero': checkedPort,
+  'multiple-keywords': secondWord,
+  'unknown-keyword': unknownWord,
   'nat-client-segment': natClientSegment,
-  'route-around': routeAround,
+  'asymmetric-route': routeAround,
   'no-route': noRoute,
   'reply-dropped': replyDropped,
   'vip-dropped': vipDropped,
-  'vip-sends': vipSends,
+  'vip-as-source': vipSends,
   'balanced-twice': balancedTwice,
   'suspended-checks': suspendedChecks,
   unsynced,
-  'quorum-unreached': quorumUnreached,
-  'sorry-unreached': sorryUnreached,
+  'quorum-unreachable': quorumUnreached,
+  'sorry-unreachable': sorryUnreached,
   'inhibit-persistent': inhibitPersistent,
   'hash-drained': hashDrained,
   'hash-weights': hashWeights,
-  'few-connections': fewConnections,
-  'limit-closed': limitClosed,
+  'ovf-low-weights': fewConnections,
+  'limit-counts-inactive': limitClosed,
   'tunnel-mtu': tunnelMtu,
   'not-served': notServed,
   'ftp-address': ftpAddress,
@@ -80,13 +80,13 @@ export function adviceReference(): string {
 keepalived.conf of its directors, but hardly what its author wants. Advice is no mistake: it changes no exit code.
 A lab for which it is right as it is turns it off by its ID, with the reason:
 
-    advice:
+    lint_ignore:
       equal-priorities: the first master stays it, which this lab shows
 
 At one place only, a comment turns it off, in the lab file as in a keepalived.conf: on its line, or right above it.
 
-    # advice slow-health: these servers are never silent
-    health: { tcp: 3s, every: 1s }
+    # lint_ignore slow-health: these servers are never silent
+    health: { tcp: 3s, interval: 1s }
 
 This page is written from the rules in \`src/advice/\`: \`npx vitest run test/unit/advice.test.ts -u\`.
 

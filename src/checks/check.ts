@@ -8,7 +8,7 @@ import type { Excusable } from './stalls.ts';
 
 /** Returns the subject and the promise of a check. */
 export function promisedBy({ id, subject, promise }: CheckSpec): Promised {
-  return { id, subject, promised: promise };
+  return { id, subject, expected: promise };
 }
 
 /**
@@ -43,11 +43,11 @@ export async function runCheck(spec: CheckSpec, bed: Bed, step: string): Promise
     subject: spec.subject,
     step,
     verdict,
-    promised: spec.promise,
-    seen: o.seen,
+    expected: spec.promise,
+    actual: o.seen,
     evidence: o.evidence ?? [],
     ms: performance.now() - began,
-    ...(o.figures ? { figures: o.figures } : {}),
+    ...(o.figures ? { metrics: o.figures } : {}),
     ...(o.frames && o.frames.length > 0 ? { frames: o.frames } : {}),
     ...(verdict === 'inconclusive' && o.stall !== undefined ? { stalled: true } : {}),
   });

@@ -19,7 +19,7 @@ import { tally } from './path.ts';
  * such ones.
  */
 function pagesAsked({ probe }: HealthCheck): number {
-  if (probe.kind === 'own') return probe.pages;
+  if (probe.kind === 'custom') return probe.pages;
   return probe.kind === 'http' || probe.kind === 'ssl' ? probe.pages.length : 0;
 }
 

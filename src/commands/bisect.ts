@@ -6,6 +6,7 @@ import { EXIT, Failure } from '../failure.ts';
 import { type LabOptions, loadLab, useBuild } from '../library/load-lab.ts';
 import type { Lab } from '../model/lab.ts';
 import { nearest } from '../nearest.ts';
+import { resolveDeprecatedName } from '../output/deprecation-warnings.ts';
 import { print } from '../output/print.ts';
 import { ownImagesOf, runsOwn } from '../plan/choose-kernels.ts';
 import type { Report } from '../report/report-types.ts';
@@ -20,7 +21,7 @@ export interface BisectOptions extends LabOptions {
   readonly check: string;
   readonly good: string;
   readonly bad: string;
-  readonly in?: string;
+  readonly repo?: string;
   /** Whether a merge stands for the commits that it brought. */
   readonly firstParent?: boolean;
   readonly timeout: number;
@@ -49,10 +50,11 @@ const UP = 'up';
  * `lab bisect`: finds the commit with which a check begins to fail, by `git bisect`: each commit that git chooses is built by
  * the user's command, and judged by the lab. Returns 3 if the commit is not found.
  */
-export async function bisect(argument: string, command: readonly string[], options: BisectOptions): Promise<number> {
+export async function bisect(argument: string, command: readonly string[], flags: BisectOptions): Promise<number> {
+  const options = { ...flags, check: resolveDeprecatedName('checkId', flags.check) };
   const lab = upTo(loadLab(argument, options), options.check); // its mistakes come first
   if (!runsOwn(lab)) throw new Failure('nothing-bisected', { lab: lab.name });
-  const repository = new Repository(resolve(options.in ?? '.'));
+  const repository = new Repository(resolve(options.repo ?? '.'));
   const trial = { argument, command, folder: repository.folder, options };
   return withSession({ quiet: true }, async (session) => {
     const images = new Set<string>();
@@ -156,7 +158,7 @@ async function judge(
 
 /** Returns what a report says of a commit: a check counts wherever it is reported, and one that was not judged says nothing. */
 export function judgedBy(
-  { results, error, ending }: Pick<Report, 'results' | 'error' | 'ending'>,
+  { results, error, errorKind: ending }: Pick<Report, 'results' | 'error' | 'errorKind'>,
   check: string,
 ): Judged {
   const because = visibleLine((error ?? '').split('\n')[0] ?? '');
@@ -166,9 +168,9 @@ export function judgedBy(
   }
   const own = results.filter((r) => r.id === check);
   const failed = own.find((r) => r.verdict === 'failed');
-  if (failed) return { verdict: 'bad', why: `${failed.subject}: ${visibleLine(failed.seen)}` };
+  if (failed) return { verdict: 'bad', why: `${failed.subject}: ${visibleLine(failed.actual)}` };
   const open = own.find((r) => r.verdict !== 'passed');
-  if (open) return { verdict: 'skip', why: `${check} is ${open.verdict}: ${visibleLine(open.seen)}` };
+  if (open) return { verdict: 'skip', why: `${check} is ${open.verdict}: ${visibleLine(open.actual)}` };
   if (own.length > 0) return { verdict: 'good', why: `${check} passed` };
   return { verdict: 'skip', why: `the lab did not come to ${check}${because === '' ? '' : `: ${because}`}` };
 }

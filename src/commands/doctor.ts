@@ -29,10 +29,10 @@ export async function doctorOf(argument: string, options: LabOptions & { json?: 
     const refused = await refusalOf(engine);
     if (refused) throw refused;
     const chosen = await explainKernels(engine, lab, (image) => ensure([image]));
-    return [...chosen].map(([node, { kernel, why }]) => ({ node, kernel, why }));
+    return [...chosen].map(([node, { kernel, why }]) => ({ node, kernel, reason: why }));
   });
   if (options.json) printJson(rows);
-  else print(table([['NODE', 'KERNEL', 'WHY'], ...rows.map((r) => [r.node, r.kernel, r.why])]));
+  else print(table([['NODE', 'KERNEL', 'WHY'], ...rows.map((r) => [r.node, r.kernel, r.reason])]));
   return EXIT.ok;
 }
 
@@ -40,7 +40,7 @@ export async function doctorOf(argument: string, options: LabOptions & { json?: 
  * `lab doctor`: reports what this machine and its engine can do, and the reasons for what they cannot. Returns 3 if no
  * lab can run here, and throws the engine's refusal after the rest if it lets nobody run containers.
  */
-export async function doctor(options: { json?: boolean; again?: boolean; dpvs?: string }): Promise<number> {
+export async function doctor(options: { json?: boolean; refresh?: boolean; dpvs?: string }): Promise<number> {
   useBuild(options);
   const found = await withSession({ quiet: true }, async ({ engine }) => {
     const info = await engine.info();
@@ -57,7 +57,7 @@ export async function doctor(options: { json?: boolean; again?: boolean; dpvs?: 
         ...(missing !== undefined
           ? { usable: false, version: '', why: missing }
           : (await engine.hasImage(imageTag(imageWith(name, driver))))
-            ? await probeKernel(engine, name, driver, { again: options.again ?? false })
+            ? await probeKernel(engine, name, driver, { again: options.refresh ?? false })
             : { usable: false, version: '', why: 'not probed: its image is not built (`lab images build --all`)' }),
       });
     }
@@ -68,7 +68,7 @@ export async function doctor(options: { json?: boolean; again?: boolean; dpvs?: 
       images,
       umlPackage: (await engine.image(imageTag(NODE)))?.labels[LABEL.uml],
       kernels: choices,
-      brought: Object.values(drivers).flatMap((d) =>
+      builds: Object.values(drivers).flatMap((d) =>
         d.broughtFrom ? [{ driver: d.name, from: d.broughtFrom(), missing: d.missing() }] : [],
       ),
       auto: choices.find((k) => k.usable && k.driver === STANDARD_DRIVER)?.name,
@@ -82,7 +82,7 @@ export async function doctor(options: { json?: boolean; again?: boolean; dpvs?: 
     const { engine } = found;
     /** Whether the kernel decides: without a build of its driver, the build's line has the reason. */
     const isOpen = (k: { driver: string }) =>
-      !found.brought.some((b) => b.driver === k.driver && b.missing !== undefined);
+      !found.builds.some((b) => b.driver === k.driver && b.missing !== undefined);
     print(
       table([
         ['engine', `${engine.name} ${engine.version}, API ${engine.apiVersion}, at ${engine.address}`],
@@ -96,7 +96,7 @@ export async function doctor(options: { json?: boolean; again?: boolean; dpvs?: 
             `kernel ${k.name}${k.driver === STANDARD_DRIVER ? '' : ` with ${k.driver}`}`,
             `${k.usable ? 'usable' : 'not usable'}${k.version && k.usable ? ` (${k.version})` : ''}: ${k.why}`,
           ]),
-        ...found.brought.map((b) => [`build of ${b.driver}`, b.missing === undefined ? b.from : `none: ${b.missing}`]),
+        ...found.builds.map((b) => [`build of ${b.driver}`, b.missing === undefined ? b.from : `none: ${b.missing}`]),
         [
           'User-Mode Linux',
           found.umlPackage === undefined ? 'not known: the image is missing' : `package ${found.umlPackage}`,

@@ -11,6 +11,7 @@ import { filesToSend } from '../fleet/evidence.ts';
 import { copyName, isOrphan, type Job, jobOf, parseJob, type Task, tasksOf } from '../fleet/job.ts';
 import { lineWriter, type Message, packFile } from '../fleet/lines.ts';
 import { loadLab, useBuild } from '../library/load-lab.ts';
+import { resolveDeprecatedName } from '../output/deprecation-warnings.ts';
 import { print } from '../output/print.ts';
 import { CannotRun, imagesBefore } from '../plan/choose-kernels.ts';
 import { takeDown } from '../plan/lifecycle.ts';
@@ -20,18 +21,19 @@ import { type Session, withSession } from './session.ts';
 import { chosen } from './test-how.ts';
 
 /** What a process of a job can do. */
-const WORKS: readonly string[] = ['run', 'look', 'sweep'];
+const WORKS: readonly string[] = ['run', 'preflight', 'cleanup'];
 
 type Say = (message: Message) => void;
 
 /** `lab task`: does one task of a job, and prints what comes of it. */
-export async function task(work = 'run'): Promise<number> {
+export async function task(action = 'run'): Promise<number> {
+  const work = resolveDeprecatedName('taskAction', action);
   if (!WORKS.includes(work)) throw new Failure('no-such-work', { given: work, works: WORKS });
   const job = readJob();
   const folder = mkdtempSync(join(tmpdir(), 'lvslab-task-'));
   try {
     useRegistry(job, folder);
-    if (work !== 'run') return await beside(job, work === 'look');
+    if (work !== 'run') return await beside(job, work === 'preflight');
     const captures = placeIn(process.env, machine());
     let code: number = EXIT.ok;
     for (const index of tasksOf(process.env, job.tasks.length))
@@ -115,7 +117,7 @@ interface One {
 /** Tests a lab under a name of its own; tells and returns everything under the lab’s own name. */
 async function testOne({ engine, signal }: Session, job: Job, one: One, say: Say): Promise<Tested> {
   const { argument, name: own, cell, ...options } = one.wanted;
-  const { timeout, again = 0, bail = false, grep } = job.how;
+  const { timeout, retries = 0, bail = false, grep } = job.how;
   useBuild(options);
   const emit = (event: Event) =>
     say({
@@ -131,7 +133,7 @@ async function testOne({ engine, signal }: Session, job: Job, one: One, say: Say
   );
   await ensureImages(engine, imagesBefore(lab), note);
   const run = { lab, runs, argument, report: one.report, keep: false, bail, bootDeadline: timeout };
-  const tested = await testUntilJudged(engine, run, again, emit, signal);
+  const tested = await testUntilJudged(engine, run, retries, emit, signal);
   return { ...tested, report: { ...tested.report, lab: own, ...(cell === undefined ? {} : { cell }) } };
 }
 

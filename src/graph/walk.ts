@@ -23,9 +23,9 @@ export function walksOf(lab: Lab, service: Service): readonly Walk[] {
       shapes.set(shape, [...(shapes.get(shape) ?? []), way]);
     }
     return [...shapes.values()].map(([first, ...rest]) => ({
-      head: first?.head ?? '',
+      title: first?.title ?? '',
       legs: first?.legs ?? [],
-      alike: rest.map(({ real }) => `${realName(real)} (${real.address})`),
+      similarNodes: rest.map(({ real }) => `${realName(real)} (${real.address})`),
     }));
   });
 }
@@ -40,7 +40,7 @@ export function snatWalk(lab: Lab, rule: SnatRule): Walk {
   const promised = promisesOf(lab, { kind: 'snat', rule: rule.name });
   const of = (...ids: readonly string[]) => promised.filter((p) => ids.includes(p.id));
   const [inside, outside, director] = [rule.inside, rule.outside, rule.director].map((name) => nodeOf(lab, name));
-  if (!inside || !outside || !director) return { head: rule.name, legs: [], alike: [] };
+  if (!inside || !outside || !director) return { title: rule.name, legs: [], similarNodes: [] };
   const from = within(inside, rule.from);
   const to = addressesOf(outside).find((a) => familyOf(a) === familyOf(rule.to)) ?? '';
   const standing = { active: director, vip: undefined };
@@ -48,15 +48,15 @@ export function snatWalk(lab: Lab, rule: SnatRule): Walk {
   const leg = (name: string, does: string, way: Way, ids: readonly string[]): Leg => ({
     ...strip(way),
     name,
-    way: name === 'reply' || name === 'answer' ? 'back' : 'there',
-    does,
-    proved: of(...ids),
+    direction: name === 'reply' || name === 'answer' ? 'back' : 'there',
+    action: does,
+    checks: of(...ids),
   });
   const out = follow(lab, standing, inside, to, { src: from, dst: to });
   const back = follow(lab, standing, outside, rule.to, { src: to, dst: rule.to });
   return {
-    head: `${rule.name}: ${rule.protocols.join(', ')} from ${rule.from}, snat`,
-    alike: [],
+    title: `${rule.name}: ${rule.protocols.join(', ')} from ${rule.from}, snat`,
+    similarNodes: [],
     legs: [
       leg(
         'request',

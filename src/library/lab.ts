@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import { constants } from 'node:os';
 import { firstAnswers } from '../checks/answer.ts';
+import { describeAliasConflict } from '../deprecations.ts';
 import { drivers } from '../drivers/index.ts';
 import { dockerEngine } from '../engine/docker.ts';
 import type { Engine } from '../engine/engine.ts';
@@ -14,6 +15,7 @@ import { startLab } from '../faults/start.ts';
 import { injectToStay } from '../faults/stay.ts';
 import { withContainers } from '../lab/containers.ts';
 import type { Lab as LabModel } from '../model/lab.ts';
+import { warnDeprecated } from '../output/deprecation-warnings.ts';
 import { upCommand } from '../plan/broken.ts';
 import { Hand } from '../plan/hand.ts';
 import type { RunningLab } from '../plan/lab-state.ts';
@@ -28,12 +30,12 @@ import { Channel } from './channel.ts';
 import { loadLab, useBuild } from './load-lab.ts';
 import { mustBeMeasurable, stepOf } from './measurement.ts';
 import {
-  type Asked,
   type Capture,
   type CaptureOptions,
+  type ExecResult,
   labOptions,
-  type Outages,
-  type Ran,
+  type OutageOptions,
+  type OutageResult,
   type TestOptions,
   type UpOptions,
 } from './options.ts';
@@ -106,7 +108,7 @@ export class Lab implements AsyncDisposable {
   }
 
   /** Runs a command in a node, in the kernel that has its network. A command that fails is a result, not an error. */
-  async exec(node: string, ...command: readonly string[]): Promise<Ran> {
+  async exec(node: string, ...command: readonly string[]): Promise<ExecResult> {
     if (command.length === 0) throw new Failure('no-command', { node });
     const hand = await this.#hand();
     const { running } = await mustHaveNode(hand.running, node);
@@ -125,7 +127,7 @@ export class Lab implements AsyncDisposable {
     const hand = await this.#hand();
     const wanted = faultIn(hand.lab, fault);
     const at = await injectToStay(hand, wanted);
-    this.#events.send({ type: 'fault', lab: this.name, text: faults[wanted.kind].words(wanted)[0], at });
+    this.#events.send({ type: 'fault', lab: this.name, text: faults[wanted.kind].words(wanted)[0], timeUs: at });
     return new Date(at / 1000);
   }
 
@@ -136,20 +138,25 @@ export class Lab implements AsyncDisposable {
     const wanted = fault === undefined ? undefined : faultIn(hand.lab, fault);
     await healAll(hand, wanted, this.#start, ({ text, at }) => {
       done.push(text);
-      if (at !== undefined) this.#events.send({ type: 'fault', lab: this.name, text, at, over: true });
+      if (at !== undefined) this.#events.send({ type: 'fault', lab: this.name, text, timeUs: at, healed: true });
     });
     return done;
   }
 
   /** Injects a fault and heals it, several times, and returns what clients noticed. */
-  async outage(asked: Asked): Promise<Outages> {
+  async outage(asked: OutageOptions): Promise<OutageResult> {
     const measuring = { runs: 1, flows: 1, ...asked };
     mustBeMeasurable(measuring);
     const { lab } = await this.#running();
     const step = stepOf(lab, measuring);
     const report = await this.#tested({ ...lab, scenario: [step] }, asked);
-    const { measured, budget, error } = outagesIn(report.results);
-    return { report, budget, error, figures: Object.fromEntries(measured.map((m) => [m.name, m.distribution])) };
+    const { measured, budgetMs: budget, uncertaintyMs: error } = outagesIn(report.results);
+    return {
+      report,
+      budgetMs: budget,
+      uncertaintyMs: error,
+      metrics: Object.fromEntries(measured.map((m) => [m.name, m.distribution])),
+    };
   }
 
   /**
@@ -213,7 +220,7 @@ export class Lab implements AsyncDisposable {
 }
 
 /** Options that are no matter of the lab, but of this object. */
-type Own = Pick<UpOptions, 'signal' | 'start' | 'onEvent'>;
+type Own = Pick<UpOptions, 'signal' | 'startTimeoutMs' | 'start' | 'onEvent'>;
 
 /** What a lab works with. */
 interface Parts {
@@ -236,11 +243,15 @@ function interruptible(): { readonly signal: AbortSignal; readonly abort: () => 
   return { signal: controller.signal, abort: () => controller.abort(new Failure('interrupted', {})) };
 }
 
-async function open({ signal, start, onEvent }: Own): Promise<Parts> {
+async function open({ signal, startTimeoutMs, start, onEvent }: Own): Promise<Parts> {
+  if (start !== undefined) {
+    if (startTimeoutMs !== undefined) throw new TypeError(describeAliasConflict('start', 'startTimeoutMs'));
+    warnDeprecated('start', 'startTimeoutMs');
+  }
   const engine = dockerEngine();
   const { signal: own, abort } = interruptible();
   if (signal?.aborted) abort();
   signal?.addEventListener('abort', abort, { once: true });
   for (const driver of Object.values(drivers)) await driver.look?.(engine);
-  return { engine, events: new Channel(onEvent), signal: own, start: start ?? START_MS };
+  return { engine, events: new Channel(onEvent), signal: own, start: startTimeoutMs ?? start ?? START_MS };
 }

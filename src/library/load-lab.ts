@@ -1,5 +1,5 @@
 import { resolve } from 'node:path';
-import { adviceOn } from '../advice/advise.ts';
+import { adviceOn, findDeprecations } from '../advice/advise.ts';
 import { counted } from '../counted.ts';
 import { hugeMbOf } from '../drivers/index.ts';
 import { Failure } from '../failure.ts';
@@ -11,6 +11,7 @@ import { needsKernel } from '../layout/kernel-needs.ts';
 import type { Lab } from '../model/lab.ts';
 import type { DriverName, KernelChoice, Ports } from '../model/words.ts';
 import { adviceBrief } from '../output/advice.ts';
+import { warnDeprecatedInFile } from '../output/deprecation-warnings.ts';
 import { complain } from '../output/print.ts';
 
 /** Overrides of a lab from the command line. */
@@ -66,6 +67,7 @@ export function loadLab(argument: string, options: LabOptions = {}, { advises = 
       mistakes: result.error.map(formatDiagnostic).join('\n'),
       summary: `${counted(result.error.length, 'mistake')} in ${file}`,
     });
+  warnDeprecatedInFile(advises ? findDeprecations(result.value) : result.value.source.deprecations);
   const brief = advises ? adviceBrief(argument, adviceOn(result.value)) : '';
   if (brief !== '') complain(brief);
   const lab = { ...result.value.lab, ...(labNames().includes(argument) ? {} : { from: resolve(argument) }) };

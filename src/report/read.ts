@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import * as z from 'zod';
+import { upgradeReport } from '../deprecations.ts';
 import { countResults } from '../events.ts';
 import { Failure } from '../failure.ts';
 import type { Report } from './report-types.ts';
@@ -16,12 +17,14 @@ const result = z.looseObject({
   subject: z.string(),
   step: z.string(),
   verdict,
-  promised: z.string().default(''),
-  seen: z.string(),
+  expected: z.string().default(''),
+  actual: z.string(),
   evidence: z.array(z.string()).default([]),
   ms: z.number().default(0),
-  figures: z.record(z.string(), z.number()).optional(),
-  frames: z.array(z.object({ segment: z.string(), at: z.number(), wrong: z.literal(true).optional() })).optional(),
+  metrics: z.record(z.string(), z.number()).optional(),
+  frames: z
+    .array(z.object({ segment: z.string(), timeUs: z.number(), unexpected: z.literal(true).optional() }))
+    .optional(),
 });
 /** What a report has at least, of whatever version. */
 export const REPORT = z.looseObject({
@@ -32,7 +35,7 @@ export const REPORT = z.looseObject({
   ms: z.number().default(0),
   interrupted: z.boolean().default(false),
   error: z.string().optional(),
-  ending: z.enum(['failed', 'usage', 'environment', 'interrupted']).optional(),
+  errorKind: z.enum(['failed', 'usage', 'environment', 'interrupted']).optional(),
   engine: z.looseObject({
     version: z.string(),
     apiVersion: z.string().default(''),
@@ -56,11 +59,11 @@ export const REPORT = z.looseObject({
     .object({
       runs: z.array(z.enum(['passed', 'failed', 'inconclusive', 'error'])),
       flaky: z.boolean(),
-      unsteady: z.array(z.object({ check: z.string(), step: z.string(), verdicts: z.array(verdict.nullable()) })),
+      unstableChecks: z.array(z.object({ check: z.string(), step: z.string(), verdicts: z.array(verdict.nullable()) })),
     })
     .optional(),
-  earlier: z.array(z.string()).default([]),
-  left: z.array(z.string()).default([]),
+  retryReasons: z.array(z.string()).default([]),
+  cleanupFailures: z.array(z.string()).default([]),
 });
 /** What the results say counts, whatever else the file says. */
 const whole = REPORT.transform((one) => ({ ...one, file: one.file ?? one.lab, counts: countResults(one.results) }));
@@ -100,7 +103,7 @@ export function reportsIn(path: string): readonly Report[] {
   } catch {
     throw new Failure('no-report', { path, why: 'it is no JSON' });
   }
-  const parsed = file.safeParse(value);
+  const parsed = file.safeParse(Array.isArray(value) ? value.map(upgradeReport) : upgradeReport(value));
   // A report has no undefined keys: JSON has none. Keys beside these are as the writer of the report left them.
   if (parsed.success) return parsed.data as readonly unknown[] as readonly Report[];
   throw new Failure('no-report', { path, why: 'it is not what `lab test --json` or `--report` writes' });

@@ -13,7 +13,7 @@ export interface Report {
   /** Why the run ended early, if it was not interrupted. */
   readonly error?: string;
   /** With `error`: whether the lab failed (its nodes did not come up), or the machine could not run it. */
-  readonly ending?: Ending;
+  readonly errorKind?: Ending;
   readonly engine: {
     readonly version: string;
     readonly apiVersion: string;
@@ -32,7 +32,7 @@ export interface Report {
   readonly counts: Counts;
   readonly results: readonly CheckResult[];
   /** What earlier runs could not judge because nodes were stalled, one text per run (`lab test --again`). */
-  readonly earlier: readonly string[];
+  readonly retryReasons: readonly string[];
   /** The combination of a matrix with which the lab was tested, in words (`lab test --matrix`). */
   readonly cell?: string;
   /** The number of the run, from 1, if the lab is tested several times (`lab test --repeat`). */
@@ -40,7 +40,7 @@ export interface Report {
   /** What became of the lab in this run and those before it, if it is tested several times. */
   readonly history?: History;
   /** Changes in a lab that stays which the run could not undo, each with the reason: `lab heal` undoes them. */
-  readonly left: readonly string[];
+  readonly cleanupFailures: readonly string[];
 }
 
 /** How one run of a lab ended: the worst of its checks, or `error` if it ended early. */
@@ -61,5 +61,5 @@ export interface History {
   readonly runs: readonly RunVerdict[];
   /** Whether the lab passed in one run and failed in another. */
   readonly flaky: boolean;
-  readonly unsteady: readonly Unsteady[];
+  readonly unstableChecks: readonly Unsteady[];
 }

@@ -6,12 +6,12 @@ import type { Report } from './report-types.ts';
 function testcase(lab: string, r: CheckResult, runs: readonly (Verdict | null)[]): Element {
   const passed = runs.filter((v) => v === 'passed').length;
   const flaky = passed > 0 ? `flaky, passed in ${passed} of ${runs.length} runs: ` : '';
-  const details = `promised: ${r.promised}\nseen: ${r.seen}`;
+  const details = `promised: ${r.expected}\nseen: ${r.actual}`;
   const outcome = {
     passed: [],
-    failed: [element('failure', { message: `${flaky}${r.seen}` }, details)],
-    inconclusive: [element('error', { message: `inconclusive: ${r.seen}` }, details)],
-    skipped: [element('skipped', { message: r.seen })],
+    failed: [element('failure', { message: `${flaky}${r.actual}` }, details)],
+    inconclusive: [element('error', { message: `inconclusive: ${r.actual}` }, details)],
+    skipped: [element('skipped', { message: r.actual })],
   }[r.verdict];
   const evidence =
     r.evidence.length > 0 ? [element('system-out', {}, r.evidence.map((e) => `evidence: ${e}`).join('\n'))] : [];

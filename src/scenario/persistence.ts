@@ -27,7 +27,7 @@ const ASKS = 10;
  */
 function promises(lab: Lab, service: Service) {
   const { time, mask } = found(service.persistence, `persistence of ${service.name}`);
-  const promise = (id: string, promised: string): Promised => ({ id, subject: service.name, promised });
+  const promise = (id: string, promised: string): Promised => ({ id, subject: service.name, expected: promised });
   const client = clientOf(lab, service);
   const own = askingAddress(client, service) ?? '';
   const group = parseSubnet(`${own}/${mask}`);
@@ -37,7 +37,7 @@ function promises(lab: Lab, service: Service) {
   });
   return {
     time,
-    sticks: promise('persistence.sticks', `${ASKS} connections of one client go to the same real server`),
+    sticks: promise('persistence.sticky', `${ASKS} connections of one client go to the same real server`),
     shared:
       other === undefined
         ? undefined
@@ -48,7 +48,10 @@ function promises(lab: Lab, service: Service) {
               `${other} shares ${mask} leading bits with ${own}, and so its real server`,
             ),
           },
-    moves: promise('persistence.moves', 'the next connection is scheduled again, and goes to another real server'),
+    moves: promise(
+      'persistence.rescheduled',
+      'the next connection is scheduled again, and goes to another real server',
+    ),
   };
 }
 
@@ -162,7 +165,7 @@ function expiryCheck(lab: Lab, service: Service, asked: number): CheckSpec {
         ok: !stands && !early,
         final: early,
         seen: `${stands ? 'still there' : 'gone'} after ${formatMs(after)}`,
-        ...(stands ? {} : { figures: { expired: after } }),
+        ...(stands ? {} : { figures: { expiryMs: after } }),
       };
     },
   };

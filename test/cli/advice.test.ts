@@ -33,7 +33,7 @@ describe('advice', () => {
     const { code, stdout } = await lab(['validate', './lab.yaml'], NO_ENGINE);
     expect(code).toBe(0);
     expect(stdout).toContain(`${FOUND} stays it\n        priorities: { lb1: 90, lb2: 90 }\n`);
-    expect(stdout).toContain('`advice: { equal-priorities: "the reason" }` in the lab file turns it off');
+    expect(stdout).toContain('`lint_ignore: { equal-priorities: "the reason" }` in the lab file turns it off');
   });
 
   it('is in the JSON of validate', async () => {
@@ -41,14 +41,14 @@ describe('advice', () => {
     expect(JSON.parse(stdout)).toMatchObject([
       {
         ok: true,
-        mistakes: [],
-        advice: [
+        errors: [],
+        warnings: [
           {
             id: 'equal-priorities',
             file: 'lab.yaml',
             place: { line: 14, column: 24, length: 2 },
-            why: expect.stringContaining('RFC 5798'),
-            off: 'advice: { equal-priorities: "the reason" }',
+            reason: expect.stringContaining('RFC 5798'),
+            suppression: 'lint_ignore: { equal-priorities: "the reason" }',
           },
         ],
       },
@@ -79,6 +79,8 @@ virtual_server 10.0.0.100 80 {
     writeFileSync(join(folder, 'b.conf'), conf('priority 90\n  advert_int 3'));
     const { code, stdout } = await lab(['import', 'a.conf', 'b.conf', '--dir', 'made'], NO_ENGINE);
     expect(code).toBe(0);
-    expect(stdout).toContain('made/lb2/keepalived.conf:5:3 advice advert-differs: lb2 sends adverts of V every 3.00 s');
+    expect(stdout).toContain(
+      'made/lb2/keepalived.conf:5:3 advice advert-interval-mismatch: lb2 sends adverts of V every 3.00 s',
+    );
   });
 });

@@ -39,7 +39,7 @@ const CONTROLS: readonly Control[] = [
     broken: 'the VIP is on the LAN port',
     by: 'dpip addr del 10.0.0.100/32 dev dpdk0 && dpip addr add 10.0.0.100/32 dev dpdk1',
     mended: 'dpip addr del 10.0.0.100/32 dev dpdk1 && dpip addr add 10.0.0.100/32 dev dpdk0',
-    caughtBy: 'nodes.stand',
+    caughtBy: 'nodes.config',
     seen: /dpdk0 lacks 10\.0\.0\.100\/32/,
   },
   {
@@ -67,7 +67,7 @@ const CONTROLS: readonly Control[] = [
     broken: 'DPVS has no route to the real servers',
     by: 'dpip route del 192.168.100.0/24 dev dpdk1',
     mended: 'dpip route add 192.168.100.0/24 dev dpdk1',
-    caughtBy: 'service.answers',
+    caughtBy: 'service.responds',
     seen: /0 answered/,
   },
   {
@@ -123,21 +123,21 @@ const CONTROLS: readonly Control[] = [
     broken: 'a list denies the client',
     by: `ipvsadm -U ${SERVICE} -k 10.0.0.48`,
     mended: `ipvsadm -V ${SERVICE} -k 10.0.0.48`,
-    caughtBy: 'service.answers',
+    caughtBy: 'service.responds',
     seen: /0 answered/,
   },
   {
     broken: 'DPVS holds the address of a real server, too',
     by: 'dpip addr add 192.168.100.2/32 dev dpdk1',
     mended: 'dpip addr del 192.168.100.2/32 dev dpdk1',
-    caughtBy: 'nodes.stand',
+    caughtBy: 'nodes.config',
     seen: /dpdk1 has 192\.168\.100\.2\/32, which is not its own/,
   },
   {
     broken: 'the kernel answers for the VIP, too',
     by: 'ip addr add 10.0.0.100/16 dev eth0 && ip link set eth0 arp on',
     mended: 'ip link set eth0 arp off && ip addr del 10.0.0.100/16 dev eth0',
-    caughtBy: 'wire.errors',
+    caughtBy: 'traffic.errors',
     seen: /reset from lb/,
   },
 ];
@@ -157,7 +157,7 @@ describe.skipIf(missing !== undefined)('a director with DPVS that is broken', ()
     await labOk(['exec', NAME, 'lb', '--', 'sh', '-ec', mended]);
     const { results } = JSON.parse(stdout) as Report;
     const found = results.find((r) => r.id === caughtBy && r.verdict === 'failed');
-    expect(found?.seen ?? '', stdout).toMatch(seen);
+    expect(found?.actual ?? '', stdout).toMatch(seen);
   });
 
   it('offloads are on at rs1 and on the wire to the director: long answers stall', async () => {
@@ -175,8 +175,8 @@ describe.skipIf(missing !== undefined)('a director with DPVS that is broken', ()
     await offloads('off');
     const { results } = JSON.parse(stdout) as Report;
     // Answers of a hundred bytes are whole segments: the contract of small requests holds.
-    expect(results.find((r) => r.id === 'service.answers')?.verdict, stdout).toBe('passed');
-    expect(results.find((r) => r.id === 'run')?.seen ?? '', stdout).toMatch(/^exit code 124/);
+    expect(results.find((r) => r.id === 'service.responds')?.verdict, stdout).toBe('passed');
+    expect(results.find((r) => r.id === 'run')?.actual ?? '', stdout).toMatch(/^exit code 124/);
   });
 
   it('the LIP has no free port: fnat.ports', async () => {
@@ -190,13 +190,13 @@ describe.skipIf(missing !== undefined)('a director with DPVS that is broken', ()
     for (const command of ['stop', 'start']) await labOk(['exec', NAME, 'lb', '--', 'svc', command, 'dpvs']);
     await addresses('del');
     const { results } = JSON.parse(stdout) as Report;
-    expect(results.find((r) => r.id === 'fnat.ports' && r.verdict === 'failed')?.seen ?? '', stdout).toMatch(
+    expect(results.find((r) => r.id === 'fnat.ports' && r.verdict === 'failed')?.actual ?? '', stdout).toMatch(
       /lb: [1-9]\d* connections found no free port/,
     );
   });
 
   it('passes again when it is mended', async () => {
-    await labOk(['test', NAME, '--again', '2', '--report', mkdtempSync(join(folder, 'c-'))]);
+    await labOk(['test', NAME, '--retries', '2', '--report', mkdtempSync(join(folder, 'c-'))]);
   });
 });
 
@@ -209,7 +209,7 @@ describe.skipIf(missing !== undefined)('a director with DPVS whose keepalived do
     const { stdout } = await lab(['test', KEPT, '--json', '--report', mkdtempSync(join(folder, 'c-'))]);
     await labOk(['down', KEPT]);
     const { results } = JSON.parse(stdout) as Report;
-    expect(results.find((r) => r.id === 'vip.arp' && r.verdict === 'failed')?.seen ?? '', stdout).toMatch(
+    expect(results.find((r) => r.id === 'vip.arp' && r.verdict === 'failed')?.actual ?? '', stdout).toMatch(
       /^no node answered/,
     );
   });
@@ -267,6 +267,9 @@ function twoArm() {
       },
     },
     vrrp: {},
-    scenario: [{ contract: 'web' }, { run: { on: 'client', do: DOWNLOADS, title: 'five times 60,000 bytes arrive' } }],
+    scenario: [
+      { contract: 'web' },
+      { run: { on: 'client', command: DOWNLOADS, title: 'five times 60,000 bytes arrive' } },
+    ],
   };
 }

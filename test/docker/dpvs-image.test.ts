@@ -83,7 +83,7 @@ describe.skipIf(missing !== undefined)(`a build of DPVS in an image (${missing ?
     const doctor = async () => JSON.parse((await labOk(['doctor', '--json', '--dpvs', image])).stdout) as Doctor;
     const { Id: id } = await docker.getImage(image).inspect();
     await labOk(['images', 'build'], { env: { LAB_DPVS: image } });
-    const { brought, kernels } = await doctor();
+    const { builds: brought, kernels } = await doctor();
     expect(brought).toEqual([
       { driver: 'dpvs', from: expect.stringContaining(`image ${image} of the engine (${id.slice(0, 19)}`) },
     ]);
@@ -95,7 +95,7 @@ describe.skipIf(missing !== undefined)(`a build of DPVS in an image (${missing ?
     await labOk(['up', 'fnat-two-arm', ...args]);
     const libraries = await labOk(['exec', NAME, 'lb', '--', 'ldd', '/opt/dpvs/bin/dpvs']);
     expect(libraries.stdout).toContain('/opt/dpvs/lib/libjanssoq.so.4');
-    await labOk(['test', NAME, '--again', '2']);
+    await labOk(['test', NAME, '--retries', '2']);
     await labOk(['down', NAME]);
   });
 
@@ -121,6 +121,6 @@ describe.skipIf(missing !== undefined)(`a build of DPVS in an image (${missing ?
 });
 
 interface Doctor {
-  readonly brought: readonly { driver: string; from: string }[];
+  readonly builds: readonly { driver: string; from: string }[];
   readonly kernels: readonly { driver: string; usable: boolean }[];
 }

@@ -53,7 +53,7 @@ const CONTROLS: readonly Control[] = [
     broken: 'its address has no ports to give (sapool)',
     by: 'dpip addr del 123.1.2.3/24 dev dpdk0 && dpip addr add 123.1.2.3/24 dev dpdk0',
     mended: 'dpip addr del 123.1.2.3/24 dev dpdk0 && dpip addr add 123.1.2.3/24 dev dpdk0 sapool',
-    caughtBy: 'nodes.stand',
+    caughtBy: 'nodes.config',
     seen: /123\.1\.2\.3\/24 on dpdk0 has no ports to give/,
   },
   {
@@ -90,10 +90,10 @@ describe.skipIf(missing !== undefined)(`SNAT by keepalived (${missing ?? 'a buil
     const { stdout } = await lab(['test', CHANGED, '--json', '--report', report()]);
     await labOk(['exec', CHANGED, 'lb', '--', 'sh', '-ec', mended]);
     const { results } = JSON.parse(stdout) as Report;
-    expect(results.find((r) => r.id === caughtBy && r.verdict === 'failed')?.seen ?? '', stdout).toMatch(seen);
+    expect(results.find((r) => r.id === caughtBy && r.verdict === 'failed')?.actual ?? '', stdout).toMatch(seen);
   });
 
   it('passes again when it is mended', async () => {
-    await labOk(['test', CHANGED, '--again', '2', '--report', report()]);
+    await labOk(['test', CHANGED, '--retries', '2', '--report', report()]);
   });
 });

@@ -52,7 +52,7 @@ const CONTROLS: readonly Control[] = [
   {
     lab: 'nat-keepalived',
     broken: 'the gateway of the real servers stays with the former master',
-    caughtBy: 'failover.return',
+    caughtBy: 'failover.replies',
     seen: /rs[12] was asked, and no reply came/,
     node: ['rs1', 'rs2'],
     routes: { default: '172.16.0.10' },
@@ -131,7 +131,7 @@ const CONTROLS: readonly Control[] = [
   {
     lab: 'vrrp-equal',
     broken: 'a director has more than the others, and takes the VIP back',
-    caughtBy: 'return.stays',
+    caughtBy: 'return.nopreempt',
     seen: /lb2 sent an advert/,
     node: 'lb2',
     conf: [/priority 100/, 'priority 110'],
@@ -173,9 +173,9 @@ const CONTROLS: readonly Control[] = [
     node: 'lb1',
     conf: [/track_script \{[^}]*\}/, ''],
     scenario: [
-      { check: { master: 'lb1', of: 'SCRIPT', within: '10s', for: '2s' } },
-      { run: { on: 'lb1', do: 'touch /tmp/down' } },
-      { check: { master: 'lb2', of: 'SCRIPT' } },
+      { check: { master: 'lb1', instance: 'SCRIPT', within: '10s', for: '2s' } },
+      { run: { on: 'lb1', command: 'touch /tmp/down' } },
+      { check: { master: 'lb2', instance: 'SCRIPT' } },
     ],
   },
   {
@@ -186,9 +186,9 @@ const CONTROLS: readonly Control[] = [
     node: 'lb1',
     conf: [/fall 2/, 'fall 60'],
     scenario: [
-      { check: { master: 'lb1', of: 'SCRIPT', within: '10s', for: '2s' } },
-      { run: { on: 'lb1', do: 'touch /tmp/down' } },
-      { check: { master: 'lb2', of: 'SCRIPT' } },
+      { check: { master: 'lb1', instance: 'SCRIPT', within: '10s', for: '2s' } },
+      { run: { on: 'lb1', command: 'touch /tmp/down' } },
+      { check: { master: 'lb2', instance: 'SCRIPT' } },
     ],
   },
   {
@@ -198,7 +198,7 @@ const CONTROLS: readonly Control[] = [
     seen: /CARD: lb1 in/,
     node: 'lb1',
     conf: [/track_interface \{[^}]*\}/, ''],
-    scenario: [{ fault: { inject: 'cut:lb1@side', service: 'card', during: [{ master: 'lb2', of: 'CARD' }] } }],
+    scenario: [{ fault: { inject: 'cut:lb1@side', service: 'card', during: [{ master: 'lb2', instance: 'CARD' }] } }],
   },
   {
     lab: 'nat-keepalived',
@@ -222,11 +222,11 @@ const CONTROLS: readonly Control[] = [
   {
     lab: 'fnat-keepalived-two-arm',
     broken: 'the backup has one service less',
-    caughtBy: 'expect.answers',
+    caughtBy: 'expect.responds',
     seen: /none of/,
     node: 'lb2',
     conf: [/virtual_server 10\.0\.96\.202 443 \{[\s\S]*/, ''],
-    scenario: [{ fault: { inject: 'kill:lb1', during: [{ answers: 'vip202-443' }] } }],
+    scenario: [{ fault: { inject: 'kill:lb1', during: [{ responds: 'vip202-443' }] } }],
   },
   {
     lab: 'tun-keepalived',
@@ -291,23 +291,23 @@ const CONTROLS: readonly Control[] = [
     node: 'lb',
     conf: [/quorum_down .*/, ''],
     scenario: [
-      { run: { on: 'lb', do: 'tail -n 1 /tmp/quorum', prints: '^up$', within: '10s' } },
-      { run: { on: 'rs1', do: 'svc stop nginx' } },
+      { run: { on: 'lb', command: 'tail -n 1 /tmp/quorum', matches: '^up$', within: '10s' } },
+      { run: { on: 'rs1', command: 'svc stop nginx' } },
       { check: { weight: 'none', real: 'rs1', service: 'quorate' } },
-      { run: { on: 'lb', do: 'tail -n 1 /tmp/quorum', prints: '^down$', within: '2s' } },
+      { run: { on: 'lb', command: 'tail -n 1 /tmp/quorum', matches: '^down$', within: '2s' } },
     ],
   },
   {
     lab: 'health-checks',
     broken: 'nobody is sorry',
-    caughtBy: 'expect.answers',
+    caughtBy: 'expect.responds',
     seen: /none of/,
     node: 'lb',
     conf: [/sorry_server .*/, ''],
     scenario: [
-      { run: { on: 'rs1', do: 'svc stop nginx' } },
-      { run: { on: 'rs2', do: 'svc stop nginx' } },
-      { check: { answers: 'quorate', by: 'sorry', within: '6s' } },
+      { run: { on: 'rs1', command: 'svc stop nginx' } },
+      { run: { on: 'rs2', command: 'svc stop nginx' } },
+      { check: { responds: 'quorate', by: 'sorry', within: '6s' } },
     ],
   },
   {
@@ -371,11 +371,11 @@ const CONTROLS: readonly Control[] = [
   {
     lab: 'vrrp',
     broken: 'clients are promised to stay at their real servers, and no sync daemon runs',
-    caughtBy: 'fault.sticks',
+    caughtBy: 'fault.sticky',
     seen: /^[1-9]\d* of 32 were sent to another real server/,
     node: 'lb1',
     conf: [/lvs_sync_daemon .*/, ''],
-    scenario: [{ fault: { inject: 'kill:lb1', service: 'sticky', sticks: true } }],
+    scenario: [{ fault: { inject: 'kill:lb1', service: 'sticky', sticky: true } }],
   },
   {
     lab: 'long-connections',
@@ -389,7 +389,7 @@ const CONTROLS: readonly Control[] = [
   {
     lab: 'long-connections',
     broken: 'a real server is promised to take no connection with it',
-    caughtBy: 'fault.effect',
+    caughtBy: 'fault.impact',
     seen: /of 8 held connections 4 survived, 4 broke/,
     scenario: [{ fault: { inject: 'kill:rs1', service: 'files', flows: 8, flow: 'survives' } }],
   },

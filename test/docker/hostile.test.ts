@@ -117,7 +117,7 @@ beforeAll(async () => {
       lab: 'hostile',
       segments: { lan: '10.0.0.0/24' },
       nodes: { ...nodes, etc: { kind: 'host', lan: '10.0.0.100', serve: ['80/tcp'] } },
-      scenario: [{ run: { on: 'link', do: 'true', title: 'it runs' } }],
+      scenario: [{ run: { on: 'link', command: 'true', title: 'it runs' } }],
     } as never,
     { ...Object.fromEntries(Object.entries(SCRIPTS).map(([name, text]) => [`${name}.sh`, `${text}\n`])), x: 'ours\n' },
   );
@@ -196,16 +196,16 @@ describe('a node that means ill', () => {
           rs: { kind: 'realserver', lan: '10.0.0.3' },
         },
         services: {
-          web: { vip: '10.0.0.9', port: 80, mode: 'dr', reals: { rs: 1 }, health: { tcp: '1s', every: '1s' } },
+          web: { vip: '10.0.0.9', port: 80, mode: 'dr', reals: { rs: 1 }, health: { tcp: '1s', interval: '1s' } },
         },
         scenario: [{ contract: 'web' }],
       } as never);
       await labOk(['up', path]);
       await labOk(['exec', 'liars', 'lb', '--', 'sh', '-euc', LIE]);
       const { code, stdout, stderr } = await soon(['test', 'liars', '--json', '--report', join(folder, 'report')]);
-      const { results } = JSON.parse(stdout) as { results: { id: string; verdict: string; seen: string }[] };
+      const { results } = JSON.parse(stdout) as { results: { id: string; verdict: string; actual: string }[] };
       const verdicts = new Map(results.map((r) => [r.id, r.verdict]));
-      expect([code, verdicts.get('table.servers'), verdicts.get('service.answers')]).toEqual([1, 'passed', 'failed']);
+      expect([code, verdicts.get('table.servers'), verdicts.get('service.responds')]).toEqual([1, 'passed', 'failed']);
       expect(stdout + stderr).not.toContain('\u001b');
     },
     2 * DEADLINE_MS,

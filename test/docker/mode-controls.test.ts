@@ -14,7 +14,7 @@ const CONTROLS: readonly Control[] = [
   {
     lab: 'fwmark',
     broken: 'no packet is marked',
-    caughtBy: 'table.entry',
+    caughtBy: 'table.match',
     seen: /no entry any on lb; its packets do not have mark 7: the setup script of lb must set it/,
     node: 'lb',
     setup: 'true',
@@ -23,7 +23,7 @@ const CONTROLS: readonly Control[] = [
   {
     lab: 'fwmark',
     broken: 'the mark is not persistent',
-    caughtBy: 'service.together',
+    caughtBy: 'service.affinity',
     seen: /rs1 ×2, rs2 ×2|rs2 ×2, rs1 ×2/,
     node: 'lb',
     conf: [/ *persistence_timeout 60\n/, ''],
@@ -46,7 +46,7 @@ const CONTROLS: readonly Control[] = [
     seen: /no such service \(the table has .*tcp 10\.20\.0\.100:8080/,
     node: 'lb',
     conf: [/virtual_server 10\.20\.0\.100 0/, 'virtual_server 10.20.0.100 8080'],
-    also: ['service.answers'],
+    also: ['service.responds'],
     scenario: [{ contract: 'all' }],
   },
   {
@@ -123,7 +123,7 @@ tc filter add dev eth0 ingress protocol ip flower ip_proto tcp dst_ip 10.140.31.
   {
     lab: 'nat-one-arm',
     broken: 'long packets of rs1 are lost',
-    caughtBy: 'service.whole',
+    caughtBy: 'service.integrity',
     seen: /^\d of 8 answers whole; 8 of 8 POSTs whole/,
     node: 'rs1',
     setup: `nft 'add table inet long; add chain inet long out { type filter hook output priority 0; }
@@ -132,7 +132,7 @@ add rule inet long out meta length > 1000 drop'`,
   {
     lab: 'nat-one-arm',
     broken: 'one packet in forty does not reach rs1',
-    caughtBy: 'service.whole',
+    caughtBy: 'service.integrity',
     seen: /packets of \d of 16 requests lost; then .*packets of \d of 16 requests lost/,
     node: 'rs1',
     setup: `nft 'add table inet long; add chain inet long in { type filter hook prerouting priority 0; }
@@ -201,12 +201,17 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'dr-host-route',
     broken: 'the document shows another real server',
-    caughtBy: 'expect.shows',
+    caughtBy: 'expect.output',
     seen: /missing: "TCP 10\.0\.0\.100:80 rr \| -> 10\.1\.1\.246:80 Route 1"; not in the document: "TCP 10\.0\.0\.100:80 rr \| -> 10\.1\.1\.245:80 Route 1"/,
     scenario: [
       {
         check: {
-          shows: { on: 'c2', do: 'ipvsadm -Ln', file: 'ipvsadm-Ln.txt', called: { '10.1.1.245:80': '10.1.1.246:80' } },
+          output: {
+            on: 'c2',
+            command: 'ipvsadm -Ln',
+            file: 'ipvsadm-Ln.txt',
+            rename: { '10.1.1.245:80': '10.1.1.246:80' },
+          },
         },
       },
     ],
@@ -214,11 +219,11 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'dr-host-route',
     broken: 'a real server has another weight than the document shows',
-    caughtBy: 'expect.shows',
+    caughtBy: 'expect.output',
     seen: /missing: .*10\.1\.1\.245:80 Route 1"; not in the document: .*10\.1\.1\.245:80 Route 5"/,
     node: 'c2',
     setup: 'sh /root/vs.sh start\nipvsadm -e -t 10.0.0.100:80 -r 10.1.1.245 -g -w 5',
-    scenario: [{ check: { shows: { on: 'c2', do: 'ipvsadm -Ln', file: 'ipvsadm-Ln.txt' } } }],
+    scenario: [{ check: { output: { on: 'c2', command: 'ipvsadm -Ln', file: 'ipvsadm-Ln.txt' } } }],
   },
   // DR
   {
@@ -264,7 +269,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'dr-localnode',
     broken: 'the backup balances what the master forwards',
-    caughtBy: 'dr.once',
+    caughtBy: 'dr.localnode',
     seen: /forwarded again: .* lb1 to lb2, then lb2 to lb1/,
     node: 'lb2',
     conf: [/ *notify ".*"\n/, ''],
@@ -461,16 +466,16 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'tun-keepalived',
     broken: 'the program of one of two servers of a persistent service is stopped',
-    caughtBy: 'service.reach',
+    caughtBy: 'service.servers',
     seen: /from 2 more client addresses: rs2 ×1 of 2|directly: nothing of 3/, // whom the client itself comes to is open
-    scenario: [{ run: { on: 'rs1', do: 'svc stop nginx' } }, { contract: 'web' }],
+    scenario: [{ run: { on: 'rs1', command: 'svc stop nginx' } }, { contract: 'web' }],
   },
   {
     lab: 'tun-keepalived',
     broken: 'the tunnel of one of two servers of a persistent service is down',
     caughtBy: 'tun.bypass',
     seen: /rs1 was asked and sent nothing/,
-    scenario: [{ run: { on: 'rs1', do: 'ip link set tunl0 down' } }, { contract: 'web' }],
+    scenario: [{ run: { on: 'rs1', command: 'ip link set tunl0 down' } }, { contract: 'web' }],
   },
   {
     lab: 'persistence',
@@ -485,7 +490,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'nat-one-arm',
     broken: 'the director sends redirects',
-    caughtBy: 'wire.errors',
+    caughtBy: 'traffic.errors',
     seen: /ICMP redirect from lb \(10\.140\.[\d.]+\) to /,
     node: 'lb',
     sysctls: { 'net.ipv4.conf.all.send_redirects': 1, 'net.ipv4.conf.eth0.send_redirects': 1 },
@@ -493,7 +498,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'dr-two-arm',
     broken: 'the way to the client ends at the gateway',
-    caughtBy: 'wire.errors',
+    caughtBy: 'traffic.errors',
     seen: /ICMP unreachable from gw/,
     node: 'gw',
     setup: 'ip route add unreachable 10.0.0.48',
@@ -501,9 +506,9 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'nat-one-arm',
     broken: 'nobody listens on rs1',
-    caughtBy: 'wire.errors',
+    caughtBy: 'traffic.errors',
     seen: /reset from rs1: 10\.140\.18\.33:80 to 192\.168\.0\.100/,
-    scenario: [{ run: { on: 'rs1', do: 'svc stop nginx' } }, { contract: 'web' }],
+    scenario: [{ run: { on: 'rs1', command: 'svc stop nginx' } }, { contract: 'web' }],
   },
   {
     lab: 'pmtu',
@@ -521,12 +526,12 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     seen: /exit code [12]/,
     node: 'rs1',
     setup: 'ip link set eth0 mtu 1500',
-    scenario: [{ run: { on: 'near', do: 'ping -M do -c 1 -W 1 -s 8972 10.20.0.2' } }],
+    scenario: [{ run: { on: 'near', command: 'ping -M do -c 1 -W 1 -s 8972 10.20.0.2' } }],
   },
   {
     lab: 'dr-one-arm',
     broken: 'packets to rs1 are lost now and then',
-    caughtBy: 'wire.twice',
+    caughtBy: 'traffic.retransmissions',
     seen: /192\.168\.100\.46:\d+ to 192\.168\.100\.254:80 retransmitted by client on lan/,
     node: 'rs1',
     setup:
@@ -536,7 +541,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'sctp',
     broken: 'a real server loses data',
-    caughtBy: 'wire.twice',
+    caughtBy: 'traffic.retransmissions',
     seen: /to 10\.20\.0\.102:3868 retransmitted by client/,
     node: 'rs3',
     setup: 'iptables -A INPUT -p sctp --chunk-types any DATA -m statistic --mode nth --every 5 --packet 2 -j DROP',
@@ -545,7 +550,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'snat',
     broken: 'the outside host lets no TCP in',
-    caughtBy: 'wire.errors',
+    caughtBy: 'traffic.errors',
     seen: /ICMP unreachable from www \(203\.0\.113\.80\) to 123\.1\.2\.3/,
     node: 'www',
     setup:
@@ -684,7 +689,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     caughtBy: 'table.services',
     seen: /lb has fwm 7, which the lab does not have/,
     scenario: [
-      { run: { on: 'lb', do: 'ipvsadm -Ln | grep Masq && ipvsadm -A -f 7 -s rr', within: '5s' } },
+      { run: { on: 'lb', command: 'ipvsadm -Ln | grep Masq && ipvsadm -A -f 7 -s rr', within: '5s' } },
       { contract: 'web' },
     ],
   },
@@ -705,27 +710,27 @@ ip link set dpdk0.100 up`,
   {
     lab: 'fnat-bond',
     broken: 'the bond has one slave only',
-    caughtBy: 'cut.answers',
+    caughtBy: 'cut.responds',
     seen: /none of/,
     node: 'lb',
     setup: 'ip link set eth1 nomaster',
-    scenario: [{ cut: { service: 'web', node: 'lb', links: ['dpdk0'], expect: 'answers' } }],
+    scenario: [{ cut: { service: 'web', node: 'lb', links: ['dpdk0'], expect: 'responds' } }],
   },
   {
     lab: 'fnat-bond',
     broken: 'one of two wires is cut where silence is expected',
-    caughtBy: 'cut.silent',
+    caughtBy: 'cut.unreachable',
     seen: /rs[12] ×\d/,
-    scenario: [{ cut: { service: 'web', node: 'lb', links: ['dpdk0'], expect: 'silent' } }],
+    scenario: [{ cut: { service: 'web', node: 'lb', links: ['dpdk0'], expect: 'unreachable' } }],
   },
   {
     lab: 'fnat-bond',
     broken: 'the director forgets its table when the wires go',
-    caughtBy: 'cut.mended',
+    caughtBy: 'cut.restored',
     seen: /none of/,
     node: 'lb',
     setup: `(while ! grep -A1 'Slave Interface: eth0' /proc/net/bonding/bond1 | grep -q 'MII Status: down'; do sleep 0.05; done; ipvsadm -C) > /dev/null 2>&1 &`,
-    scenario: [{ cut: { service: 'web', node: 'lb', links: ['dpdk0', 'dpdk1'], expect: 'silent' } }],
+    scenario: [{ cut: { service: 'web', node: 'lb', links: ['dpdk0', 'dpdk1'], expect: 'unreachable' } }],
   },
   {
     lab: 'arp-problem',
@@ -734,14 +739,14 @@ ip link set dpdk0.100 up`,
     seen: /^1: pc/,
     node: 'pc',
     sysctls: { 'net.ipv4.conf.all.arp_ignore': 1 },
-    scenario: [{ arp: { of: '192.168.18.1', from: 'client', replies: 3 } }],
+    scenario: [{ arp: { address: '192.168.18.1', from: 'client', replies: 3 } }],
   },
   {
     lab: 'arp-problem',
     broken: 'a command prints something else',
     caughtBy: 'run',
     seen: /exit code 0: this/,
-    scenario: [{ run: { on: 'pc', do: 'echo this', prints: 'that' } }],
+    scenario: [{ run: { on: 'pc', command: 'echo this', matches: 'that' } }],
   },
   // persistence
   {
@@ -756,7 +761,7 @@ ip link set dpdk0.100 up`,
   {
     lab: 'persistence',
     broken: 'a client does not stick',
-    caughtBy: 'persistence.sticks',
+    caughtBy: 'persistence.sticky',
     seen: /rs1 ×5.*rs2 ×5|rs2 ×5.*rs1 ×5/,
     node: 'lb',
     conf: [/persistence_timeout 3\n/, ''],
@@ -783,7 +788,7 @@ ip link set dpdk0.100 up`,
   {
     lab: 'persistence',
     broken: 'the other real server is gone when the client should move',
-    caughtBy: 'persistence.moves',
+    caughtBy: 'persistence.rescheduled',
     seen: /it went to rs[12]/,
     node: 'lb',
     conf: [/real_server 192\.168\.100\.3 80 \{[^}]*\}\n/, ''],
@@ -829,7 +834,7 @@ describe('a wrong scheduler', () => {
 
   it.each(Object.entries(instead))('%s that is %s is caught by its own check, and by the table', (name, other) => {
     const of = (id: string) => seen.find((r) => r.id === id && r.subject === name);
-    expect(of('table.scheduler')).toMatchObject({ verdict: 'failed', seen: expect.stringContaining(other) });
+    expect(of('table.scheduler')).toMatchObject({ verdict: 'failed', actual: expect.stringContaining(other) });
     expect(of(`scheduler.${name}`)?.verdict).toBe('failed');
   });
 });
@@ -843,7 +848,7 @@ describe('a server that does not answer, or should get nothing', () => {
     if (!made.ok) throw new Error('labs/schedulers is wrong');
     const file = parse(readFileSync('labs/schedulers/lab.yaml', 'utf8')) as LabFile;
     file.lab = 'no-answer';
-    const stop = { run: { on: 'rs3', do: 'svc stop nginx' } };
+    const stop = { run: { on: 'rs3', command: 'svc stop nginx' } };
     file.scenario = [stop, ...[...keeping, 'wrr'].map((contract) => ({ contract }))];
     Object.assign(file.nodes['lb'] as object, { keepalived: './keepalived.conf' });
     const services = file['services'] as Record<string, { reals: { rs1: { weight: number } } }>;
@@ -856,11 +861,11 @@ describe('a server that does not answer, or should get nothing', () => {
 
   it.each(keeping)('is seen by the contract of %s', (name) => {
     const of = (id: string) => seen.find((r) => r.id === id && r.subject === name);
-    expect(of('service.reach')).toMatchObject({ verdict: 'failed', seen: expect.stringContaining('rs1') });
+    expect(of('service.servers')).toMatchObject({ verdict: 'failed', actual: expect.stringContaining('rs1') });
   });
   it('is seen where its weight is 0', () => {
-    const reach = seen.find((r) => r.id === 'service.reach' && r.subject === 'wrr');
-    expect(reach).toMatchObject({ verdict: 'failed', seen: expect.stringContaining('rs1 was reached') });
+    const reach = seen.find((r) => r.id === 'service.servers' && r.subject === 'wrr');
+    expect(reach).toMatchObject({ verdict: 'failed', actual: expect.stringContaining('rs1 was reached') });
   });
 });
 
@@ -868,7 +873,7 @@ describe('lab test --bail', () => {
   it(
     'ends with the first step in which a check fails',
     async () => {
-      const scenario = ['true', 'false', 'true'].map((command) => ({ run: { on: 'pc', do: command } }));
+      const scenario = ['true', 'false', 'true'].map((command) => ({ run: { on: 'pc', command: command } }));
       const control = { lab: 'arp-problem', broken: '', caughtBy: 'run', seen: /./, scenario };
       const path = broken(folder, control, 'no-bail');
       const verdicts = async (...more: string[]) => {
@@ -899,7 +904,7 @@ async function changed(
 
 describe('a node that is changed by hand', () => {
   it(
-    'is seen by nodes.stand, whatever was changed',
+    'is seen by nodes.config, whatever was changed',
     async () => {
       const changes = [
         ['rs1', 'sysctl -w net.ipv4.conf.all.arp_announce=0', 'rs1: net.ipv4.conf.all.arp_announce is 0, not 2'],
@@ -914,9 +919,9 @@ describe('a node that is changed by hand', () => {
         ['rs1', 'killall -STOP nginx', 'rs1: nginx is paused'],
       ] as const;
       const commands = changes.map(([node, command]) => [node, ...command.split(' ')] as const);
-      const [stands] = await changed('no-hand', 'dr-two-arm', ['nodes.stand'], commands);
+      const [stands] = await changed('no-hand', 'dr-two-arm', ['nodes.config'], commands);
       expect(stands?.verdict).toBe('failed');
-      for (const [, , words] of changes) expect(stands?.seen).toContain(words);
+      for (const [, , words] of changes) expect(stands?.actual).toContain(words);
     },
     TRIALS_MS,
   );
@@ -941,7 +946,7 @@ describe('a node that is changed by hand', () => {
         ['ospf.pace'],
         [told('switch', 'router ospf', 'timers throttle spf 3000 5000 5000')],
       );
-      expect([...bgp, ...ospf].map((check) => [check?.verdict, check?.seen])).toEqual([
+      expect([...bgp, ...ospf].map((check) => [check?.verdict, check?.actual])).toEqual([
         ['failed', expect.stringContaining('lb1: every 600 ms, 50 misses')],
         ['failed', expect.stringContaining('lb2: 30.00 s')],
         ['failed', expect.stringContaining('switch: 5.00 s')],

@@ -21,7 +21,7 @@ function checksOf(file: string): number {
 }
 
 interface Report {
-  results: { id: string; verdict: string; evidence: string[]; figures?: Record<string, number> }[];
+  results: { id: string; verdict: string; evidence: string[]; metrics?: Record<string, number> }[];
   counts: Record<string, number>;
   nodes: { name: string; kernel: string; kernelVersion: string }[];
   interrupted: boolean;
@@ -34,14 +34,23 @@ function readReport(path: string): Report {
 describe('lab test fnat-keepalived', () => {
   it('proves the contract, the health check and the failover, and keeps the evidence', async () => {
     const report = join(folder, 'report');
-    const { stdout } = await labOk(['test', 'fnat-keepalived', '--name', 'slice', '--again', '2', '--report', report]);
+    const { stdout } = await labOk([
+      'test',
+      'fnat-keepalived',
+      '--name',
+      'slice',
+      '--retries',
+      '2',
+      '--report',
+      report,
+    ]);
     const all = checksOf('labs/fnat-keepalived/lab.yaml');
     expect(stdout).toContain(`slice: ${all} passed, 0 failed`);
     expect(await containersOf('slice')).toEqual([]);
     const results = readReport(report);
     expect(results.counts).toEqual({ passed: all, failed: 0, inconclusive: 0, skipped: 0 });
     expect(results.nodes.find((n) => n.name === 'lb1')?.kernelVersion).toMatch(/^\d+\.\d+/);
-    expect(results.results.find((r) => r.id === 'failover.outage')?.figures?.['outage']).toBeGreaterThan(2000);
+    expect(results.results.find((r) => r.id === 'failover.outage')?.metrics?.['outageMs']).toBeGreaterThan(2000);
     for (const name of new Set(results.results.flatMap((r) => r.evidence).map((e) => e.split(' ')[0] as string)))
       expect([name, existsSync(join(report, name))]).toEqual([name, true]);
     for (const name of [
@@ -66,7 +75,7 @@ describe('lab test fnat-keepalived', () => {
   it('two copies at once pass at once', async () => {
     const outcomes = await Promise.all(
       ['left', 'right'].map((name) =>
-        lab(['test', 'fnat-keepalived', '--name', name, '--again', '2', '--report', join(folder, name)]),
+        lab(['test', 'fnat-keepalived', '--name', name, '--retries', '2', '--report', join(folder, name)]),
       ),
     );
     expect(outcomes.map((o) => [o.code, o.code === 0 ? '' : o.stdout])).toEqual([
@@ -208,7 +217,7 @@ describe('a running lab', () => {
   });
 
   it('is tested as it runs, without its file', async () => {
-    const { stdout } = await labOk(['test', 'slice', '--again', '2', '--report', join(folder, 'again')], elsewhere);
+    const { stdout } = await labOk(['test', 'slice', '--retries', '2', '--report', join(folder, 'again')], elsewhere);
     expect(stdout).toMatch(/slice: \d+ passed, 0 failed/);
     expect(await containersOf('slice')).toHaveLength(6);
   });
@@ -274,7 +283,7 @@ describe('client and real server with kernels of their own, and several LIPs', (
     Object.assign(file.nodes['lb1'] ?? {}, { lips: ['192.168.100.200', '192.168.100.202', '192.168.100.210'] });
     const path = writeLab(folder, { ...file, lab: 'slice', scenario: [{ contract: 'web' }] });
     const report = join(folder, 'kernels');
-    expect((await labOk(['test', path, '--again', '2', '--report', report])).stdout).toContain(
+    expect((await labOk(['test', path, '--retries', '2', '--report', report])).stdout).toContain(
       `slice: ${checksOf(path)} passed, 0 failed`,
     );
     expect(readReport(report).nodes.map((n) => n.kernel)).toEqual(['uml', 'uml', 'uml', 'host', 'uml']);

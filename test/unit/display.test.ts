@@ -28,12 +28,12 @@ function terminal(isTTY = true) {
 }
 
 function result(id: string, verdict: Verdict): CheckResult {
-  return { id, subject: 'web', step: 's', verdict, promised: 'much', seen: 'little', evidence: [], ms: 80 };
+  return { id, subject: 'web', step: 's', verdict, expected: 'much', actual: 'little', evidence: [], ms: 80 };
 }
 const EVENTS: readonly Event[] = [
   { type: 'step', lab: 'x', title: 'web works' },
-  { type: 'checking', lab: 'x', id: 'dr.source', subject: 'web', within: 3000 },
-  { type: 'checking', lab: 'x', id: 'wire.errors', subject: 'web', within: 0 },
+  { type: 'checking', lab: 'x', id: 'dr.source', subject: 'web', timeoutMs: 3000 },
+  { type: 'checking', lab: 'x', id: 'traffic.errors', subject: 'web', timeoutMs: 0 },
 ];
 const FULL = ['       promised  much', '       seen      little'];
 
@@ -45,16 +45,16 @@ async function shown(given: Shown, isTTY = true) {
   const running = await shows();
   display.emit({ type: 'check', lab: 'x', result: result('dr.source', 'passed') });
   const first = await shows();
-  display.emit({ type: 'check', lab: 'x', result: result('wire.errors', 'failed') });
+  display.emit({ type: 'check', lab: 'x', result: result('traffic.errors', 'failed') });
   display.close();
   return { running, first, all: await shows() };
 }
 
 it('a terminal shows checks that run, with their time and limit, then a line each, and details of what failed', async () => {
   const { running, first, all } = await shown({});
-  expect(running).toEqual(['web works', '  · dr.source web 1.50 s of 3.00 s', '  · wire.errors web 1.50 s']);
-  expect(first).toEqual(['web works', '  pass dr.source web  80 ms', '  · wire.errors web 1.50 s']);
-  expect(all).toEqual(['web works', '  pass dr.source web  80 ms', '  FAIL wire.errors web  80 ms', ...FULL]);
+  expect(running).toEqual(['web works', '  · dr.source web 1.50 s of 3.00 s', '  · traffic.errors web 1.50 s']);
+  expect(first).toEqual(['web works', '  pass dr.source web  80 ms', '  · traffic.errors web 1.50 s']);
+  expect(all).toEqual(['web works', '  pass dr.source web  80 ms', '  FAIL traffic.errors web  80 ms', ...FULL]);
 });
 
 it.each([
@@ -65,7 +65,7 @@ it.each([
     'web works',
     '  pass dr.source web  80 ms',
     ...FULL,
-    '  FAIL wire.errors web  80 ms',
+    '  FAIL traffic.errors web  80 ms',
     ...FULL,
   ]);
 });
@@ -73,8 +73,8 @@ it.each([
 it.each([true, false])('the reason for which checks are skipped is told once (on a terminal: %s)', async (isTTY) => {
   const { stream, shows } = terminal(isTTY);
   const display = displayOn(stream);
-  for (const id of ['dr.source', 'wire.errors'])
+  for (const id of ['dr.source', 'traffic.errors'])
     display.emit({ type: 'check', lab: 'x', result: result(id, 'skipped') });
   display.close();
-  expect(await shows()).toEqual(['  skip dr.source web  80 ms', ...FULL, '  skip wire.errors web  80 ms']);
+  expect(await shows()).toEqual(['  skip dr.source web  80 ms', ...FULL, '  skip traffic.errors web  80 ms']);
 });

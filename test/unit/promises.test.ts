@@ -24,7 +24,7 @@ describe('what a lab will tell of', () => {
     for (const step of lab.scenario) {
       const promises = promisesOf(lab, step);
       expect(promises.length).toBeGreaterThan(0);
-      expect(promises.every((p) => p.id !== '' && p.subject !== '' && p.promised !== '')).toBe(true);
+      expect(promises.every((p) => p.id !== '' && p.subject !== '' && p.expected !== '')).toBe(true);
     }
   });
 
@@ -60,30 +60,32 @@ vrrp:
   L: { on: lan, id: 52, advert: 2s, sync: G, priorities: { lb1: 100, lb2: 90 }, addresses: [10.20.0.1] }
 scenario: [${step}]
 `);
-    return lab.scenario.flatMap((s) => promisesOf(lab, s)).map((p) => `${p.id}: ${p.promised}`);
+    return lab.scenario.flatMap((s) => promisesOf(lab, s)).map((p) => `${p.id}: ${p.expected}`);
   };
 
   it('of the end of a fault that took the service away is the time in which real servers are added again', () => {
-    const health = ', health: { http: /, every: 2s, retry: 1, pause: 500ms, timeout: 1s }';
-    expect(promised('{ fault: { inject: kill:rs1, outage: lasts } }', health)).toContain(
+    const health = ', health: { http: /, interval: 2s, retry: 1, retry_delay: 500ms, timeout: 1s }';
+    expect(promised('{ fault: { inject: kill:rs1, outage: until-healed } }', health)).toContain(
       'heal.outage: outage at most 5.50 s (real servers are added again: 5.50 s), margin 1.00 s',
     );
-    expect(promised('{ fault: { inject: kill:rs1, outage: lasts } }').at(-1)).toContain('takes nothing away');
+    expect(promised('{ fault: { inject: kill:rs1, outage: until-healed } }').at(-1)).toContain('takes nothing away');
   });
   it('of cut wires lasts until a backup has taken over', () => {
-    const [cut] = promised('{ cut: { service: web, node: lb1, links: [lan], expect: answers } }');
+    const [cut] = promised('{ cut: { service: web, node: lb1, links: [lan], expect: responds } }');
     expect(cut).toContain('are answered within 6.65 s');
   });
   it('of a muted director is nothing that moves, if its backups hear another instance of its sync group', () => {
     const muted = (where: string) =>
-      promised(`{ fault: { inject: 'mute:lb1${where}', outage: lasts } }`).filter((p) => p.startsWith('failover.'));
+      promised(`{ fault: { inject: 'mute:lb1${where}', outage: until-healed } }`).filter((p) =>
+        p.startsWith('failover.'),
+      );
     expect(muted('@wan')).toEqual([]);
     expect(muted('')).toHaveLength(4);
   });
 });
 
 describe('a part of a step', () => {
-  const promise = (id: string): Promised => ({ id, subject: 'web', promised: `${id} holds` });
+  const promise = (id: string): Promised => ({ id, subject: 'web', expected: `${id} holds` });
   const both = [promise('first'), promise('second')];
 
   /** Runs a part that tells of these, and then ends as it may. */
@@ -104,7 +106,7 @@ describe('a part of a step', () => {
     return results;
   }
 
-  const verdicts = (results: readonly CheckResult[]) => results.map((r) => `${r.id} ${r.verdict}: ${r.seen}`);
+  const verdicts = (results: readonly CheckResult[]) => results.map((r) => `${r.id} ${r.verdict}: ${r.actual}`);
 
   it('tells of all that it has announced', async () => {
     expect(verdicts(await part(['first', 'second']))).toEqual(['first passed: so it is', 'second passed: so it is']);
