@@ -23,11 +23,11 @@ export function noAccess({ code, syscall, path, message }: NodeJS.ErrnoException
  * Creates a folder and those above it, unless they exist; throws a Failure if it cannot. Node's own does not end in some folders,
  * such as /proc.
  */
-export function makeFolder(path: string): void {
+export function makeFolder(path: string, mode = 0o777): void {
   if (statSync(path, { throwIfNoEntry: false })?.isDirectory()) return;
-  if (dirname(path) !== path) makeFolder(dirname(path));
+  if (dirname(path) !== path) makeFolder(dirname(path), mode);
   try {
-    mkdirSync(path);
+    mkdirSync(path, mode);
   } catch (error) {
     // Another process may have been faster.
     if (!statSync(path, { throwIfNoEntry: false })?.isDirectory())

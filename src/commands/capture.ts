@@ -1,4 +1,4 @@
-import { createWriteStream, openSync } from 'node:fs';
+import { createWriteStream } from 'node:fs';
 import { dockerEngine } from '../engine/docker.ts';
 import type { Engine } from '../engine/engine.ts';
 import { portName } from '../fabric/wiring.ts';
@@ -6,6 +6,7 @@ import { Failure } from '../failure.ts';
 import { linksOf, nodeOf } from '../model/lookup.ts';
 import { OPENERS } from '../nodes/realserver.ts';
 import { shownStream } from '../output/print.ts';
+import { openRestricted, PRIVATE_MODES } from '../permissions.ts';
 import { mustHaveNode, mustRun, type RunningLab } from '../plan/observe.ts';
 import { runIn } from './exec.ts';
 
@@ -37,7 +38,9 @@ export async function capture(
     if (filter.length > 0) await mustBeFilter(engine, container, argv);
     const { write } = options;
     const file =
-      write === undefined || write === '-' ? undefined : createWriteStream(write, { fd: openSync(write, 'w') });
+      write === undefined || write === '-'
+        ? undefined
+        : createWriteStream(write, { fd: openRestricted(write, 'w', PRIVATE_MODES.file) });
     const lost = new Promise<never>((_, reject) => {
       file?.once('error', (error) => reject(new Failure('no-access', { path: write ?? '', said: error.message })));
     });

@@ -1,7 +1,8 @@
-import { copyFileSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { CAPTURES } from '../engine/swarm.ts';
 import { Failure } from '../failure.ts';
+import { copyRestricted } from '../permissions.ts';
 import { type Environment, Store, storeEnvironment } from './store.ts';
 
 /** Where tasks keep whole captures: in a volume of each machine, or in a store, with the environment that leads to it. */
@@ -54,7 +55,7 @@ export function placeIn(given: Environment, machine: string): Place | undefined 
     keep: async (folder, name, lab) => {
       try {
         mkdirSync(join(where, lab), { recursive: true });
-        copyFileSync(join(folder, name), join(where, lab, name));
+        copyRestricted(join(folder, name), join(where, lab, name));
       } catch (error) {
         throw new Failure('captures-folder', { why: (error as Error).message });
       }

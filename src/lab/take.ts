@@ -32,8 +32,8 @@ export interface Bounds {
   readonly most: number;
 }
 
-/** All permission bits of a file's mode (inode(7)). */
-const PERMISSIONS = 0o7777;
+/** The read, write and execute bits (inode(7)). A copy has another owner, so it never inherits setuid, setgid or sticky. */
+const PERMISSIONS = 0o777;
 /** Bytes per read call. */
 const CHUNK = 64 * 1024;
 

@@ -4,6 +4,7 @@ import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
 import { pack } from 'tar-stream';
+import { getCopyMode } from '../permissions.ts';
 
 /** Returns a folder without its subfolders as a packed tar archive, whose files are in a folder of this name. */
 export function archive(folder: string, name: string): Readable {
@@ -11,8 +12,11 @@ export function archive(folder: string, name: string): Readable {
   const fill = async () => {
     for (const file of readdirSync(folder, { withFileTypes: true }).filter((e) => e.isFile())) {
       const path = join(folder, file.name);
-      const { size, mtime } = statSync(path);
-      await pipeline(createReadStream(path), tar.entry({ name: `${name}/${file.name}`, size, mtime }));
+      const { size, mtime, mode } = statSync(path);
+      await pipeline(
+        createReadStream(path),
+        tar.entry({ name: `${name}/${file.name}`, size, mtime, mode: getCopyMode(mode) }),
+      );
     }
     tar.finalize();
   };
