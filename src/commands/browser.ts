@@ -1,12 +1,29 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { EXIT } from '../failure.ts';
 import { isTerminal, print } from '../output/print.ts';
+import { PRIVATE_MODES } from '../permissions.ts';
 
 /** Opens an address in the browser, if there is one: the address is printed, too. */
 export async function show(address: string): Promise<void> {
   const { default: openInBrowser } = await import('open');
   const browser = await openInBrowser(address).catch(() => undefined);
   browser?.on('error', () => undefined);
+}
+
+/**
+ * Opens a URL that contains a token. Every local user can read a process's arguments, so the browser is given a private file
+ * that redirects to the URL. The file is removed when this process exits.
+ */
+export async function openSecretUrl(url: string, launch = show): Promise<void> {
+  const folder = mkdtempSync(join(tmpdir(), 'lvslab-open-'));
+  process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
+  const file = join(folder, 'open.html');
+  const html = `<!doctype html><meta http-equiv="refresh" content="0;url=${url}"><a href="${url}">Open lvslab</a>\n`;
+  writeFileSync(file, html, { mode: PRIVATE_MODES.file });
+  await launch(pathToFileURL(file).href);
 }
 
 /** Prints the address of a file, and opens it on a terminal. Returns the exit code. */

@@ -6,7 +6,7 @@ import { Hub } from '../live/hub.ts';
 import { LabFiles } from '../live/lab-files.ts';
 import { servePage } from '../live/server.ts';
 import { isTerminal, print } from '../output/print.ts';
-import { show } from './browser.ts';
+import { openSecretUrl } from './browser.ts';
 import { loadLab, withSession } from './session.ts';
 
 export interface UiOptions {
@@ -23,7 +23,7 @@ export async function ui(labs: readonly string[], { port, open, probe }: UiOptio
     try {
       const served = await servePage(hub, readFileSync(join(HOME, 'dist', 'live.html'), 'utf8'), port ?? 0);
       print(served.address);
-      if (open && isTerminal('stdout')) await show(served.address);
+      if (open && isTerminal('stdout')) await openSecretUrl(served.address);
       await new Promise<void>((ended) => signal.addEventListener('abort', () => ended(), { once: true }));
       await served.close();
     } finally {

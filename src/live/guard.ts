@@ -35,7 +35,9 @@ export function refused({ method, path, headers, socket }: Guarded, port: number
   if (origin === undefined ? socket : origin !== `http://${host}`)
     return { status: 403, why: 'the request is not from this server’s own page' };
   const site = headers['sec-fetch-site'];
-  if (site !== undefined && site !== 'same-origin' && site !== 'none')
+  // The browser arrives from a local redirect file, which counts as another site. The page itself contains no data.
+  const opensPage = !socket && path === '/' && headers['sec-fetch-dest'] === 'document';
+  if (!opensPage && site !== undefined && site !== 'same-origin' && site !== 'none')
     return { status: 403, why: 'the request is from another site' };
   if (!socket && path === '/') return method === 'GET' ? undefined : { status: 405, why: 'the page is only read' };
   if (!isToken(socket ? offered(headers) : bearer(headers), token))

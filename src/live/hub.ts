@@ -83,7 +83,7 @@ export class Hub {
     const lab = this.#viewers.get(viewer);
     this.#viewers.delete(viewer);
     void this.#unwatch(lab);
-    void this.#captures.get(viewer)?.stop();
+    void Promise.allSettled([this.#captures.get(viewer)?.stop()]);
     this.#captures.delete(viewer);
     void this.#shells.get(viewer)?.close();
     this.#shells.delete(viewer);

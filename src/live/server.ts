@@ -54,9 +54,12 @@ export async function servePage(hub: Hub, html: string, port: number): Promise<S
     maxPayload: MOST_BYTES,
     handleProtocols: () => PROTOCOL,
   });
+  // Node removes its own error listener from a socket that requests an upgrade; a reset would then crash the process.
+  server.on('connection', (socket) => socket.on('error', () => socket.destroy()));
   server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
     const no = check(request, true);
     if (no) {
+      socket.once('finish', () => socket.destroy()); // a client that never closes must not block shutdown
       socket.end(`HTTP/1.1 ${no.status} Refused\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n${no.why}\n`);
       return;
     }
@@ -70,14 +73,15 @@ export async function servePage(hub: Hub, html: string, port: number): Promise<S
       };
       page.on('error', () => page.terminate()); // too long, or no text: the page is not ours
       page.on('message', (data, binary) => {
-        if (!binary) void hub.hear(viewer, data.toString());
+        if (!binary) hub.hear(viewer, data.toString()).catch(() => page.terminate());
       });
       page.on('close', () => hub.leave(viewer));
       hub.join(viewer);
     });
   });
   await new Promise<void>((listening, failed) => {
-    server.once('error', (error: NodeJS.ErrnoException) =>
+    // The listener stays: a later error, such as a failed accept, affects only one connection.
+    server.on('error', (error: NodeJS.ErrnoException) =>
       failed(new Failure('no-port', { port, code: error.code ?? error.message })),
     );
     server.listen(port, '127.0.0.1', listening);

@@ -80,7 +80,9 @@ export class Shells {
   async #start({ lab, node }: Extract<ShellAsked, { type: 'shell' }>): Promise<Signalled> {
     const container = await mustHaveNode(await mustRun(this.#engine, lab), node);
     const bash = ['nodectl', 'exec', '--', 'bash', '-i'];
-    return startSignalled(this.#engine, container.id, bash, { tty: true, term: 'xterm-256color' });
+    const run = await startSignalled(this.#engine, container.id, bash, { tty: true, term: 'xterm-256color' });
+    run.stdin.on('error', () => undefined); // keystrokes may arrive after the shell has exited
+    return run;
   }
 
   /** Ends them all, as a terminal does that is closed. */
