@@ -1,6 +1,7 @@
 import { type Place, shownPath } from '../import/notes.ts';
-import type { Diagnostic } from '../lab/diagnostic.ts';
+import { type Diagnostic, redactDiagnostic } from '../lab/diagnostic.ts';
 import type { LabFile } from '../lab/read.ts';
+import { collectLabSecrets } from '../model/lab-secrets.ts';
 import type { AdviceId } from '../model/words.ts';
 import { ADVICE } from '../model/words.ts';
 import { type Confs, confsOf } from './confs.ts';
@@ -22,6 +23,7 @@ export interface Advice extends Diagnostic {
 export function adviceOn({ lab, source, folder }: LabFile): readonly Advice[] {
   const confs = confsOf(lab, folder);
   const subject = { lab, confs: confs.directors, refused: confs.refused };
+  const redactor = collectLabSecrets(lab);
   return ADVICE.filter((id) => lab.advice?.[id] === undefined).flatMap((id) => {
     const { why, instead, find } = rules[id];
     const off = `advice: { ${id}: "the reason" }`;
@@ -29,7 +31,9 @@ export function adviceOn({ lab, source, folder }: LabFile): readonly Advice[] {
       const inLab = 'path' in at;
       const diagnostic = inLab ? source.at(at.path, message, at.where) : atLine(confs, at.place, message);
       const lines = inLab ? source.lines : linesOf(confs, at.place.file);
-      return isOffAt(lines, diagnostic.place?.line ?? 0, id) ? [] : [{ ...diagnostic, id, why, instead, off }];
+      return isOffAt(lines, diagnostic.place?.line ?? 0, id)
+        ? []
+        : [{ ...redactDiagnostic(diagnostic, redactor), id, why, instead, off }];
     });
     // The members of a virtual_server_group share their lines.
     const key = ({ file, place, message }: Advice) => `${file}:${place?.line}:${place?.column} ${message}`;

@@ -1,5 +1,6 @@
 import stringWidth from 'fast-string-width';
 import { counted } from '../counted.ts';
+import type { Redactor } from '../secrets.ts';
 import { visibleLine } from '../visible.ts';
 
 /** A place in a file: line and column from 1, and its length in characters on that line. */
@@ -19,6 +20,16 @@ export interface Diagnostic {
   readonly source?: string;
   /** Another place that matters: "first used here". */
   readonly related?: { readonly message: string; readonly line: number };
+}
+
+/** Masks secrets in a diagnostic's message and source excerpt. */
+export function redactDiagnostic(diagnostic: Diagnostic, redactor: Redactor): Diagnostic {
+  const { message, source } = diagnostic;
+  return {
+    ...diagnostic,
+    message: redactor.redact(message),
+    ...(source === undefined ? {} : { source: redactor.redactKeepingLength(source) }),
+  };
 }
 
 const WIDTH = 160;

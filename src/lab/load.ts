@@ -100,6 +100,7 @@ function report(source: Source, issue: Issue, mistakes: Mistakes): void {
     return;
   }
   const words = () => {
+    if (path.at(-1) === 'password') return typeof value === 'number' ? `${issue.message}, in quotes` : issue.message;
     const allowed = issue.code === 'invalid_value' ? issue.values.map(String) : [];
     const near =
       typeof value === 'string' ? withoutSpace(value, knownKeys(labFile, path)) || didYouMean(value, allowed) : '';

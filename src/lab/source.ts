@@ -15,8 +15,10 @@ import {
   visit,
 } from 'yaml';
 import { fail, ok, type Result } from '../result.ts';
-import { type Diagnostic, Mistakes, type Place } from './diagnostic.ts';
+import { Redactor } from '../secrets.ts';
+import { type Diagnostic, Mistakes, type Place, redactDiagnostic } from './diagnostic.ts';
 import { type Excess, excess, excessOf, LIMITS } from './limits.ts';
+import { findSourceSecrets, type SourceSecrets } from './source-secrets.ts';
 import { syntaxMistakes } from './syntax.ts';
 import { megabytes } from './take.ts';
 
@@ -63,6 +65,8 @@ class YamlSource implements Source {
   readonly lines: readonly string[];
   readonly #counter: LineCounter;
   readonly #document: Document;
+  readonly #text: string;
+  #secrets: SourceSecrets | undefined;
   /** The target of each alias. */
   readonly targets = new Map<Alias, Node>();
 
@@ -72,6 +76,7 @@ class YamlSource implements Source {
     this.lines = text.split(/\r?\n/);
     this.#counter = counter;
     this.#document = document;
+    this.#text = text;
   }
 
   at(
@@ -95,10 +100,12 @@ class YamlSource implements Source {
     const to = this.#counter.linePos(end);
     const line = Math.max(1, from.line);
     const column = Math.max(1, from.col);
-    const source = this.lines[line - 1] ?? '';
+    this.#secrets ??= findSourceSecrets(this.#text, this.#document);
+    const source = this.#secrets.maskedLines[line - 1] ?? '';
     const length = to.line === from.line ? to.col - from.col : source.length - column + 1;
     const place: Place = { line, column, length: Math.max(1, length) };
-    return { file: this.file, message, place, source, ...(related ? { related } : {}) };
+    const diagnostic = { file: this.file, message, place, source, ...(related ? { related } : {}) };
+    return redactDiagnostic(diagnostic, this.#secrets.redactor);
   }
 
   #range(path: Path, where: 'key' | 'value'): readonly [number, number] {
@@ -348,7 +355,8 @@ function placed(file: string, text: string, { at, message }: Excess): Diagnostic
   const before = text.slice(0, at).split('\n');
   const column = (before.at(-1) ?? '').length + 1;
   const source = text.slice(at - column + 1).split('\n', 1)[0] ?? '';
-  return { file, message, place: { line: before.length, column, length: 1 }, source };
+  const diagnostic = { file, message, place: { line: before.length, column, length: 1 }, source };
+  return redactDiagnostic(diagnostic, new Redactor().scan([source]));
 }
 
 function lowerFirst(text: string): string {

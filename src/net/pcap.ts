@@ -1,3 +1,6 @@
+import type { Redactor } from '../secrets.ts';
+import { redactFrame } from './redact-frame.ts';
+
 /** One captured frame: its bytes, and its time in microseconds of the capturing machine's wall clock. */
 export interface Frame {
   readonly at: number;
@@ -75,4 +78,31 @@ export function pcapOf(frames: readonly Frame[]): Buffer {
     return [head, bytes];
   });
   return Buffer.concat([header, ...records]);
+}
+
+/** Receives the next bytes of a segment's pcap stream. */
+type PcapSink = (segment: string, chunk: Buffer) => void;
+
+/** Wraps a sink so that it receives only complete frames, without secrets. The caller's bytes are not modified. */
+export function createRedactingSink(sink: PcapSink, redactor: Redactor): PcapSink {
+  const streams = new Map<string, { reader: PcapReader; pending: Buffer; headerBytes: number }>();
+  return (segment, chunk) => {
+    const stream = streams.get(segment) ?? {
+      reader: new PcapReader(),
+      pending: Buffer.alloc(0),
+      headerBytes: FILE_HEADER,
+    };
+    streams.set(segment, stream);
+    stream.pending = Buffer.concat([stream.pending, chunk]);
+    let end = stream.headerBytes;
+    for (const { bytes } of stream.reader.push(chunk)) {
+      const start = end + RECORD_HEADER;
+      end = start + bytes.length;
+      redactFrame(stream.pending.subarray(start, end), redactor);
+    }
+    if (end === 0 || end > stream.pending.length) return;
+    sink(segment, stream.pending.subarray(0, end));
+    stream.pending = stream.pending.subarray(end);
+    stream.headerBytes = 0;
+  };
 }

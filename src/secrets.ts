@@ -1,0 +1,193 @@
+/** Replaces a secret in text. */
+const MASK = '********';
+/** keepalived uses only this many bytes of auth_pass, as OSPF does of a simple password. */
+const TRUNCATED_BYTES = 8;
+/** Shorter values occur by chance too often to be masked wherever they appear. */
+const MIN_DISTINCTIVE_LENGTH = 6;
+/** Limits the work for variables that refer to each other. */
+const MAX_EXPANSIONS = 1000;
+/** Words that lvslab and keepalived print in every run. */
+const COMMON_WORDS = 'lvslab keepalived password master backup service server director client passed failed default';
+
+/** Matches "password" and its usual abbreviations and misspellings, which diagnostics are likely to quote. */
+export const PASSWORD_KEYWORD = /pas{1,3}(?:w[ord]{1,4}|phrase)?/;
+/** Keywords that precede a secret in keepalived.conf and frr.conf. */
+const DIRECTIVES = [
+  `auth[_-]?${PASSWORD_KEYWORD.source}`,
+  'authentication-key',
+  String.raw`message-digest-key +\d+ +md5`,
+  'key-string',
+  String.raw`hash-algo +\S{1,20} +key`,
+  String.raw`key[ \t]+\d+`,
+  String.raw`password(?<=(?:^[ \t]{0,40}|neighbor +\S{1,64} +|enable +|isis +|area-|domain-)password)(?: +(?:8|clear|md5))?`,
+].join('|');
+/** Names that are assigned a secret in lab files, scripts and command lines. "PASS:" is a test script's output. */
+const ASSIGNED_NAMES = `(?!pass:)${PASSWORD_KEYWORD.source}|secret|mysql_pwd`;
+const SECRET_SETTING = new RegExp(
+  String.raw`(?<![a-z])(?:(${DIRECTIVES})[ \t:=]+|(${ASSIGNED_NAMES})["']?[ \t]*[:=][ \t]*|(--password) +)(?=(\S.{0,1023}))`,
+  'gim',
+);
+/** The last word before a value, apart from separators, quotes and a YAML anchor. */
+const PRECEDING_KEYWORD = /([\w-]+)[\s:=,"'\\]+(?:&\w+ +["']?)?$/;
+const VARIABLE_USE = /\$(?:\{(\w+)\}|(\w+))/;
+/** An auth_pass line of a configuration that was generated inside a node, and so was never scanned. */
+const AUTH_PASS_LINE = /auth_pass(?<=(?:^|: )[ \t]{0,40}auth_pass)[ \t]+(\S+)[ \t]*$/dgm;
+
+type Range = readonly [start: number, end: number];
+
+/**
+ * Finds secrets in configuration text and masks them in output.
+ *
+ * A distinctive value is masked wherever it appears. An ambiguous one ("1111", or the name of a service) is masked only after
+ * a keyword such as auth_pass: masking it elsewhere would corrupt ports and names, and the gaps would give it away.
+ */
+export class Redactor {
+  readonly #values = new Set<string>();
+  /** "auth" is how tcpdump labels a VRRP password. */
+  readonly #keywords = new Set(['auth_pass', 'password', 'auth']);
+  #publicText = COMMON_WORDS;
+
+  /** Registers a secret, in full and as truncated on the wire. */
+  addSecret(value: string): this {
+    const truncated = Buffer.from(value).toString('utf8', 0, TRUNCATED_BYTES);
+    for (const form of [value, truncated, JSON.stringify(value).slice(1, -1)])
+      if (form.trim() !== '') this.#values.add(form);
+    return this;
+  }
+
+  /** Registers names that must stay readable even if a secret has the same value. */
+  addPublicNames(names: Iterable<string>): this {
+    this.#publicText += ` ${[...names].join(' ').toLowerCase()}`;
+    return this;
+  }
+
+  /** Registers the secrets in related files, which may use each other's variables and need not be valid. */
+  scan(files: readonly string[]): this {
+    const text = files.join('\n');
+    const settings = findSecretSettings(text);
+    const variables = findVariables(text);
+    let expansions = 0;
+    for (const { keyword, value } of settings) {
+      this.#keywords.add(keyword.toLowerCase());
+      const [use = '', braced, plain] = VARIABLE_USE.exec(value) ?? [];
+      const name = braced ?? plain ?? '';
+      const definitions = variables.get(name) ?? [];
+      if (use !== value || definitions.length === 0) this.addSecret(value);
+      for (const definition of definitions.slice(0, MAX_EXPANSIONS - expansions)) {
+        expansions++;
+        for (const part of readValues(definition))
+          settings.push({ keyword: name, value: part }, { keyword, value: value.replace(use, () => part) });
+      }
+    }
+    return this;
+  }
+
+  /** Returns text with its secrets masked. */
+  readonly redact = (text: string): string => this.#mask(text, () => MASK);
+
+  /** Masks secrets character by character, for source excerpts and packets, in which positions must not move. */
+  redactKeepingLength(text: string): string {
+    return this.#mask(text, (length) => '*'.repeat(length));
+  }
+
+  #mask(text: string, buildMask: (length: number) => string): string {
+    let result = '';
+    let position = 0;
+    for (const [start, end] of this.#findRanges(text).sort((a, b) => a[0] - b[0] || b[1] - a[1])) {
+      if (end <= position) continue;
+      result += text.slice(position, start) + buildMask(end - Math.max(start, position));
+      position = end;
+    }
+    return result + text.slice(position);
+  }
+
+  #findRanges(text: string): Range[] {
+    const ranges = [...text.matchAll(AUTH_PASS_LINE)].map((match): Range => match.indices?.[1] ?? [0, 0]);
+    for (const value of this.#values)
+      for (let start = text.indexOf(value); start >= 0; start = text.indexOf(value, start + value.length)) {
+        const end = start + value.length;
+        if (this.#isSecretBetween(text.slice(Math.max(0, start - 80), start), value, text.slice(end, end + 2)))
+          ranges.push([start, end]);
+      }
+    return ranges;
+  }
+
+  #isSecretBetween(before: string, value: string, after: string): boolean {
+    const endsWord = !/^\w/.test(after);
+    const keyword = PRECEDING_KEYWORD.exec(before)?.[1]?.toLowerCase() ?? '';
+    if (endsWord && (this.#keywords.has(keyword) || this.#keywords.has(keyword.replace(/.*[_-]/, '')))) return true;
+    if (value.length < MIN_DISTINCTIVE_LENGTH || this.#publicText.includes(value.toLowerCase())) return false;
+    // Digits may be part of a timestamp, or a number in JSON.
+    if (/^\d+$/.test(value)) return endsWord && !/(?:[\d.]|":)$/.test(before);
+    // A plain word may be the start of a longer one, or a key in JSON.
+    if (/^[a-z]+$/.test(value)) return !/^(?:[a-z]|":)/.test(after);
+    return true;
+  }
+}
+
+interface SecretSetting {
+  /** The word directly before the value. */
+  readonly keyword: string;
+  readonly value: string;
+}
+
+function findSecretSettings(text: string): SecretSetting[] {
+  const settings: SecretSetting[] = [];
+  const add = (keywords: string, rest: string) => {
+    const keyword = keywords.split(/\s/).at(-1) ?? '';
+    for (const value of readValues(rest)) settings.push({ keyword, value });
+  };
+  for (const match of text.matchAll(SECRET_SETTING)) {
+    const [, directive, name, option, rest = ''] = match;
+    const isComment = /(?:^|\s)[#!][^\n]*$/.test(text.slice(Math.max(0, match.index - 200), match.index));
+    const isProse = isComment && /^[a-z]+,? +\w/i.test(rest);
+    // A key file, or the rest of a command such as `grep auth_pass /etc/keepalived/keepalived.conf`.
+    const isReference = /^(?:file:|\/(?:etc|lab|tmp|run)\/|[|>]-?(?:\s|$))/.test(rest);
+    if (!isProse && !isReference) add(directive ?? name ?? option ?? '', rest);
+  }
+  // In an authentication block, anything but the type is the password, however its keyword is spelled.
+  for (const [, block = ''] of text.matchAll(/\bauthentication\s*\{([^{}]*)\}/g))
+    for (const [, keyword = '', rest] of block.matchAll(/^[ \t]*(\w\S*)(?:[ \t]+(\S.*))?/gm)) {
+      if (/^(?:auth_type|include\w?)$/.test(keyword) || /^(?:PASS|AH)\b/.test(rest ?? '')) continue;
+      if (rest !== undefined) add(keyword, rest);
+      else if (!keyword.startsWith('auth')) add('auth_pass', keyword);
+    }
+  return settings;
+}
+
+/** Returns every value of each variable: `$NAME=VALUE` and `~LST(NAME, VALUE, ...)` of keepalived, `NAME=VALUE` of a shell. */
+function findVariables(text: string): ReadonlyMap<string, readonly string[]> {
+  const variables = new Map<string, string[]>();
+  const define = (name: string, value: string) => {
+    const values = variables.get(name) ?? [];
+    values.push(value);
+    variables.set(name, values);
+  };
+  for (const [, name = '', value = ''] of text.matchAll(/\b(\w+)=[ \t]*(?:\\\s+)?(\S.{0,1023})/g)) define(name, value);
+  for (const [, list = ''] of text.matchAll(/~LST\(([^()\n]*)\)/g)) {
+    const [names = [], ...rows] = (list.match(/\{[^{}]*\}|[^\s,{}]+/g) ?? []).map(
+      (row) => row.match(/[^\s,{}]+/g) ?? [],
+    );
+    for (const row of rows) for (const [i, value] of row.entries()) define(names[i] ?? '', value);
+  }
+  return variables;
+}
+
+/** Returns the possible readings of the value at the start of `text`, since each syntax ends a value differently. */
+function readValues(text: string): ReadonlySet<string> {
+  const token = /^(?:"(?:\\.|[^"\\])*"|'[^']*'|\S)+/.exec(text)?.[0] ?? '';
+  const raw = token.replace(/[,;]$/, '').replace(/^["']|["']$/g, '');
+  const unquoted = raw.replaceAll(/["']/g, '');
+  const readings = [raw, unquoted, unescapeValue(raw), unquoted.replace(/^(?:hex:|base64:|[*&!])/, '')];
+  if (!/^["']|\$\{/.test(token)) readings.push(raw.split(/[#!{}"'\\;]|\/g?$/)[0] ?? '');
+  return new Set(readings.filter((reading) => reading !== ''));
+}
+
+function unescapeValue(text: string): string {
+  return text.replaceAll(
+    /\\(?:x([\da-f]{1,2})|([0-7]{1,3})|(.))/gi,
+    (_, hex?: string, octal?: string, other?: string) => {
+      return other ?? String.fromCharCode(Number.parseInt(hex ?? octal ?? '', hex ? 16 : 8));
+    },
+  );
+}
