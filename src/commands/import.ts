@@ -1,4 +1,4 @@
-import { lstatSync, writeFileSync } from 'node:fs';
+import { lstatSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve, sep } from 'node:path';
 import { adviceOn } from '../advice/advise.ts';
 import { counted } from '../counted.ts';
@@ -13,6 +13,7 @@ import { readSource } from '../lab/source.ts';
 import { adviceText } from '../output/advice.ts';
 import { complain, print } from '../output/print.ts';
 import { makeFolder } from '../own-file.ts';
+import { getDerivedModes } from '../permissions.ts';
 import { fail, ok } from '../result.ts';
 
 /** `lab import`: writes a lab from real configurations, and tells its guesses and what it does not carry over. */
@@ -33,12 +34,16 @@ export async function importConfs(
   }
   const { yaml, written, guesses, lost, services, directors } = made.value;
   for (const { path } of written) mustBeNew(options.dir, path);
+  const modes = getDerivedModes(made.value.inputs, options.dir);
   for (const { path, bytes, mode } of written) {
-    makeFolder(dirname(join(options.dir, path)));
-    writeFileSync(join(options.dir, path), bytes, { mode });
+    const folder = dirname(join(options.dir, path));
+    makeFolder(folder, modes.folder);
+    // In a private folder a script can keep its mode, which it needs to run as another user in a node.
+    const isFolderPrivate = (statSync(folder).mode & 0o077) === 0;
+    writeFileSync(join(options.dir, path), bytes, { mode: isFolderPrivate ? mode : mode & modes.folder, flag: 'wx' });
   }
-  makeFolder(options.dir);
-  writeFileSync(file, yaml);
+  makeFolder(options.dir, modes.folder);
+  writeFileSync(file, yaml, { mode: modes.file & 0o644, flag: 'wx' });
   print(`wrote ${file}: ${counted(directors, 'director')}, ${counted(services, 'service')}`);
   if (guesses.length > 0) print(`\nguesses (${guesses.length}); correct them in the lab file:`);
   for (const { line, text } of guesses) print(`  ${file}:${line} ${text}`);

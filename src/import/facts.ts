@@ -29,6 +29,7 @@ export function readFacts(folder: string, notes: Notes): readonly Machine[] {
   >();
   for (const { machine, file } of filesIn(folder, notes)) {
     const taken = takeFile(file, { within: undefined, most: IMPORT_LIMITS.bytes });
+    if (taken.ok) notes.addInput(file, taken.value.bytes.toString());
     if (!taken.ok) {
       notes.wrongFile(file, taken.error);
       continue;

@@ -1,7 +1,8 @@
 import { basename, dirname, resolve } from 'node:path';
-import type { Diagnostic } from '../lab/diagnostic.ts';
+import { type Diagnostic, redactDiagnostic } from '../lab/diagnostic.ts';
 import { excessOf } from '../lab/limits.ts';
 import { fail, ok, type Result } from '../result.ts';
+import { Redactor } from '../secrets.ts';
 import type { Director } from './conf.ts';
 import { takeCopies, type Written } from './copies.ts';
 import { firstDropped } from './drops.ts';
@@ -29,6 +30,8 @@ export interface Request {
 /** A lab file that was made, and what its user must know about it. */
 export interface Imported {
   readonly yaml: string;
+  /** The paths of the files that the lab is derived from. */
+  readonly inputs: readonly string[];
   readonly written: readonly Written[];
   /** Guesses, each with the line of the lab file. */
   readonly guesses: readonly { readonly line: number; readonly text: string }[];
@@ -49,6 +52,26 @@ const MOST_ROUNDS = 40;
  */
 export function importLab(request: Request, check: Check): Result<Imported, readonly Diagnostic[]> {
   const { notes, given } = readEased(request);
+  const result = buildImportedLab(request, check, notes, given);
+  const redactor = new Redactor().scan([...notes.inputs.values()]);
+  if (!result.ok) return fail(result.error.map((diagnostic) => redactDiagnostic(diagnostic, redactor)));
+  const redactNote = <T extends { readonly text: string }>(note: T): T => ({
+    ...note,
+    text: redactor.redact(note.text),
+  });
+  return ok({
+    ...result.value,
+    guesses: result.value.guesses.map(redactNote),
+    lost: result.value.lost.map(redactNote),
+  });
+}
+
+function buildImportedLab(
+  request: Request,
+  check: Check,
+  notes: Notes,
+  given: Read | undefined,
+): Result<Imported, readonly Diagnostic[]> {
   if (!given || notes.mistakes.count > 0) return fail(notes.mistakes.all());
   const dropped = new Map(firstDropped(given.given));
   for (let round = 0; ; round++) {
@@ -65,6 +88,7 @@ export function importLab(request: Request, check: Check): Result<Imported, read
       ).length;
       return ok({
         yaml,
+        inputs: [...notes.inputs.keys(), ...given.written.map((copy) => copy.original)],
         written: given.written,
         guesses,
         lost: notes.lost(),
@@ -152,6 +176,7 @@ function readEased(request: Request): { readonly notes: Notes; readonly given: R
   const omissions = given ? [...omissionsIn(given.given), ...notes.complaints] : [];
   if (omissions.length === 0) return { notes, given };
   const again = new Notes();
+  for (const [path, text] of notes.inputs) again.addInput(path, text);
   return { notes: again, given: readAll({ ...request, omissions }, again) };
 }
 
@@ -248,6 +273,7 @@ function readOne(
   notes: Notes,
 ): readonly Source[] {
   const text = beginningOf(file, { allowOutside });
+  if (text !== undefined && holdsRules(text)) notes.addInput(file, text);
   const director = (conf: Conf, host?: string, node = host): Source => ({
     host,
     director: readDirector(conf, { host: node, marks }, notes),

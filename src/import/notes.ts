@@ -38,7 +38,14 @@ export class Notes {
   readonly refused: { readonly why: Refused; readonly place: Place; readonly text: string }[] = [];
   /** What keepalived itself complains of. */
   readonly complaints: Omission[] = [];
+  /** The text of every file that was read, by path. */
+  readonly inputs = new Map<string, string>();
   readonly #lost = new Map<string, Lost>();
+
+  /** Records a file as it was first read, before any statement was commented out. */
+  addInput(path: string, text: string): void {
+    if (!this.inputs.has(path)) this.inputs.set(path, text);
+  }
 
   /** Adds a mistake at a line of a file. */
   wrong(place: Place, message: string, source?: string): void {

@@ -223,7 +223,8 @@ function reportDifferences(a: Instance, b: Instance, notes: Notes): void {
   };
   differ('advert_int', a.advert / 1000, b.advert / 1000);
   differ('version', a.version ?? 2, b.version ?? 2);
-  differ('auth_pass', a.password ?? 'none', b.password ?? 'none');
+  if (a.password !== b.password)
+    notes.lose(b.place, `instance "${b.name}": auth_pass differs between the directors; the lab uses the first`);
   differ('nopreempt', !a.preempt, !b.preempt);
   const texts = (i: Instance) =>
     i.vips

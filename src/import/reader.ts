@@ -96,6 +96,7 @@ class Reader {
       return;
     }
     this.files.push({ local, there, bytes: taken.value });
+    this.#notes.addInput(local, text);
     const above = this.#variables.get('_PWD');
     this.#variables.set('_PWD', dirname(there));
     this.#text(text, local, there, via);

@@ -264,7 +264,7 @@ vrrp_instance V {
     expect(lab.vrrp[0]?.track).toEqual([
       expect.objectContaining({ script: '/etc/keepalived/chk.sh web', weight: -20 }),
     ]);
-    expect(lost.join('\n')).toMatch(/k\.conf:5 the program \/opt\/gone\.sh is not beside the configuration/);
+    expect(lost.join('\n')).toMatch(/k\.conf:5 the program \/opt\/gone\.sh is not in the configuration's folder/);
     expect(lost.join('\n')).toMatch(
       /k\.conf:11 tracked script "gone" runs \/opt\/gone\.sh, which a node does not have/,
     );
