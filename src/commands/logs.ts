@@ -1,7 +1,9 @@
 import { createInterface } from 'node:readline';
 import type { Engine } from '../engine/engine.ts';
+import { collectLabSecrets } from '../model/lab-secrets.ts';
 import { endWithReader, isTerminal, print, printRaw } from '../output/print.ts';
 import { mustHaveNode, mustRun } from '../plan/observe.ts';
+import type { Redactor } from '../secrets.ts';
 import { withSession } from './session.ts';
 
 export interface LogsOptions {
@@ -19,12 +21,13 @@ export async function logs(name: string, node: string | undefined, options: Logs
   await withSession({ quiet: true }, async ({ engine, signal }) => {
     const running = await mustRun(engine, name);
     const nodes = node === undefined ? running.lab.nodes.map((n) => n.name) : [node];
+    const redactor = collectLabSecrets(running.lab);
     const width = Math.max(...nodes.map((n) => n.length));
     await Promise.all(
       nodes.map(async (n) => {
         const container = await mustHaveNode(running, n);
         const prefix = node === undefined ? `${n.padEnd(width)} | ` : '';
-        await show(engine, container.id, prefix, options, signal);
+        await show(engine, container.id, prefix, options, signal, redactor);
       }),
     );
   });
@@ -37,6 +40,7 @@ async function show(
   prefix: string,
   options: LogsOptions,
   signal: AbortSignal,
+  redactor: Redactor,
 ): Promise<void> {
   const stream = await engine.logs(id, {
     follow: options.follow ?? false,
@@ -47,5 +51,5 @@ async function show(
   const tell = options.raw || !isTerminal('stdout') ? printRaw : print;
   // A console ends its lines with a carriage return as well.
   for await (const line of createInterface({ input: stream, crlfDelay: Number.POSITIVE_INFINITY }))
-    tell(`${prefix}${line}\n`);
+    tell(`${prefix}${redactor.redact(line)}\n`);
 }

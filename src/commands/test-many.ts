@@ -1,4 +1,3 @@
-import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { counted } from '../counted.ts';
 import { ensureImages } from '../engine/ready-images.ts';
@@ -12,6 +11,7 @@ import { CannotRun, imagesOf } from '../plan/choose-kernels.ts';
 import { capacityOf, inParallel, takenBy } from '../plan/pool.ts';
 import { junit } from '../report/report.ts';
 import type { Divided } from '../report/shard-file.ts';
+import { writeSummaryFile } from '../report/write-summary.ts';
 import { type Stop, testRepeatedly } from '../scenario/repeat.ts';
 import type { Tested } from '../scenario/test-lab.ts';
 import { type Axis, cellsOf } from './matrix.ts';
@@ -36,7 +36,7 @@ export async function many(
     ? await inCells(session, named, options.matrix, how)
     : await testAll(session, named, how);
   const reports = tested.map((t) => t.report);
-  if (options.report !== undefined) writeFileSync(ownPath(join(options.report, 'junit.xml')), junit(reports));
+  if (options.report !== undefined) writeSummaryFile(options.report, 'junit.xml', junit(reports));
   if (options.json) printJson(reports);
   else {
     if (missed.length > 0) print(`not tested: ${missed.join(', ')}`);

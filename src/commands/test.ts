@@ -14,6 +14,7 @@ import { byLab } from '../report/history.ts';
 import { remember, runsIn } from '../report/last-runs.ts';
 import { junit } from '../report/report.ts';
 import { type Divided, noteShard } from '../report/shard-file.ts';
+import { writeSummaryFile } from '../report/write-summary.ts';
 import { repeats, testRepeatedly } from '../scenario/repeat.ts';
 import type { Tested } from '../scenario/test-lab.ts';
 import { annotator, summarise } from './ci.ts';
@@ -133,8 +134,7 @@ async function one(session: Session, wanted: Wanted, options: TestOptions): Prom
   const reports = tested.map((t) => t.report);
   const [first] = reports;
   const several = repeats(repeatsOf(options));
-  if (several && options.report !== undefined)
-    writeFileSync(ownPath(join(options.report, 'junit.xml')), junit(reports));
+  if (several && options.report !== undefined) writeSummaryFile(options.report, 'junit.xml', junit(reports));
   if (options.json) printJson(several ? reports : first);
   else if (several) print(historyText(reports));
   else if (!tested[0]?.failure && first?.results.length === 0) print('nothing was tested: the scenario is empty');

@@ -10,6 +10,7 @@ import { parseFault } from '../faults/parse.ts';
 import { startLab } from '../faults/start.ts';
 import { injectToStay } from '../faults/stay.ts';
 import type { Lab } from '../model/lab.ts';
+import { collectLabSecrets } from '../model/lab-secrets.ts';
 import { directors, realName } from '../model/lookup.ts';
 import { byCommand } from '../plan/changes.ts';
 import { Hand } from '../plan/hand.ts';
@@ -110,12 +111,13 @@ export const actions: Does = {
   },
 
   logs: async ({ lab, node }, { engine, tell }) => {
-    const container = await mustHaveNode(await mustRun(engine, lab), node);
+    const running = await mustRun(engine, lab);
+    const container = await mustHaveNode(running, node);
     const stream = await engine.logs(container.id, { follow: false, tail: LOG_LINES, timestamps: false });
     const lines: string[] = [];
     eachLine(stream, (line) => lines.push(line));
     await new Promise((ended) => stream.once('close', ended).once('end', ended));
-    tell({ type: 'output', lab, node, text: lines.join('\n') });
+    tell({ type: 'output', lab, node, text: collectLabSecrets(running.lab).redact(lines.join('\n')) });
     return `the last ${lines.length} lines of ${node}`;
   },
 

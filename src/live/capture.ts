@@ -2,6 +2,8 @@ import { randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Engine } from '../engine/engine.ts';
 import { openWire, type Wire } from '../fabric/capture.ts';
+import { collectLabSecrets } from '../model/lab-secrets.ts';
+import { createRedactingSink } from '../net/pcap.ts';
 import type { FramePage } from '../page/data.ts';
 import { decoded } from '../page/frames.ts';
 import { mustRun } from '../plan/observe.ts';
@@ -44,7 +46,8 @@ export class LiveCapture {
     const words = ['--', filter.trim() === '' ? ALL : filter];
     const bytes: Buffer[] = [];
     const id = randomUUID();
-    const wire = await openWire(engine, fabric.id, [segment], (_, chunk) => bytes.push(chunk), { filter: words });
+    const savePackets = createRedactingSink((_, chunk) => bytes.push(chunk), collectLabSecrets(lab));
+    const wire = await openWire(engine, fabric.id, [segment], savePackets, { filter: words });
     return new LiveCapture({ id, wire, bytes }, async (captured, signal) => {
       let [zero, count, next] = [0, 0, 0];
       while (!signal.aborted && !captured.ended && count < MOST) {

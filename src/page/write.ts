@@ -1,7 +1,7 @@
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { HOME } from '../home.ts';
-import { ownPath } from '../own-file.ts';
+import { writeSummaryFile } from '../report/write-summary.ts';
 import type { PageData } from './data.ts';
 import { pageOf } from './folder.ts';
 import { pageHtml } from './html.ts';
@@ -38,7 +38,5 @@ export function writeHtml(folder: string, shell = readShell()): string {
     html = pageHtml(left === undefined ? data : { ...data, shortened: left }, shell);
     if (html.length <= MOST_BYTES) break;
   }
-  const path = ownPath(join(folder, PAGE_FILE));
-  writeFileSync(path, html);
-  return path;
+  return writeSummaryFile(folder, PAGE_FILE, html);
 }

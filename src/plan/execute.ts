@@ -14,11 +14,13 @@ import { nodeFiles } from '../layout/files.ts';
 import { lackingHint } from '../layout/kernel-needs.ts';
 import { partOf } from '../layout/part-of.ts';
 import type { Lab } from '../model/lab.ts';
+import { collectLabSecrets } from '../model/lab-secrets.ts';
 import { nodeOf } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { KernelName } from '../model/words.ts';
 import { unreachable } from '../result.ts';
 import { script } from '../shell.ts';
+import { mapStrings } from '../visible.ts';
 import { imageOfNode } from './choose-kernels.ts';
 import { Hold, whoWeAre } from './hold.ts';
 import type { Running } from './observe.ts';
@@ -275,7 +277,8 @@ export class Executor {
       .slice(-SHOWN_LINES)
       .map((line) => `    ${culprit.name}| ${line}`)
       .join('\n');
-    return new Failure('nodes-not-up', { nodes: failed, output, why });
+    const { redact } = collectLabSecrets(this.#lab);
+    return new Failure('nodes-not-up', mapStrings({ nodes: failed, output, why }, redact));
   }
 
   #target(name: string): WireTarget {

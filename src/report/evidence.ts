@@ -1,7 +1,18 @@
-import { appendFileSync, closeSync, openSync, writeFileSync } from 'node:fs';
+import { appendFileSync, closeSync, existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Event } from '../events.ts';
+import type { Lab } from '../model/lab.ts';
+import { listUserFiles } from '../model/lab-secrets.ts';
 import { makeFolder, ownPath } from '../own-file.ts';
+import {
+  DEFAULT_MODES,
+  isWorldReadable,
+  type OutputModes,
+  openRestricted,
+  PRIVATE_MODES,
+  writeRestricted,
+} from '../permissions.ts';
+import { Redactor } from '../secrets.ts';
 import { visible, visibleJson } from '../visible.ts';
 
 /**
@@ -17,21 +28,29 @@ export class Evidence {
   /** Files that grow, open for it: a capture comes in thousands of small pieces. */
   readonly #open = new Map<string, number>();
 
-  constructor(folder: string) {
+  /** Masks the lab's secrets in text files. */
+  readonly redactor: Redactor;
+  readonly #fileMode: number;
+
+  constructor(folder: string, redactor = new Redactor(), modes = DEFAULT_MODES) {
+    this.redactor = redactor;
+    this.#fileMode = modes.file;
     this.folder = folder;
     makeFolder(folder);
   }
 
   /** Writes a file, without anything that a terminal would act on, and returns its name. */
   write(name: string, content: string): string {
-    this.#keep(() => writeFileSync(this.#at(name), visible(content)));
+    // Structured files are redacted field by field before they are serialized, which keeps their syntax intact.
+    const text = /\.(json|xml)$/.test(name) ? content : this.redactor.redact(content);
+    this.#keep(() => writeRestricted(this.#at(name), visible(text), this.#fileMode));
     return name;
   }
 
   /** Appends to a file: bytes unchanged, text like `write`. */
   append(name: string, content: string | Buffer): void {
     this.#keep(() => {
-      const file = this.#open.get(name) ?? openSync(this.#at(name), 'a');
+      const file = this.#open.get(name) ?? openRestricted(this.#at(name), 'a', this.#fileMode);
       this.#open.set(name, file);
       appendFileSync(file, typeof content === 'string' ? visible(content) : content);
     });
@@ -64,6 +83,16 @@ export class Evidence {
   event(event: Event): void {
     this.append('events.ndjson', `${visibleJson({ at: new Date().toISOString(), ...event })}\n`);
   }
+}
+
+/** Returns the modes for a lab's report: private if the lab file, or any file that it uses, is private. */
+export function getReportModes(lab: Lab): OutputModes {
+  const modes = listUserFiles(lab).map((file) => file.mode);
+  if (lab.from !== undefined && existsSync(lab.from)) {
+    const inFolder = join(lab.from, 'lab.yaml');
+    modes.push(statSync(existsSync(inFolder) ? inFolder : lab.from).mode);
+  }
+  return modes.every(isWorldReadable) ? DEFAULT_MODES : PRIVATE_MODES;
 }
 
 /** Returns the name of a segment's capture in the evidence folder. */

@@ -1,5 +1,7 @@
 import type { Lab } from '../model/lab.ts';
+import { collectLabSecrets } from '../model/lab-secrets.ts';
 import type { UserFile } from '../model/node.ts';
+import { mapStrings } from '../visible.ts';
 
 /** The name of the tested lab in a report's folder. */
 export const LAB_FILE = 'lab.json';
@@ -11,7 +13,7 @@ export const LAB_FILE = 'lab.json';
 export function keptLab(lab: Lab): Lab {
   const bare = (file: UserFile): UserFile => ({ ...file, base64: '' });
   const { builds: _, from: __, ...rest } = lab;
-  return {
+  const stripped: Lab = {
     ...rest,
     nodes: lab.nodes.map(({ setup, keepalived, ...node }) => ({
       ...node,
@@ -20,5 +22,11 @@ export function keptLab(lab: Lab): Lab {
       files: Object.fromEntries(Object.entries(node.files).map(([path, file]) => [path, bare(file)])),
     })),
     vrrp: lab.vrrp.map(({ password: _, ...instance }) => instance),
+    scenario: lab.scenario.map((step) =>
+      step.kind === 'fault' && step.fault.brings
+        ? { ...step, fault: { ...step.fault, brings: bare(step.fault.brings) } }
+        : step,
+    ),
   };
+  return mapStrings(stripped, collectLabSecrets(lab).redact);
 }

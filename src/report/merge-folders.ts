@@ -1,7 +1,8 @@
-import { cpSync, existsSync, lstatSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
-import { join, resolve, sep } from 'node:path';
+import { existsSync, readdirSync, readFileSync, realpathSync, statSync, writeFileSync } from 'node:fs';
+import { dirname, join, resolve, sep } from 'node:path';
 import { Failure } from '../failure.ts';
 import { makeFolder } from '../own-file.ts';
+import { copyRestricted, getDerivedModes, listRegularFiles } from '../permissions.ts';
 import { visibleJson } from '../visible.ts';
 import { DURATIONS, durationsOf, formatDurations } from './durations.ts';
 import { folderOf, type Kept, type Merged, merge, mismatch, oddNames } from './merge.ts';
@@ -57,18 +58,20 @@ export function writeMerged(out: string, { kept, missing }: Merged): readonly Re
   const reports = [...kept.map((k) => k.report), ...missing].sort((a, b) =>
     a.lab < b.lab ? -1 : a.lab > b.lab ? 1 : 0,
   );
-  makeFolder(out);
+  // A merged report that was saved without evidence has its results in the parent folder.
+  const sources = kept.flatMap(({ folder }) => listRegularFiles(existsSync(folder) ? folder : dirname(folder)));
+  const modes = getDerivedModes(sources, out);
+  const options = { mode: modes.file, flag: 'wx' };
+  makeFolder(out, modes.folder);
   for (const { report, folder } of kept) {
     if (!existsSync(folder)) continue; // the results only, as of a report of which the evidence was not kept
-    // A link could lead out of a folder that another machine has sent, and a FIFO has no end.
-    const filter = (from: string) => lstatSync(from).isFile() || lstatSync(from).isDirectory();
-    cpSync(folder, join(out, folderOf(report)), { recursive: true, filter });
+    copyRestricted(realpathSync(folder), join(out, folderOf(report)), modes);
   }
-  writeFileSync(join(out, 'results.json'), visibleJson(reports, 2));
-  writeFileSync(join(out, 'junit.xml'), junit(reports));
-  writeFileSync(join(out, 'events.ndjson'), events(kept));
+  writeFileSync(join(out, 'results.json'), visibleJson(reports, 2), options);
+  writeFileSync(join(out, 'junit.xml'), junit(reports), options);
+  writeFileSync(join(out, 'events.ndjson'), events(kept), options);
   const lasted = durationsOf(kept.map((k) => k.report));
-  writeFileSync(join(out, DURATIONS), formatDurations(lasted));
+  writeFileSync(join(out, DURATIONS), formatDurations(lasted), options);
   return reports;
 }
 

@@ -210,7 +210,8 @@ function runObservable(run: RunCommand, slug: string): Observable {
       const { code, stdout, stderr } = await bed.tryRun(run.node, asWritten(run.command));
       const output = `${stdout}${stderr}`;
       const file = bed.evidence.write(`${slug}.txt`, output);
-      const words = output.trim().replaceAll('\n', ' / ');
+      // Redact before shortening, which could cut a secret in two.
+      const words = bed.evidence.redactor.redact(output).trim().replaceAll('\n', ' / ');
       const printed = run.prints === undefined ? ok(true) : matches(run.prints, output);
       if (!printed.ok) return { ok: false, final: true, seen: printed.error, evidence: [file] };
       return {

@@ -17,9 +17,11 @@ import { Failure } from '../failure.ts';
 import { kernels as kinds } from '../kernels/index.ts';
 import { probeKernel } from '../kernels/probe.ts';
 import type { Lab } from '../model/lab.ts';
+import { collectLabSecrets } from '../model/lab-secrets.ts';
 import { directors } from '../model/lookup.ts';
 import type { KernelName } from '../model/words.ts';
 import { formatMs } from '../net/duration.ts';
+import { createRedactingSink } from '../net/pcap.ts';
 import { notPutBack, SETTLE_MS, UNDO_MS } from '../plan/changes.ts';
 import { CannotRun } from '../plan/choose-kernels.ts';
 import { Hand } from '../plan/hand.ts';
@@ -28,9 +30,10 @@ import { bringUp, takeDown, takenDown } from '../plan/lifecycle.ts';
 import { mustRun, observe, type RunningLab } from '../plan/observe.ts';
 import { runningKernels } from '../plan/reconcile.ts';
 import { becomeTester } from '../plan/tester.ts';
-import { Evidence, pcapName } from '../report/evidence.ts';
+import { Evidence, getReportModes, pcapName } from '../report/evidence.ts';
 import { historyOf } from '../report/history.ts';
 import { keptLab, LAB_FILE } from '../report/kept-lab.ts';
+import { redactEvent, redactResult } from '../report/redact.ts';
 import { junit, type Report } from '../report/report.ts';
 import { visibleJson } from '../visible.ts';
 import { runScenario, skipScenario } from './run.ts';
@@ -103,7 +106,8 @@ export async function testLab(
   earlier: readonly string[] = [],
 ): Promise<Tested> {
   const { lab, runs } = run;
-  const evidence = new Evidence(run.report ?? mkdtempSync(join(tmpdir(), 'lvslab-')));
+  const redactor = collectLabSecrets(lab);
+  const evidence = new Evidence(run.report ?? mkdtempSync(join(tmpdir(), 'lvslab-')), redactor, getReportModes(lab));
   let failure: unknown;
   /** Does a part of the report: a failure is reported, and does not prevent the other parts. */
   const attempt = async (work: () => unknown) => {
@@ -114,8 +118,9 @@ export async function testLab(
     }
   };
   const record: Emit = (event) => {
-    evidence.event(event);
-    emit(event);
+    const redacted = redactEvent(event, redactor);
+    evidence.event(redacted);
+    emit(redacted);
   };
   evidence.write(LAB_FILE, visibleJson(keptLab(lab)));
   const began = performance.now();
@@ -144,6 +149,7 @@ export async function testLab(
       }
       release = await becomeTester(engine, running, record, signal);
     }
+    if (runs) collectLabSecrets(running.lab, redactor);
     engine.ended(running.fabric.id, watch.signal).then(
       () => taken.abort(takenDown(lab.name, 'tested')),
       () => undefined,
@@ -158,7 +164,7 @@ export async function testLab(
   let report: Report = {
     lab: lab.name,
     file: run.argument,
-    source: lab.source,
+    source: redactor.redact(lab.source),
     started,
     ms: 0,
     interrupted,
@@ -166,7 +172,7 @@ export async function testLab(
     nodes: [],
     software: [],
     counts: countResults(results),
-    results,
+    results: results.map((result) => redactResult(result, redactor)),
     earlier: [...earlier],
     left,
   };
@@ -195,6 +201,7 @@ export async function testLab(
     ms: performance.now() - began,
     ...(failure && !interrupted ? early(failure) : {}),
   };
+  if (report.error !== undefined) report = { ...report, error: redactor.redact(report.error) };
   if (run.cell !== undefined) report = { ...report, cell: run.cell };
   if (run.before !== undefined)
     report = { ...report, run: run.before.length + 1, history: historyOf([...run.before, report]) };
@@ -236,7 +243,8 @@ async function runTest(
   setMaxListeners(0, until); // everything that runs in parallel listens to it
   const segments = running.lab.segments.map((s) => s.name);
   for (const segment of segments) evidence.write(pcapName(segment), ''); // a report's folder may have been used before
-  const wire = await openWire(engine, running.fabric.id, segments, evidence.keepPacket, { signal: until, gone: taken });
+  const savePackets = createRedactingSink(evidence.keepPacket, evidence.redactor);
+  const wire = await openWire(engine, running.fabric.id, segments, savePackets, { signal: until, gone: taken });
   const undoWithin = Math.max(UNDO_MS, bootDeadline);
   const bed = new Bed(engine, running, { wire, evidence }, until, { gone: taken, undoWithin });
   try {
