@@ -23,6 +23,7 @@ const GUIDES: Readonly<Record<string, Page['part']>> = {
   'docs/dpvs-checklist.md': 'Reference',
   'ARCHITECTURE.md': 'About lvslab',
   'CONTRIBUTING.md': 'About lvslab',
+  'SECURITY.md': 'About lvslab',
   'docs/decisions.md': 'About lvslab',
   'docs/peers.md': 'About lvslab',
   'docs/engines.md': 'About lvslab',
