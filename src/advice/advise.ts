@@ -1,7 +1,8 @@
 import { describeDeprecation, getAliases, getOldNames } from '../deprecations.ts';
 import { type Place, shownPath } from '../import/source-location.ts';
-import type { Diagnostic } from '../lab/diagnostic.ts';
+import { type Diagnostic, redactDiagnostic } from '../lab/diagnostic.ts';
 import type { LabFile } from '../lab/read.ts';
+import { collectLabSecrets } from '../model/lab-secrets.ts';
 import { ADVICE, type AdviceId } from '../model/words.ts';
 import { type Confs, confsOf } from './confs.ts';
 import { rules } from './index.ts';
@@ -24,6 +25,7 @@ export interface Advice extends Diagnostic {
 export function adviceOn({ lab, source, folder }: LabFile): readonly Advice[] {
   const confs = confsOf(lab, folder);
   const subject = { lab, confs: confs.directors, refused: confs.refused };
+  const redactor = collectLabSecrets(lab);
   return ADVICE.filter((id) => lab.advice?.[id] === undefined).flatMap((id) => {
     const { why, instead, find } = rules[id];
     const off = `lint_ignore: { ${id}: "the reason" }`;
@@ -33,7 +35,7 @@ export function adviceOn({ lab, source, folder }: LabFile): readonly Advice[] {
       const lines = inLab ? source.lines : linesOf(confs, at.place.file);
       return isOffAt(lines, diagnostic.place?.line ?? 0, id)
         ? []
-        : [{ ...diagnostic, id, reason: why, fix: instead, suppression: off }];
+        : [{ ...redactDiagnostic(diagnostic, redactor), id, reason: why, fix: instead, suppression: off }];
     });
     // The members of a virtual_server_group share their lines.
     const key = ({ file, place, message }: Advice) => `${file}:${place?.line}:${place?.column} ${message}`;

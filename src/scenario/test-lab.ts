@@ -17,9 +17,11 @@ import { kernels as kinds } from '../kernels/index.ts';
 import { probeKernel } from '../kernels/probe.ts';
 import { LABEL } from '../model/docker-labels.ts';
 import type { Lab } from '../model/lab.ts';
+import { collectLabSecrets } from '../model/lab-secrets.ts';
 import { directors } from '../model/lookup.ts';
 import type { KernelName } from '../model/words.ts';
 import { formatMs } from '../net/duration.ts';
+import { createRedactingSink } from '../net/pcap.ts';
 import { notPutBack, SETTLE_MS, UNDO_MS } from '../plan/changes.ts';
 import { CannotRun } from '../plan/choose-kernels.ts';
 import { Hand } from '../plan/hand.ts';
@@ -29,9 +31,10 @@ import { bringUp, takeDown, takenDown } from '../plan/lifecycle.ts';
 import { mustRun, observe } from '../plan/observe.ts';
 import { runningKernels } from '../plan/reconcile.ts';
 import { becomeTester } from '../plan/tester.ts';
-import { Evidence, pcapName } from '../report/evidence.ts';
+import { Evidence, getReportModes, pcapName } from '../report/evidence.ts';
 import { historyOf } from '../report/history.ts';
 import { keptLab, LAB_FILE } from '../report/kept-lab.ts';
+import { redactEvent, redactResult } from '../report/redact.ts';
 import { junit } from '../report/report.ts';
 import type { Report } from '../report/report-types.ts';
 import { visibleJson } from '../visible.ts';
@@ -105,7 +108,8 @@ export async function testLab(
   earlier: readonly string[] = [],
 ): Promise<Tested> {
   const { lab, runs } = run;
-  const evidence = new Evidence(run.report ?? mkdtempSync(join(tmpdir(), 'lvslab-')));
+  const redactor = collectLabSecrets(lab);
+  const evidence = new Evidence(run.report ?? mkdtempSync(join(tmpdir(), 'lvslab-')), redactor, getReportModes(lab));
   let failure: unknown;
   /** Does a part of the report: a failure is reported, and does not prevent the other parts. */
   const attempt = async (work: () => unknown) => {
@@ -116,8 +120,9 @@ export async function testLab(
     }
   };
   const record: Emit = (event) => {
-    evidence.event(event);
-    emit(event);
+    const redacted = redactEvent(event, redactor);
+    evidence.event(redacted);
+    emit(redacted);
   };
   evidence.write(LAB_FILE, visibleJson(keptLab(lab)));
   const began = performance.now();
@@ -146,6 +151,7 @@ export async function testLab(
       }
       release = await becomeTester(engine, running, record, signal);
     }
+    if (runs) collectLabSecrets(running.lab, redactor);
     engine.ended(running.fabric.id, watch.signal).then(
       () => taken.abort(takenDown(lab.name, 'tested')),
       () => undefined,
@@ -160,7 +166,7 @@ export async function testLab(
   let report: Report = {
     lab: lab.name,
     file: run.argument,
-    source: lab.source,
+    source: redactor.redact(lab.source),
     started,
     ms: 0,
     interrupted,
@@ -168,7 +174,7 @@ export async function testLab(
     nodes: [],
     software: [],
     counts: countResults(results),
-    results,
+    results: results.map((result) => redactResult(result, redactor)),
     retryReasons: [...earlier],
     cleanupFailures: left,
   };
@@ -197,6 +203,7 @@ export async function testLab(
     ms: performance.now() - began,
     ...(failure && !interrupted ? early(failure) : {}),
   };
+  if (report.error !== undefined) report = { ...report, error: redactor.redact(report.error) };
   if (run.cell !== undefined) report = { ...report, cell: run.cell };
   if (run.before !== undefined)
     report = { ...report, run: run.before.length + 1, history: historyOf([...run.before, report]) };
@@ -238,7 +245,8 @@ async function runTest(
   setMaxListeners(0, until); // everything that runs in parallel listens to it
   const segments = running.lab.segments.map((s) => s.name);
   for (const segment of segments) evidence.write(pcapName(segment), ''); // a report's folder may have been used before
-  const wire = await openWire(engine, running.fabric.id, segments, evidence.keepPacket, { signal: until, gone: taken });
+  const savePackets = createRedactingSink(evidence.keepPacket, evidence.redactor);
+  const wire = await openWire(engine, running.fabric.id, segments, savePackets, { signal: until, gone: taken });
   const undoWithin = Math.max(UNDO_MS, bootDeadline);
   const bed = new Bed(engine, running, { wire, evidence }, until, { gone: taken, undoWithin });
   try {
