@@ -39,9 +39,9 @@ export interface Server {
 
 /** How clients query an app: by an HTTP request, by a query of DNS, by a datagram, or not at all, because the app speaks first. */
 export interface Asked {
-  /** Arguments for `ask` (images/node/src/ask.c). */
+  /** Arguments for `ask` (images/node/src/request/request.c). */
   readonly ask: readonly string[];
-  /** Mode argument for `probe` (images/node/src/probe.c). */
+  /** Mode argument for `probe` (images/node/src/probe/probe.c). */
   readonly probe:
     | 'http'
     | 'https'

@@ -6,7 +6,7 @@ const PROGRAM = 'dnsmasq';
 /**
  * A name server in which every name has an address of each family and no other record, because health checks ask for what the
  * real one has; names in .invalid do not exist (RFC 2606). It tells its own name as the text of server.lab, by which clients know
- * who answered (images/node/src/dns.h).
+ * who answered (images/node/src/common/dns.h).
  */
 const server: Omit<App, 'asked'> = {
   transports: ['udp', 'tcp'],

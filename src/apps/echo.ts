@@ -1,7 +1,7 @@
 import { type App, ownProgram } from './app.ts';
 
 const PROGRAM = 'answer';
-/** Maximum number of ports on one node (images/node/src/answer.c). */
+/** Maximum number of ports on one node (images/node/src/udp-server/udp-server.c). */
 const MOST_PORTS = 64;
 
 /** Datagrams, answered by the lab's own server with the same facts as nginx over HTTP. */

@@ -2,7 +2,7 @@ import * as z from 'zod';
 import type { Service } from '../model/service.ts';
 import { readSaid } from '../said.ts';
 
-/** One request of a client, as reported by the client and the real server (images/node/src/ask.c). */
+/** One request of a client, as reported by the client and the real server (images/node/src/request/request.c). */
 export interface Request {
   /** HTTP status; 200 for the answer to a datagram; 0 if there was no answer. */
   readonly status: number;

@@ -46,7 +46,7 @@ interface Pulse {
 }
 
 /**
- * Watches whether nodes are stalled (starved of CPU, or paused): each node has its own pulse (images/node/src/pulse.c).
+ * Watches whether nodes are stalled (starved of CPU, or paused): each node has its own pulse (images/node/src/heartbeat/heartbeat.c).
  */
 export class Stalls {
   readonly #hand: Hand;

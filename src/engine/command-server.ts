@@ -18,7 +18,7 @@ interface Running {
   readonly end: (code: number | Promise<number>) => void;
 }
 
-/** Types of frames, see images/node/src/frames.h. */
+/** Types of frames, see images/node/src/nodectl/frames.h. */
 const FRAME = { run: 0x52, stdin: 0x49, stdout: 0x4f, stderr: 0x45, exit: 0x58, hello: 0x48 } as const;
 /** Bytes before a payload: the type, and the payload's length; bytes of the command's number, with which it begins. */
 const HEAD = 5;
@@ -52,7 +52,7 @@ export function fits(command: readonly string[]): boolean {
 }
 
 /**
- * `nodectl serve` in a container (images/node/src/serve.c): many commands through one command of the engine, because
+ * `nodectl serve` in a container (images/node/src/nodectl/serve.c): many commands through one command of the engine, because
  * the engine takes a tenth of a second of a processor to start one.
  */
 export class CommandServer {

@@ -12,7 +12,7 @@ const LACP = 4;
 
 /**
  * The first of the descriptors by which the batch refers to nodes' network namespaces (WIRE_FD in
- * images/node/src/wire.c).
+ * images/node/src/nodectl/connect.c).
  */
 const FIRST_NETNS = 100;
 
@@ -64,7 +64,7 @@ function sizeOf(lab: Lab, segment: string): string {
   return mtu === undefined ? '' : ` mtu ${mtu}`;
 }
 
-/** The one command that wires a lab: images/node/src/wire.c describes it. It reads a job. */
+/** The one command that wires a lab: images/node/src/nodectl/connect.c describes it. It reads a job. */
 export const WIRE: readonly string[] = ['nodectl', 'wire'];
 
 /** The line after which the wiring command prints the links. */

@@ -55,7 +55,7 @@ export interface FaultStep {
  */
 export type Allowed = 'budget' | 'lasts' | number;
 
-/** Maximum number of connections that a client holds open (images/node/src/probe.c). */
+/** Maximum number of connections that a client holds open (images/node/src/probe/probe.c). */
 export const MOST_FLOWS = 256;
 
 /**

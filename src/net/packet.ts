@@ -132,7 +132,7 @@ export interface MarkPacket extends Common {
   readonly number: number;
 }
 
-/** A frame by which a server of the lab confirms a datagram that it does not answer (images/node/src/answer.c, -w). */
+/** A frame by which a server of the lab confirms a datagram that it does not answer (images/node/src/udp-server/udp-server.c, -w). */
 export interface ReceiptPacket extends Common {
   readonly kind: 'receipt';
   /** What the datagram carried. */

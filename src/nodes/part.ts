@@ -24,7 +24,7 @@ export interface NodePart {
 
 /**
  * A program of a node; the node's first process decides when it starts, both at boot and by `svc start`
- * (images/node/src/init.c).
+ * (images/node/src/nodectl/init.c).
  */
 export interface Program {
   /** The words of its command line. */

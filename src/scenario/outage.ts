@@ -1,7 +1,7 @@
 import * as z from 'zod';
 import { readSaid } from '../said.ts';
 
-/** One attempt of the probe (images/node/src/probe.c); times in microseconds of the engine's wall clock. */
+/** One attempt of the probe (images/node/src/probe/probe.c); times in microseconds of the engine's wall clock. */
 export interface Sample {
   /**
    * A new connection (for datagrams: a new port); a request on a held connection; a datagram of the stream; a duplicate

@@ -15,7 +15,7 @@ const RECEIPTS_MS = 50;
 /** Longest time for watching, in milliseconds. */
 const WATCH_DEADLINE_MS = 30_000;
 
-/** A client that sends requests to a service continuously; see images/node/src/probe.c. */
+/** A client that sends requests to a service continuously; see images/node/src/probe/probe.c. */
 export class Probe {
   /** Milliseconds between two new connections. */
   static readonly everyMs = 25;

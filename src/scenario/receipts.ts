@@ -5,7 +5,7 @@ import type { LabNode } from '../model/node.ts';
 import type { Service } from '../model/service.ts';
 import type { Sample } from './outage.ts';
 
-/** A line of the probe that nobody answers: it says its kind and its number (images/node/src/probe.c). */
+/** A line of the probe that nobody answers: it says its kind and its number (images/node/src/probe/probe.c). */
 const LINE = /lvslab \d+ - - (new|stream) (\d+)$/;
 
 /**

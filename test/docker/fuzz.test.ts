@@ -19,16 +19,16 @@ const TAG = `lvslab-test/${STAGE}`;
 
 /** Each harness of test/fuzz, and what it needs of the programs' own sources. */
 const HARNESSES = {
-  frames: ['frames.c', 'buf.c', 'die.c'],
-  services: ['services.c', 'ready.c', 'numbers.c', 'buf.c', 'die.c'],
-  answers: ['answers.c', 'numbers.c'],
-  dns: ['dns.c', 'answers.c', 'numbers.c'],
-  segment: ['segment.c'],
-  option: ['option.c'],
-  request: ['request.c', 'answers.c', 'numbers.c', 'handshake.c'],
-  websocket: ['websocket.c', 'buf.c', 'die.c'],
-  arguments: ['address.c', 'numbers.c'],
-  job: ['job.c', 'numbers.c'],
+  frames: ['nodectl/frames.c', 'common/buf.c', 'common/die.c'],
+  services: ['nodectl/services.c', 'nodectl/ready.c', 'common/numbers.c', 'common/buf.c', 'common/die.c'],
+  answers: ['common/response.c', 'common/numbers.c'],
+  dns: ['common/dns.c', 'common/response.c', 'common/numbers.c'],
+  segment: ['common/segment.c'],
+  option: ['common/option.c'],
+  request: ['toa/http-request.c', 'common/response.c', 'common/numbers.c', 'toa/handshake.c'],
+  websocket: ['common/websocket.c', 'common/buf.c', 'common/die.c'],
+  arguments: ['common/address.c', 'common/numbers.c'],
+  job: ['nodectl/job.c', 'common/numbers.c'],
 } as const;
 
 const engine = dockerEngine();
@@ -55,7 +55,8 @@ beforeAll(async () => {
   container = made.id;
   const tar = pack();
   for (const folder of [SOURCES, 'test/fuzz'])
-    for (const file of readdirSync(folder)) tar.entry({ name: join(folder, file) }, readFileSync(join(folder, file)));
+    for (const file of readdirSync(folder, { recursive: true, encoding: 'utf8' }))
+      if (/\.(c|h|sh)$/.test(file)) tar.entry({ name: join(folder, file) }, readFileSync(join(folder, file)));
   tar.finalize();
   await made.putArchive(tar as unknown as NodeJS.ReadableStream, { path: '/' });
   await made.start();
@@ -102,8 +103,8 @@ describe('parsers of the node’s own programs', () => {
 });
 
 describe('User-Mode Linux', () => {
-  it('misses no news of a packet (images/node/src/umlwake.c)', async () => {
-    const build = `gcc -o /tmp/wakes /test/fuzz/wakes.c && gcc -shared -fPIC -o /tmp/umlwake.so /${SOURCES}/umlwake.c`;
+  it('misses no news of a packet (images/node/src/preload/umlwake.c)', async () => {
+    const build = `gcc -o /tmp/wakes /test/fuzz/wakes.c && gcc -shared -fPIC -o /tmp/umlwake.so /${SOURCES}/preload/umlwake.c`;
     const run = async (how: string) =>
       (await engine.exec(container, ['sh', '-c', `${build} && ${how} /tmp/wakes`])).stdout.trim().split('\n');
     const last = '0 events, then it sleeps until the timer';
@@ -164,7 +165,7 @@ describe('the node’s own programs, under sanitizers', () => {
 
   it('servers read the client from TOA and UOA, over both families, and from the connection where there is none', async () => {
     const start = [
-      `gcc -o /tmp/told /test/fuzz/told.c /${SOURCES}/address.c`,
+      `gcc -o /tmp/told /test/fuzz/told.c /${SOURCES}/common/address.c`,
       '(toa rs1 8080 8081 & answer -u rs1 8080 &) > /tmp/servers.log 2>&1',
       'timeout 60 nodectl await tcp:8080 tcp:8081 udp:8080',
     ].join(' && ');

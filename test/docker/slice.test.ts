@@ -98,7 +98,7 @@ describe('a running lab', () => {
     rmSync(dirname(path), { recursive: true });
   });
 
-  it('keeps processes of a guest away from where the host places stacks at random (images/node/src/umlstub.c)', async () => {
+  it('keeps processes of a guest away from where the host places stacks at random (images/node/src/preload/umlstub.c)', async () => {
     const { stdout } = await execIn('lvslab.slice.lb1', ['sh', '-c', 'cat /proc/[0-9]*/maps 2>/dev/null; true']);
     const stubs = stdout.split('\n').filter((line) => /^7[\da-f]{11}-.* r-xs .*\/dev\/shm\//.test(line));
     expect(stubs.some((line) => line.startsWith('7dff'))).toBe(true);

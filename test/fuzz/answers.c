@@ -1,6 +1,6 @@
 /* What servers say: HTTP, greetings, datagrams. */
 #define _GNU_SOURCE
-#include "../../images/node/src/answers.h"
+#include "../../images/node/src/common/response.h"
 
 #include <string.h>
 

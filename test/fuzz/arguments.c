@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "../../images/node/src/address.h"
-#include "../../images/node/src/numbers.h"
+#include "../../images/node/src/common/address.h"
+#include "../../images/node/src/common/numbers.h"
 #include "fuzz.h"
 
 const struct example examples[] = {

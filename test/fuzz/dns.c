@@ -1,5 +1,5 @@
 /* What name servers answer, in a datagram and over a connection. */
-#include "../../images/node/src/dns.h"
+#include "../../images/node/src/common/dns.h"
 
 #include <string.h>
 

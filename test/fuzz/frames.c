@@ -1,6 +1,6 @@
 /* The management wire: a stream of frames that comes in pieces, and what each type of frame holds. */
 #define _GNU_SOURCE
-#include "../../images/node/src/frames.h"
+#include "../../images/node/src/nodectl/frames.h"
 
 #include <signal.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 /* The handover: a wiring job's lines, the length before a node's files, and what a node says in pieces. */
 #define _GNU_SOURCE
-#include "../../images/node/src/job.h"
+#include "../../images/node/src/nodectl/job.h"
 
 #include <stdio.h>
 #include <string.h>

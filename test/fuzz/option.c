@@ -1,6 +1,6 @@
 /* Options of TCP and IPv4 headers, as `toa` and `answer` get them. */
 #define _GNU_SOURCE
-#include "../../images/node/src/option.h"
+#include "../../images/node/src/common/option.h"
 
 #include <string.h>
 

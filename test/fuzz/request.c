@@ -1,7 +1,7 @@
 /* What clients ask over HTTP. */
 #define _GNU_SOURCE
-#include "../../images/node/src/request.h"
-#include "../../images/node/src/handshake.h"
+#include "../../images/node/src/toa/http-request.h"
+#include "../../images/node/src/toa/handshake.h"
 
 #include <string.h>
 

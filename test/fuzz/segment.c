@@ -1,6 +1,6 @@
 /* Packets as `refuse` and `toa` get them. */
 #define _GNU_SOURCE
-#include "../../images/node/src/segment.h"
+#include "../../images/node/src/common/segment.h"
 
 #include "fuzz.h"
 

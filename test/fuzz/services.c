@@ -1,12 +1,12 @@
 /* The list of a node's programs, and what `svc` asks. */
 #define _GNU_SOURCE
-#include "../../images/node/src/services.h"
+#include "../../images/node/src/nodectl/services.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#include "../../images/node/src/buf.h"
-#include "../../images/node/src/ready.h"
+#include "../../images/node/src/common/buf.h"
+#include "../../images/node/src/nodectl/ready.h"
 #include "fuzz.h"
 
 const struct example examples[] = {

@@ -13,7 +13,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "../../images/node/src/address.h"
+#include "../../images/node/src/common/address.h"
 
 static void must_be(int true, const char *what) {
   if (true) return;

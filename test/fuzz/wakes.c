@@ -1,4 +1,4 @@
-/* Does what the User-Mode Linux kernel does for news of its cards, and prints what it learns (images/node/src/umlwake.c). */
+/* Does what the User-Mode Linux kernel does for news of its cards, and prints what it learns (images/node/src/preload/umlwake.c). */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <poll.h>

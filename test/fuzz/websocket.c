@@ -1,5 +1,5 @@
 /* What the other side of a WebSocket sends. */
-#include "../../images/node/src/websocket.h"
+#include "../../images/node/src/common/websocket.h"
 
 #include <string.h>
 

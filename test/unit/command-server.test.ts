@@ -3,7 +3,7 @@ import { text } from 'node:stream/consumers';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { CommandServer, fits } from '../../src/engine/command-server.ts';
 
-/** A frame of `nodectl serve`, see images/node/src/frames.h. */
+/** A frame of `nodectl serve`, see images/node/src/nodectl/frames.h. */
 function frame(type: string, number: number, payload: string | Buffer = ''): Buffer {
   const body = Buffer.from(payload);
   const head = Buffer.alloc(9);

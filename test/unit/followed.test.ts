@@ -5,7 +5,7 @@ import type { ServiceTable } from '../../src/drivers/service-table.ts';
 import { FollowedTables } from '../../src/live/followed.ts';
 import type { Hand } from '../../src/plan/hand.ts';
 
-/** What `table` prints (images/node/src/table.c). */
+/** What `table` prints (images/node/src/table/table.c). */
 const printed = (weight: number) => `TCP 10.0.0.100:80 wrr persistent 50
 -> 10.0.0.2:80 Masq ${weight} 3 215 10 n/a
 -> 10.0.0.3:80 Tunnel 1 0 0 0 gue

@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 
 /** All files of a folder whose names end so, one after the other. */
 const textOf = (folder: string, end: string) =>
-  readdirSync(folder)
+  readdirSync(folder, { recursive: true, encoding: 'utf8' })
     .filter((file) => file.endsWith(end))
     .map((file) => readFileSync(join(folder, file), 'utf8'))
     .join('\n');

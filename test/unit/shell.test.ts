@@ -109,7 +109,7 @@ describe('a shell program', () => {
     const scripts = ['images/node/lib', 'images/dpvs-runtime/lib', 'images/qemu/lib', 'images/frr/lib'].flatMap(
       (folder) => readdirSync(folder).map((f) => `${folder}/${f}`),
     );
-    const inside = ['images/node/src/nodectl.h', ...scripts].flatMap((f) =>
+    const inside = ['images/node/src/nodectl/nodectl.h', ...scripts].flatMap((f) =>
       [...readFileSync(f, 'utf8').matchAll(/(?:\$lib|\/lib\/lab)\/([\w-]+)\.sh/g)].map(([, name]) => name ?? ''),
     );
     const there = scripts.map((f) => basename(f, '.sh'));

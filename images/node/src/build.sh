@@ -18,19 +18,19 @@ program() {
   compile ${LINK--static} -o "$out/bin/$name" "$@"
 }
 tls="-lmbedtls -lmbedx509 -lmbedcrypto"
-program nodectl "$@" nodectl.c init.c services.c svc.c exec.c agent.c serve.c run.c frames.c buf.c fabric.c await.c ready.c handover.c wire.c job.c numbers.c die.c -lutil
+program nodectl "$@" nodectl/*.c common/buf.c common/numbers.c common/die.c -lutil
 # shellcheck disable=SC2086 # several words
-program ask "$@" ask.c address.c answers.c buf.c dns.c numbers.c stream.c die.c $tls
+program ask "$@" request/request.c common/address.c common/response.c common/buf.c common/dns.c common/numbers.c common/stream.c common/die.c $tls
 # shellcheck disable=SC2086 # several words
-program probe "$@" probe.c address.c answers.c buf.c die.c dns.c numbers.c stream.c websocket.c $tls
-program answer "$@" answer.c address.c clients.c option.c numbers.c
-program pulse "$@" pulse.c numbers.c
-program toa "$@" toa.c address.c answers.c buf.c clients.c numbers.c option.c request.c segment.c handshake.c websocket.c die.c -lmbedcrypto
-program refuse "$@" refuse.c segment.c numbers.c
-program table "$@" table.c address.c buf.c numbers.c die.c
+program probe "$@" probe/probe.c common/address.c common/response.c common/buf.c common/die.c common/dns.c common/numbers.c common/stream.c common/websocket.c $tls
+program answer "$@" udp-server/udp-server.c common/address.c common/clients.c common/option.c common/numbers.c
+program pulse "$@" heartbeat/heartbeat.c common/numbers.c
+program toa "$@" toa/toa.c common/address.c common/response.c common/buf.c common/clients.c common/numbers.c common/option.c toa/http-request.c common/segment.c toa/handshake.c common/websocket.c common/die.c -lmbedcrypto
+program refuse "$@" tcp-reset/tcp-reset.c common/segment.c common/numbers.c
+program table "$@" table/table.c common/address.c common/buf.c common/numbers.c common/die.c
 # Preloaded into programs of other projects; User-Mode Linux is there on x86-64 alone.
 libraries=frrcaps
 [ "$(uname -m)" != x86_64 ] || libraries="$libraries umlstub umlwake"
 for library in $libraries; do
-  compile "$@" -shared -fPIC -o "$out/lib/$library.so" "$library.c"
+  compile "$@" -shared -fPIC -o "$out/lib/$library.so" "preload/$library.c"
 done

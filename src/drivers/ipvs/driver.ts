@@ -130,7 +130,7 @@ async function readTable(run: RunInNode): Promise<ServiceTable> {
 /** Milliseconds between two looks of `table` at a director's table, and the longest time in which it prints nothing. */
 const TABLE_MS = { every: 200, beat: 1000 };
 
-/** Reads what `table` prints (images/node/src/table.c): the table, with new connections per second, and tunnels. */
+/** Reads what `table` prints (images/node/src/table/table.c): the table, with new connections per second, and tunnels. */
 function readFollowed(text: string): ServiceTable {
   const more = parseReals(text, ([, , , , rate = '', tunnel = '']) => ({ rate: readCounters([rate]), tunnel }));
   const { services } = joinTable(parseTable(text), [more]);

@@ -34,13 +34,13 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "address.h"
-#include "answers.h"
-#include "dns.h"
-#include "numbers.h"
-#include "ports.h"
-#include "stream.h"
-#include "websocket.h"
+#include "../common/address.h"
+#include "../common/response.h"
+#include "../common/dns.h"
+#include "../common/numbers.h"
+#include "../common/ports.h"
+#include "../common/stream.h"
+#include "../common/websocket.h"
 
 #define MAX_ATTEMPTS 512
 #define MAX_HELD 256

@@ -24,7 +24,7 @@
 #include <unistd.h>
 
 #include "frames.h"
-#include "numbers.h"
+#include "../common/numbers.h"
 
 static struct termios saved;
 static int raw;

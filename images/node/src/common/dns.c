@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "answers.h"
+#include "response.h"
 
 #define HEADER 12
 

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "die.h"
+#include "../common/die.h"
 
 void buf_frame(struct buf *b, enum frame type, const void *data, uint32_t len) {
   char name = (char)type;

@@ -19,10 +19,10 @@
 #include <sys/socket.h>
 #include <time.h>
 
-#include "address.h"
-#include "buf.h"
-#include "die.h"
-#include "numbers.h"
+#include "../common/address.h"
+#include "../common/buf.h"
+#include "../common/die.h"
+#include "../common/numbers.h"
 
 enum { LONGEST_MS = 86400000, MOST_ATTRIBUTES = 32 };
 /* Bytes before the value of an attribute, in the type of other lengths. */

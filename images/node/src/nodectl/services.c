@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "die.h"
+#include "../common/die.h"
 #include "ready.h"
 
 static const char *const verbs[] = {[STATUS] = "status", [START] = "start", [STOP] = "stop"};

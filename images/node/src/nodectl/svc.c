@@ -7,7 +7,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "buf.h"
+#include "../common/buf.h"
 #include "nodectl.h"
 #include "services.h"
 

@@ -1,12 +1,12 @@
 #define _GNU_SOURCE
-#include "request.h"
+#include "http-request.h"
 
 #include <limits.h>
 #include <string.h>
 #include <strings.h>
 
-#include "answers.h"
-#include "numbers.h"
+#include "../common/response.h"
+#include "../common/numbers.h"
 
 /* Returns the place of a field's value in a head, which ends with an empty line; NULL if it has no such field. */
 static const char *value_of(const char *data, size_t head, const char *field) {

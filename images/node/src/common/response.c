@@ -1,5 +1,5 @@
 #define _GNU_SOURCE
-#include "answers.h"
+#include "response.h"
 
 #include <limits.h>
 #include <string.h>

@@ -12,8 +12,8 @@
 #include <stdlib.h>
 #include <sys/socket.h>
 
-#include "numbers.h"
-#include "segment.h"
+#include "../common/numbers.h"
+#include "../common/segment.h"
 
 static void send_reset(int out4, int out6, const struct segment *in) {
   unsigned char reply[RESET_MAX];

@@ -24,7 +24,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "buf.h"
+#include "../common/buf.h"
 #include "ready.h"
 #include "services.h"
 

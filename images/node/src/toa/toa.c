@@ -29,15 +29,15 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "address.h"
-#include "buf.h"
-#include "clients.h"
-#include "die.h"
+#include "../common/address.h"
+#include "../common/buf.h"
+#include "../common/clients.h"
+#include "../common/die.h"
 #include "handshake.h"
-#include "numbers.h"
-#include "request.h"
-#include "segment.h"
-#include "websocket.h"
+#include "../common/numbers.h"
+#include "http-request.h"
+#include "../common/segment.h"
+#include "../common/websocket.h"
 
 #define NAME_MAX_BYTES 255
 /* Maximum size of the head of a request. */

@@ -25,9 +25,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "address.h"
-#include "clients.h"
-#include "numbers.h"
+#include "../common/address.h"
+#include "../common/clients.h"
+#include "../common/numbers.h"
 
 #define NAME_MAX_BYTES 255
 /* Maximum size of the options of an IPv4 header. */

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "numbers.h"
+#include "../common/numbers.h"
 
 /* Reads a word of 1 to `most` characters, up to a space or the line's end; returns what follows it, or NULL. */
 static const char *word(const char *at, size_t most, char *out) {

@@ -36,14 +36,14 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "address.h"
-#include "answers.h"
-#include "buf.h"
-#include "die.h"
-#include "dns.h"
-#include "numbers.h"
-#include "ports.h"
-#include "stream.h"
+#include "../common/address.h"
+#include "../common/response.h"
+#include "../common/buf.h"
+#include "../common/die.h"
+#include "../common/dns.h"
+#include "../common/numbers.h"
+#include "../common/ports.h"
+#include "../common/stream.h"
 
 #define MAX_ANSWER 262144
 #define MAX_FAILURES 3

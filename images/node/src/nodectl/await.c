@@ -2,7 +2,7 @@
 #define _GNU_SOURCE
 #include <time.h>
 
-#include "die.h"
+#include "../common/die.h"
 #include "nodectl.h"
 #include "ready.h"
 

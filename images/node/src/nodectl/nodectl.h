@@ -4,7 +4,7 @@
 
 #include <stddef.h>
 
-#include "die.h"
+#include "../common/die.h"
 
 /* The folder in which `lab` puts a node's files, and the node its state. */
 #define LAB_FOLDER "/lab"

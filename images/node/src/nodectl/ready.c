@@ -5,7 +5,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "numbers.h"
+#include "../common/numbers.h"
 
 /* Reads the port and the state of a socket from a line of a table; returns 1 if both are there. */
 typedef int reader(const char *line, unsigned *port, unsigned *state);

@@ -11,7 +11,7 @@
 #include <stdio.h>
 #include <time.h>
 
-#include "numbers.h"
+#include "../common/numbers.h"
 
 static long long us(clockid_t clock) {
   struct timespec t;

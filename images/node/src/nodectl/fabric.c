@@ -16,7 +16,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "numbers.h"
+#include "../common/numbers.h"
 
 /*
  * Turns off the offloads of a veth, which leaves checksums and segmentation to the next hop. A guest kernel and a

@@ -7,7 +7,7 @@
 
 #include <stdint.h>
 
-#include "buf.h"
+#include "../common/buf.h"
 
 /* One frame: type, big-endian length, payload. */
 enum frame {
