@@ -1,6 +1,6 @@
 // bench/engines: six labs of different kinds on each of many engines, and a table of what came of it.
 //   node bench/engines.mjs [KIND@SUITE]... [NAME=DOCKER_HOST]... [--tls NAME=SOCKET] [--labs LAB,LAB] [--beds FOLDER]
-// KIND@SUITE is an engine of a Debian release, which is started here, beside the machine's own (engines/bed.sh; as root, with
+// KIND@SUITE is an engine of a Debian release, which is started here, beside the machine's own (engines/engine-sandbox.sh; as root, with
 // mmdebstrap): podman-rootless@trixie. Without any, all of ALL. --beds keeps releases in a folder, for the next time. An engine
 // that is named by its DOCKER_HOST needs the images (`lab images build`, or `lab images load FILE`); --tls serves its socket over
 // TCP with TLS, and tests it there. What an engine cannot run is told as `lab test` tells it.

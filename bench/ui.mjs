@@ -204,9 +204,9 @@ try {
     const fault = `cut:c${round + 1}`;
     const injected = shown(page, `${fault} is active`);
     const journal = (what) => `/usr/local/lib/lab/journal.sh ${what} '{"fault":"${fault}"}'`;
-    const noted = await run('fabric', ['sh', '-c', `date +%s%3N; ${journal('note')}`]);
+    const noted = await run('fabric', ['sh', '-c', `date +%s%3N; ${journal('add')}`]);
     faults.push((await injected) - Number.parseInt(noted, 10));
-    await run('fabric', ['sh', '-c', journal('strike')]);
+    await run('fabric', ['sh', '-c', journal('remove')]);
 
     const ended = shown(page, `c${round + 1} is ended`);
     const container = docker.getContainer(`lvslab.${LAB}.c${round + 1}`);

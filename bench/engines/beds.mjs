@@ -6,7 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { authorisation } from './authz.mjs';
 
-const BED = join(dirname(fileURLToPath(import.meta.url)), 'bed.sh');
+const BED = join(dirname(fileURLToPath(import.meta.url)), 'engine-sandbox.sh');
 /** Milliseconds in which an engine must answer: the first start of podman makes its database. */
 const START_MS = 60_000;
 

@@ -184,7 +184,7 @@ function serviceOf(chance, { mode, modes, reals, six, mark }) {
 
 function healthOf(chance, { protocol, six, port }) {
   const every = chance.of(['500ms', '1s', '2s']);
-  if (protocol === 'sctp') return { misc: 'ask -p {address} {port}', every };
+  if (protocol === 'sctp') return { misc: 'request -p {address} {port}', every };
   if (port === 53 && chance.percent(50)) return { dns: { name: 'www.lab' }, every };
   const url = `http://${six ? '[{address}]' : '{address}'}:{port}/`;
   return chance.of([

@@ -7,8 +7,8 @@ LABEL lvslab.build=${BUILD}
 RUN apt-get update -q && apt-get install -yq --no-install-recommends patchelf
 ARG PROGRAM
 ARG VERSION
-COPY take.sh /
-RUN sh /take.sh "$PROGRAM" "$VERSION" /out
+COPY install.sh /
+RUN sh /install.sh "$PROGRAM" "$VERSION" /out
 
 FROM ${BASE}
 COPY --from=taken /out/ /

@@ -7,8 +7,8 @@ LABEL lvslab.build=${BUILD}
 COPY brought /opt/frr
 COPY lib /out/usr/local/lib/lab
 COPY held /held
-COPY take.sh /
-RUN chmod 755 /out/usr/local/lib/lab/*.sh && sh /take.sh /out && mkdir -p /out/opt && mv /opt/frr /out/opt/ && chmod 755 /out/opt/frr/*
+COPY install.sh /
+RUN chmod 755 /out/usr/local/lib/lab/*.sh && sh /install.sh /out && mkdir -p /out/opt && mv /opt/frr /out/opt/ && chmod 755 /out/opt/frr/*
 
 FROM ${BASE}
 COPY --from=taken /out/ /

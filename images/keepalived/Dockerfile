@@ -3,5 +3,5 @@ ARG BASE
 FROM ${BASE}
 COPY brought /opt/keepalived
 COPY held /held
-COPY take.sh /held/
-RUN sh /held/take.sh && rm -r /held
+COPY install.sh /held/
+RUN sh /held/install.sh && rm -r /held

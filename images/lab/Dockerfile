@@ -9,7 +9,7 @@ RUN echo 'Acquire::Check-Valid-Until "false";' > /etc/apt/apt.conf.d/90lag \
  && rm -rf /var/lib/apt/lists/* /usr/share/doc/* /usr/share/locale/* /usr/share/man/* /var/cache/apt/*.bin /var/cache/apt/archives/*.deb
 ARG HELD=held
 COPY ${HELD} /opt/lvslab
-RUN sh /opt/lvslab/images/lab/build.sh && ln -s /opt/lvslab/images/lab/lab-as.sh /usr/local/bin/lab
+RUN sh /opt/lvslab/images/lab/build.sh && ln -s /opt/lvslab/images/lab/entrypoint.sh /usr/local/bin/lab
 ENV HOME=/tmp
 WORKDIR /work
 ENTRYPOINT ["lab"]

@@ -9,13 +9,13 @@ RUN echo 'Acquire::Check-Valid-Until "false";' > /etc/apt/apt.conf.d/90lag \
  && apt-get update -q \
  && apt-get install -yq --no-install-recommends gcc libc6-dev libmbedtls-dev kmod openssl
 
-# Takes the User-Mode Linux kernel out of its package (uml/take.sh), and builds our own programs.
+# Takes the User-Mode Linux kernel out of its package (uml/install.sh), and builds our own programs.
 FROM compiler AS build
 ARG BUILD
 LABEL lvslab.build=${BUILD}
-COPY uml /uml-take
+COPY uml /uml-install
 ARG UML=7.2um1
-RUN sh /uml-take/take.sh "$UML" /kernel
+RUN sh /uml-install/install.sh "$UML" /kernel
 # For servers that speak TLS: clients check the answer, not the name.
 RUN mkdir -p /out/tls && openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 36500 \
     -subj /CN=lvslab -keyout /out/tls/key.pem -out /out/tls/cert.pem 2>/dev/null
@@ -47,9 +47,11 @@ COPY --from=build /out/tls/ /lab/tls/
 COPY lib /usr/local/lib/lab
 # The engine writes no such file for a container whose network it does not set up.
 COPY hosts /etc/hosts
+# `ask` and `answer` are aliases that lab files rely on, in commands and in faults such as stop:rs1/answer.
 RUN mkdir -p /lab /lib/modules && chmod 755 /usr/local/lib/lab/*.sh \
  && usermod -aG frrvty,frr root && mkdir -p /run/frr && chown root:frr /run/frr && chmod 775 /run/frr && chown root:frr /etc/frr && chmod 755 /etc/frr && touch /etc/frr/vtysh.conf \
  && ln -s nodectl /usr/local/bin/guest-init && ln -s nodectl /usr/local/bin/svc \
+ && ln -s request /usr/local/bin/ask && ln -s udp-server /usr/local/bin/answer \
  && dpkg-query -W -f '${Package} ${Version}\n' keepalived ipvsadm nginx iproute2 tcpdump frr dnsmasq-base nftables > /lab/versions \
  && echo "user-mode-linux $(cat /lab/uml-package)" >> /lab/versions
 CMD ["nodectl", "init"]

@@ -13,7 +13,7 @@ COPY kernel /kernel/
 COPY Dockerfile brough[t] /brought/
 ARG KERNEL=6.12
 RUN if [ "$KERNEL" = brought ]; then ln -s /brought /tmp/given; else sh /kernel/debian.sh "$KERNEL" /tmp/given; fi \
- && sh /kernel/take.sh /tmp/given /out
+ && sh /kernel/install.sh /tmp/given /out
 
 FROM ${BASE}
 RUN apt-get update -q \

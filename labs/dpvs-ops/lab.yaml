@@ -25,7 +25,7 @@ scenario:
       prints: '^UDP  10\.0\.0\.100:6000 rr ops'
   - run:
       on: client
-      do: ask -u -n 3 10.0.0.100 6000 | grep -c '"status":0'
+      do: request -u -n 3 10.0.0.100 6000 | grep -c '"status":0'
       title: no datagram is answered
       prints: '^3$'
   - run:
@@ -43,6 +43,6 @@ scenario:
       title: the service is made anew, without it
   - run:
       on: client
-      do: ask -u -n 4 10.0.0.100 6000 | grep -c '"status":200'
+      do: request -u -n 4 10.0.0.100 6000 | grep -c '"status":200'
       title: all datagrams are answered
       prints: '^4$'

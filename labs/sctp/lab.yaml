@@ -22,7 +22,7 @@ services:
     protocol: sctp
     mode: nat
     reals: { rs1: 1, rs2: 1 }
-    health: { misc: "ask -p -n 1 -t 4000 {address} {port} | grep -q '\"status\":200'", timeout: 5s, every: 1s, retry: 1, pause: 1s }
+    health: { misc: "request -p -n 1 -t 4000 {address} {port} | grep -q '\"status\":200'", timeout: 5s, every: 1s, retry: 1, pause: 1s }
   sigtran: { vip: 10.20.0.101, port: 2905, protocol: sctp, mode: fnat, reals: { rs1: 1, rs2: { port: 2906, weight: 1 } } }
   direct:  { vip: 10.20.0.102, port: 3868, protocol: sctp, mode: dr,   reals: { rs3: 1 } }
   tunnel:  { vip: 10.20.0.103, port: 3868, protocol: sctp, mode: tun,  reals: { rs3: 1 } }

@@ -39,6 +39,6 @@ scenario:
   - contract: ssh
   - run:
       on: client
-      do: ask -l 172.17.42.200 36000
+      do: request -l 172.17.42.200 36000
       title: the container's ssh banner comes through the VIP
       prints: SSH-2.0-

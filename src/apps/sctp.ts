@@ -21,5 +21,5 @@ export const sctp: App & { readonly program: string } = {
       ports,
     ),
   asked: { ask: ['-p'], probe: 'sctp' },
-  show: ({ vip, port }) => ['ask', '-p', '-g', '/', vip, String(port)],
+  show: ({ vip, port }) => ['request', '-p', '-g', '/', vip, String(port)],
 };

@@ -43,7 +43,7 @@ export async function firstAnswers(
     emit({ type: 'note', text: `${service.name} ${code === 0 ? answered : silent}` });
   };
   const askFrom = async (client: string, asked: readonly Service[]) => {
-    const each = script('each', ...asked.map((service) => untilAnswered(lab, service).join('\n')));
+    const each = script('run-parallel', ...asked.map((service) => untilAnswered(lab, service).join('\n')));
     const open = new Set(asked);
     const onLine = (line: string) => {
       const [, number, code, printed = ''] = /^(\d+) (\d+) (.*)$/s.exec(line) ?? [];

@@ -43,7 +43,7 @@ export async function askNeighbours(
 ): Promise<ReadonlyMap<string, Answers>> {
   const start = await bed.newestPacket();
   const pairs = addresses.flatMap((address) => [address, linkOut(from, address).name]);
-  await bed.run(from.name, script('ask-neighbours', String(asks), ...pairs));
+  await bed.run(from.name, script('probe-neighbours', String(asks), ...pairs));
   const own = new Set(macsOf(from));
   const answers = new Map<string, Answers>();
   for (const p of await bed.packetsSince(start)) {

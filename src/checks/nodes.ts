@@ -68,7 +68,7 @@ async function differences(bed: Bed, node: LabNode): Promise<readonly string[]> 
   const output = await bed.run(
     node.name,
     script(
-      'tell-node',
+      'inspect-node',
       MARKER,
       ...[String(node.routes.length), ...node.routes.map((r) => r.to)],
       ...[String(sysctls.length), ...sysctls.map(([name]) => name)],

@@ -62,7 +62,7 @@ export async function exchange(bed: Bed, rule: SnatRule, name: string): Promise<
             outsideAddress,
           )
         : [
-            'ask',
+            'request',
             ...(protocol === 'udp' ? ['-u'] : []),
             '-s',
             insideAddress,

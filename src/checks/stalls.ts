@@ -116,7 +116,7 @@ export class Stalls {
    * happens for long.
    */
   async #start(node: string): Promise<void> {
-    const command = ['pulse', ...[EVERY_MS, LATE_MS, BEAT_MS].map(String)];
+    const command = ['heartbeat', ...[EVERY_MS, LATE_MS, BEAT_MS].map(String)];
     const run = await this.#hand.spawn(node, command).catch(() => undefined);
     if (!run) return; // the checks report a node that is missing
     const pulse: Pulse = { run, reported: 0 };

@@ -60,7 +60,7 @@ export interface Asking {
 /** Returns the command line of `ask` for a service. */
 export function askCommand(service: Service, asking: Asking): readonly string[] {
   return [
-    'ask',
+    'request',
     ...appOf(service).asked.ask,
     ...(asking.hold ? ['-k'] : []),
     ...(asking.onePort ? ['-o'] : []),

@@ -29,7 +29,7 @@ export interface Image {
 }
 
 /** What images with a build of the user's hold: it names the libraries that are missing. */
-export const LACKS = ['images/lacks.sh'];
+export const LACKS = ['images/check-libraries.sh'];
 
 /** The image of every node that needs no other. */
 export const NODE: Image = {

@@ -65,7 +65,7 @@ function sizeOf(lab: Lab, segment: string): string {
 }
 
 /** The one command that wires a lab: images/node/src/nodectl/connect.c describes it. It reads a job. */
-export const WIRE: readonly string[] = ['nodectl', 'wire'];
+export const WIRE: readonly string[] = ['nodectl', 'connect'];
 
 /** The line after which the wiring command prints the links. */
 export const LINKS_FOLLOW = '-- links';

@@ -26,7 +26,7 @@ export async function filter(hand: Hand, { kind, node, text }: Fault, what: What
 }
 
 export async function unfilter(hand: Hand, { kind, node }: Fault): Promise<Stamp> {
-  return (await hand.timed(node, script('filter', 'lift', nameOf(kind)))).at;
+  return (await hand.timed(node, script('filter', 'remove', nameOf(kind)))).at;
 }
 
 function nameOf(kind: FaultKind): string {

@@ -41,11 +41,11 @@ export async function putHop(hand: Hand, node: LabNode, card: Interface, netem: 
   const { port, bridge, nodeEnd, segmentEnd, folder } = namesOf(hand, node, card);
   const ends = [port, card.segment, bridge, nodeEnd, segmentEnd];
   const boot = hop.command(`${folder}/init`, [nodeEnd, segmentEnd], segmentMtu(hand.lab, card.segment));
-  await hand.runInFabric(script('hop', 'put', folder, ...ends, netem, hop.init, ...boot));
+  await hand.runInFabric(script('hop', 'insert', folder, ...ends, netem, hop.init, ...boot));
 }
 
 /** Removes a hop from a wire; does no harm if there is none. */
 export async function takeHop(hand: Hand, node: LabNode, card: Interface): Promise<void> {
   const { port, bridge, nodeEnd, segmentEnd, folder } = namesOf(hand, node, card);
-  await hand.runInFabric(script('hop', 'take', folder, port, card.segment, bridge, nodeEnd, segmentEnd));
+  await hand.runInFabric(script('hop', 'remove', folder, port, card.segment, bridge, nodeEnd, segmentEnd));
 }

@@ -87,7 +87,7 @@ const ENDED = 'it ended before it was ready';
  */
 export async function again(hand: Hand, fault: Fault, _: readonly Standing[], bootDeadline: number): Promise<Stamp> {
   if (isWholeNode(fault)) return revive(hand, bootDeadline);
-  const start = script('start-again', fault.program ?? '');
+  const start = script('restart-program', fault.program ?? '');
   const { at, code, stderr } = await hand.tryTimed(fault.node, start);
   if (code !== 0 && !stderr.includes(ENDED))
     throw new CannotObserve(`${target(fault)} cannot be started: ${stderr.trim()}`);

@@ -16,7 +16,9 @@ const KEPT: Readonly<Record<string, string>> = {
 /** The only folder below /dev that may hold the user's files. */
 const SHARED = '/dev/shm/';
 /** The project's programs in a node (images/node/Dockerfile), in addition to those of its kernel. */
-const PROGRAMS = ['nodectl', 'svc', 'probe', 'pulse', 'ask', 'answer', 'refuse'].map((p) => `/usr/local/bin/${p}`);
+const PROGRAMS = ['nodectl', 'svc', 'probe', 'heartbeat', 'request', 'ask', 'udp-server', 'answer', 'tcp-reset'].map(
+  (p) => `/usr/local/bin/${p}`,
+);
 /** Directories that every node has, where no file can be. */
 const DIRECTORIES = [
   ...['/', '/bin', '/boot', '/etc', '/home', '/lib', '/lib64', '/media', '/mnt', '/opt', '/root', '/run', '/sbin'],

@@ -165,7 +165,7 @@ export class Executor {
             },
             needs: needsOf(this.#lab, node, op.kernel),
             command: [
-              ...(node.container === undefined ? script('own-network') : script('beside')),
+              ...(node.container === undefined ? script('private-network') : script('shared-network')),
               'nodectl',
               'init',
               token,

@@ -41,7 +41,7 @@ export function fateOf(who: string): keyof typeof LEFT_MS {
 }
 
 /**
- * The right to change a lab, which one process has at a time (images/node/lib/hold-lab.sh). It ends with this process,
+ * The right to change a lab, which one process has at a time (images/node/lib/lock-lab.sh). It ends with this process,
  * however the process ends.
  */
 export class Hold {
@@ -56,7 +56,7 @@ export class Hold {
 
   /** Requests a lab through its fabric; the answers come from `next`. */
   static async ask(engine: Engine, fabric: string, turn: 'first' | 'next'): Promise<Hold> {
-    return new Hold(await engine.execStream(fabric, script('hold-lab', whoWeAre(), turn)));
+    return new Hold(await engine.execStream(fabric, script('lock-lab', whoWeAre(), turn)));
   }
 
   /** Takes the hold on a lab whose fabric this process has created. Throws if the fabric is gone. */

@@ -26,12 +26,12 @@ export function lineOf(change: Change): string {
 
 /** Records changes that are about to be made. Returns all changes that are then active, including these, the oldest first. */
 export async function note(hand: CommandRunner, changes: readonly Change[]): Promise<readonly Change[]> {
-  return read(await hand.runInFabric(script('journal', 'note', ...changes.map(lineOf))));
+  return read(await hand.runInFabric(script('journal', 'add', ...changes.map(lineOf))));
 }
 
 /** Removes undone changes from the journal. */
 export async function strike(hand: CommandRunner, changes: readonly Change[]): Promise<void> {
-  await hand.runInFabric(script('journal', 'strike', ...changes.map(lineOf)));
+  await hand.runInFabric(script('journal', 'remove', ...changes.map(lineOf)));
 }
 
 /** Returns the active changes of a lab, of all processes, the oldest first. */

@@ -21,7 +21,7 @@ const TAG = `lvslab-test/${STAGE}`;
 const HARNESSES = {
   frames: ['nodectl/frames.c', 'common/buf.c', 'common/die.c'],
   services: ['nodectl/services.c', 'nodectl/ready.c', 'common/numbers.c', 'common/buf.c', 'common/die.c'],
-  answers: ['common/response.c', 'common/numbers.c'],
+  response: ['common/response.c', 'common/numbers.c'],
   dns: ['common/dns.c', 'common/response.c', 'common/numbers.c'],
   segment: ['common/segment.c'],
   option: ['common/option.c'],
@@ -86,7 +86,7 @@ describe('parsers of the node’s own programs', () => {
   });
 
   it('a reader that trusts its input is found, by the same input each time', async () => {
-    const [one, two] = [await fuzz('planted', '1', '100000', []), await fuzz('planted', '1', '100000', [])];
+    const [one, two] = [await fuzz('known-bug', '1', '100000', []), await fuzz('known-bug', '1', '100000', [])];
     expect(one.code).not.toBe(0);
     expect(one.stderr).toContain('heap-buffer-overflow');
     const input = /seed 1, input \d+, \d+ bytes: [0-9a-f]+/.exec(one.stderr)?.[0];
@@ -104,7 +104,7 @@ describe('parsers of the node’s own programs', () => {
 
 describe('User-Mode Linux', () => {
   it('misses no news of a packet (images/node/src/preload/umlwake.c)', async () => {
-    const build = `gcc -o /tmp/wakes /test/fuzz/wakes.c && gcc -shared -fPIC -o /tmp/umlwake.so /${SOURCES}/preload/umlwake.c`;
+    const build = `gcc -o /tmp/wakes /test/fuzz/uml-wakeups.c && gcc -shared -fPIC -o /tmp/umlwake.so /${SOURCES}/preload/umlwake.c`;
     const run = async (how: string) =>
       (await engine.exec(container, ['sh', '-c', `${build} && ${how} /tmp/wakes`])).stdout.trim().split('\n');
     const last = '0 events, then it sleeps until the timer';
@@ -129,23 +129,23 @@ describe('the node’s own programs, under sanitizers', () => {
   }, 300_000);
 
   it.each([
-    ['ask -n 0 10.0.0.1 80', '-n: expected a whole number from 1 to'],
-    ['ask 10.0.0.1 99999', 'PORT: expected a whole number from 1 to 65535, not "99999"'],
-    ['ask 10.0.0 80', 'ADDRESS: expected an IPv4 or IPv6 address, not "10.0.0"'],
-    ['ask -s nonsense 127.0.0.1 80', '-s: expected an IPv4 or IPv6 address, not "nonsense"'],
+    ['request -n 0 10.0.0.1 80', '-n: expected a whole number from 1 to'],
+    ['request 10.0.0.1 99999', 'PORT: expected a whole number from 1 to 65535, not "99999"'],
+    ['request 10.0.0 80', 'ADDRESS: expected an IPv4 or IPv6 address, not "10.0.0"'],
+    ['request -s nonsense 127.0.0.1 80', '-s: expected an IPv4 or IPv6 address, not "nonsense"'],
     ['probe http 10.0.0.1 80 0 800 1', 'EVERY_MS: expected a whole number from 1 to'],
     ['probe icmp 10.0.0.1 80 25 800 1', 'udp, syslog, dns-udp or dns-tcp, not "icmp"'],
     ['probe http 10.0.0.1 80 25 800 257', 'HELD: expected a whole number from 0 to 256'],
-    ['answer rs1 80x', 'PORT: expected a whole number from 1 to 65535, not "80x"'],
-    [`answer ${'n'.repeat(600)} 53`, 'NAME: 255 characters at most'],
-    ['answer -u rs1', 'usage: answer [-u|-w] NAME PORT...'],
+    ['udp-server rs1 80x', 'PORT: expected a whole number from 1 to 65535, not "80x"'],
+    [`udp-server ${'n'.repeat(600)} 53`, 'NAME: 255 characters at most'],
+    ['udp-server -u rs1', 'usage: udp-server [-u|-w] NAME PORT...'],
     ['toa rs1', 'usage: toa [-s] NAME PORT[@ADDRESS]...'],
     ['toa -s rs1 80@nowhere', 'PORT@ADDRESS: expected an IPv4 or IPv6 address, not "nowhere"'],
     ['toa rs1 0', 'PORT: expected a whole number from 1 to 65535, not "0"'],
     [`toa ${'n'.repeat(600)} 80`, 'NAME: 255 characters at most'],
-    ['pulse 50 100 -1', 'BEAT_MS: expected a whole number from 1 to'],
+    ['heartbeat 50 100 -1', 'BEAT_MS: expected a whole number from 1 to'],
     ['table 0 1000', 'EVERY_MS: expected a whole number from 1 to'],
-    ['refuse 80 65536', 'PORT: expected a whole number from 1 to 65535, not "65536"'],
+    ['tcp-reset 80 65536', 'PORT: expected a whole number from 1 to 65535, not "65536"'],
     ['nodectl signal id 65', 'NUMBER: expected a whole number from 1 to 64, not "65"'],
     ['nodectl mark 99999999999 lan', 'NUMBER: expected a whole number from 0 to 4294967295'],
     ['nodectl offload a-name-of-seventeen', 'no interface has so long a name'],
@@ -158,19 +158,19 @@ describe('the node’s own programs, under sanitizers', () => {
   });
 
   it('ask sends a path of any length', async () => {
-    const { code, stdout, stderr } = await sanitized(`ask -g /${'x'.repeat(5000)} 127.0.0.1 9`);
+    const { code, stdout, stderr } = await sanitized(`request -g /${'x'.repeat(5000)} 127.0.0.1 9`);
     expect([code, stderr]).toEqual([0, '']);
     expect(JSON.parse(stdout)).toMatchObject({ status: 0, answer: '' });
   });
 
   it('servers read the client from TOA and UOA, over both families, and from the connection where there is none', async () => {
     const start = [
-      `gcc -o /tmp/told /test/fuzz/told.c /${SOURCES}/common/address.c`,
-      '(toa rs1 8080 8081 & answer -u rs1 8080 &) > /tmp/servers.log 2>&1',
+      `gcc -o /tmp/fnat-client /test/fuzz/fnat-client.c /${SOURCES}/common/address.c`,
+      '(toa rs1 8080 8081 & udp-server -u rs1 8080 &) > /tmp/servers.log 2>&1',
       'timeout 60 nodectl await tcp:8080 tcp:8081 udp:8080',
     ].join(' && ');
     expect(await sanitized(start)).toMatchObject({ code: 0, stderr: '' });
-    const ask = async (words: string) => (await sanitized(`/tmp/told ${words}`)).stdout.trim();
+    const ask = async (words: string) => (await sanitized(`/tmp/fnat-client ${words}`)).stdout.trim();
     for (const [to, at] of [
       ['127.0.0.1', '127.0.0.1:8080'],
       ['::1', '[::1]:8080'],
@@ -208,8 +208,8 @@ timeout 3 probe http 127.0.0.1 8080 10 2000 64 > /tmp/probed
 exec 7<> /dev/tcp/127.0.0.1/8080
 printf 'no request\r\n\r\n' >&7
 head -n 1 <&7
-ask -n 3 -b 60000 127.0.0.1 8080
-ask -g /big 127.0.0.1 8080
+request -n 3 -b 60000 127.0.0.1 8080
+request -g /big 127.0.0.1 8080
 `;
     const { stdout } = await sanitized(`bash << 'END'\n${clients}\nEND\ncat /tmp/servers.log`);
     const [bad, ...answers] = stdout.trim().split('\n');

@@ -35,7 +35,7 @@ for file in /lab/state /lab/setup.name /lab/services /etc/hostname /x; do ln -sf
   // A state that is huge, and a log that is, with words for the terminal in it.
   huge: `truncate -s 3G /lab/state.big; mv /lab/state.big /lab/state; yes "$(printf '\\033]0;owned\\007\\033[2J')" | head -c 3000000`,
   // Programs of ours that never end, or never stop talking.
-  programs: `for p in svc pulse; do rm -f /usr/local/bin/$p; printf '#!/bin/sh\\nexec yes %s\\n' "$p" > /usr/local/bin/$p; chmod 755 /usr/local/bin/$p; done
+  programs: `for p in svc heartbeat; do rm -f /usr/local/bin/$p; printf '#!/bin/sh\\nexec yes %s\\n' "$p" > /usr/local/bin/$p; chmod 755 /usr/local/bin/$p; done
 ip=$(command -v ip); rm -f $ip; printf '#!/bin/sh\\necho {\\n' > $ip; chmod 755 $ip`,
   // More connections than anybody takes, none of which says who it is; and everything else that the socket could be made to do.
   babbler: `cat > /babble.pl <<'END'

@@ -45,7 +45,7 @@ const env: Record<string, string> = {
 };
 const stops: (() => Promise<void>)[] = [];
 
-const SCRIPT = 'test/docker/kubernetes-bed.sh';
+const SCRIPT = 'test/docker/kubernetes-cluster.sh';
 
 /** Runs the cluster's first machine, or has the second one join it; returns what ends it at once, as a power cut would. */
 function startMachine(which: 'run' | 'join'): () => Promise<void> {

@@ -139,7 +139,7 @@ it('a node begins with the IPv4 settings of Linux, whatever the engine’s machi
   const node = await docker.createContainer({
     name,
     Image: imageTag(NODE),
-    Cmd: [...script('own-network'), 'sleep', 'infinity'],
+    Cmd: [...script('private-network'), 'sleep', 'infinity'],
     HostConfig: {
       NetworkMode: 'none',
       Init: true,

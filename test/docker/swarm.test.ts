@@ -33,7 +33,10 @@ const HOW = ['--on', 'swarm', '-j', String(COUNT), '--again', '2'];
 const env = { DOCKER_HOST: `unix://${socket(1)}`, LAB_REGISTRY: '', LAB_PUSHED: join(folder, 'pushed.json') };
 let registry: Awaited<ReturnType<typeof startRegistry>> | undefined;
 const bedScript = (...args: string[]) =>
-  execFileSync('sh', ['test/docker/swarm-bed.sh', ...args], { encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] });
+  execFileSync('sh', ['test/docker/swarm-cluster.sh', ...args], {
+    encoding: 'utf8',
+    stdio: ['ignore', 'pipe', 'pipe'],
+  });
 
 async function until<T>(what: string, look: () => Promise<T | undefined>, within = 60_000): Promise<T> {
   const seen = await eventually(() => look().catch(() => undefined), { within, every: 200 });

@@ -31,7 +31,7 @@ const path = writeLab(folder, {
 const asked = async () => (await labOk(['exec', NAME, 'client', '--', 'curl', '-s', 'http://10.0.0.100/'])).stdout;
 /** The client that TOA told each real server, as the servers tell it to checks. */
 const told = async () =>
-  (await labOk(['exec', NAME, 'client', '--', 'ask', '-n', '4', '10.0.0.100', '80'])).stdout
+  (await labOk(['exec', NAME, 'client', '--', 'request', '-n', '4', '10.0.0.100', '80'])).stdout
     .trim()
     .split('\n')
     .map((line) => JSON.parse((JSON.parse(line) as { answer: string }).answer) as { server: string; toa: string })

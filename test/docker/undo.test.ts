@@ -80,7 +80,7 @@ async function undone(
 function making(word: string): RegExp {
   return new RegExp(`LAB_CHANGE=1.*${word}`);
 }
-const ASKS = / ask /;
+const ASKS = / request /;
 
 /** A lab of the catalogue as a plain value. */
 function catalogued(name: string): LabFile {
@@ -171,10 +171,10 @@ describe('a fault', () => {
     async (signal) => {
       await labOk(['up', writeLab(folder, file), '--no-wait']);
       for (const fault of FAULTS) {
-        const stands = new RegExp(`journal.sh note .*${fault.replaceAll('/', '\\\\?/')}`);
+        const stands = new RegExp(`journal.sh add .*${fault.replaceAll('/', '\\\\?/')}`);
         await undone(NAME, ['measure', NAME, '--fault', fault, '--runs', '1'], signal, [
           stands,
-          / date | ask |LAB_CHANGE/,
+          / date | request |LAB_CHANGE/,
         ]);
       }
       await labOk(['test', NAME, '--again', '2']);

@@ -1,4 +1,4 @@
-/* Packets as `refuse` and `toa` get them. */
+/* Packets as `tcp-reset` and `toa` get them. */
 #define _GNU_SOURCE
 #include "../../images/node/src/common/segment.h"
 

@@ -17,10 +17,10 @@ function bench(options: HandOptions = {}) {
     const at = command.findIndex((w) => w.endsWith('/journal.sh'));
     const [what, lines] = [at < 0 ? undefined : command[at + 1], command.slice(at + 2)];
     const word = command.at(-1) ?? '';
-    if (what === 'note') {
+    if (what === 'add') {
       journal.push(...lines.filter((l) => !journal.includes(l)));
       if (lines.length > 0) done.push('noted');
-    } else if (what === 'strike') {
+    } else if (what === 'remove') {
       journal.splice(0, journal.length, ...journal.filter((l) => !lines.includes(l)));
       done.push('struck off');
     } else done.push(`${container}: ${word}`);

@@ -73,7 +73,9 @@ describe('a build of DPVS', () => {
   });
   it('lacks libraries by the names of their packages', () => {
     const libraries = ['libIPSec_MB.so.2', 'libnl-3.so.200', 'libpcap.so.0.8'];
-    const packages = execFileSync('sh', ['images/dpvs-runtime/lib/packages-of.sh', ...libraries], { encoding: 'utf8' });
+    const packages = execFileSync('sh', ['images/dpvs-runtime/lib/library-packages.sh', ...libraries], {
+      encoding: 'utf8',
+    });
     expect(packages).toBe('libipsec-mb2 libnl-3-200 libpcap0.8\n');
   });
   it('lacks programs by name, and a folder is no program', () => {
@@ -130,7 +132,7 @@ describe('a build of DPVS in an image', () => {
     await lookForBuild(engine(image));
     expect(dpvs.missing()).toBeUndefined();
     const { name, arguments: given } = dpvs.image();
-    expect(name).toBe('dpvs-taken');
+    expect(name).toBe('dpvs-from-image');
     expect(given).toMatchObject({ GIVEN: 'mine/dpvs:1.10.2', ID: image.id, PROGRAMS: '/here:/dpvs/bin:/opt/dpvs/bin' });
     expect(given?.['LIBRARIES']).toMatch(/^\/libs:\/usr\/local\/lib\/x86_64-linux-gnu:/);
     await lookForBuild(engine({ ...image, env: {} }));
@@ -141,7 +143,7 @@ describe('a build of DPVS in an image', () => {
   it('makes another image of directors when the same name is another image', async () => {
     await lookForBuild(engine(image));
     const first = imageTag(dpvs.image());
-    expect(first).toMatch(/^lvslab\/dpvs-taken:[0-9a-f]{12}$/);
+    expect(first).toMatch(/^lvslab\/dpvs-from-image:[0-9a-f]{12}$/);
     await lookForBuild(engine({ ...image, id: `sha256:${'2'.repeat(64)}` }));
     expect(imageTag(dpvs.image())).not.toBe(first);
   });

@@ -12,7 +12,7 @@ it('a node tells the checksums of its regular files: what never ends in place of
   symlinkSync('/dev/zero', at('device'));
   execFileSync('mkfifo', [at('pipe')]);
   const files = ['device', 'conf', 'pipe', 'missing'].map(at);
-  const told = execFileSync('sh', ['images/node/lib/tell-node.sh', '--', '0', '0', ...files], {
+  const told = execFileSync('sh', ['images/node/lib/inspect-node.sh', '--', '0', '0', ...files], {
     env: { ...process.env, PATH: `${folder}${delimiter}${process.env['PATH']}` },
     encoding: 'utf8',
     timeout: 60_000,

@@ -3,7 +3,7 @@
 #
 #   filter.sh nft NAME WHAT PORT...   by nftables
 #   filter.sh tc NAME WHAT PORT...    by traffic control, for a kernel whose nftables cannot match addresses
-#   filter.sh lift NAME               removes the filter of either kind
+#   filter.sh remove NAME             removes the filter of either kind
 #
 # WHAT is `reset`: all are refused; or `silence`: those with payload are dropped, so that connections open.
 set -eu
@@ -44,7 +44,7 @@ by_tc() {
   mkdir -p "$folder"
   modprobe -q -a sch_ingress cls_u32 act_gact || true
   if [ "$what" = reset ]; then
-    setsid refuse "$@" < /dev/null > "$folder/log" 2>&1 &
+    setsid tcp-reset "$@" < /dev/null > "$folder/log" 2>&1 &
     echo $! > "$folder/pid"
   fi
   for path in /sys/class/net/*; do
@@ -57,7 +57,7 @@ by_tc() {
   [ ! -e "$folder/pid" ] || kill -0 "$(cat "$folder/pid")"
 }
 
-lift() {
+remove() {
   nft delete table inet "$name" 2> /dev/null || true
   [ -d "$folder" ] || exit 0
   # First: while it runs, it resets what a health check has just found to work.
@@ -77,5 +77,5 @@ folder=/run/$name
 case $verb in
   nft) by_nft "$@" ;;
   tc) by_tc "$@" ;;
-  lift) lift ;;
+  remove) remove ;;
 esac

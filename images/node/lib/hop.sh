@@ -2,15 +2,15 @@
 # In the fabric: inserts a small kernel that has netem into the wire between a node's port and its segment, or removes
 # it.
 #
-#   hop.sh put FOLDER PORT SEGMENT BRIDGE NODE_END SEGMENT_END NETEM INIT COMMAND...
-#   hop.sh take FOLDER PORT SEGMENT BRIDGE NODE_END SEGMENT_END
+#   hop.sh insert FOLDER PORT SEGMENT BRIDGE NODE_END SEGMENT_END NETEM INIT COMMAND...
+#   hop.sh remove FOLDER PORT SEGMENT BRIDGE NODE_END SEGMENT_END
 #
 # The command boots the kernel with FOLDER/init, which becomes a link to INIT. The wire stays intact until it is ready.
 set -eu
 # Checks every 20 ms whether it has booted.
 looks=750
 
-put() {
+insert() {
   netem=$1 init=$2
   shift 2
   mkdir -p "$folder"
@@ -38,7 +38,7 @@ put() {
   exit 1
 }
 
-take() {
+remove() {
   [ -e "$folder" ] || exit 0
   [ ! -e "/sys/class/net/$port" ] || ip link set "$port" master "$segment"
   kill -s KILL -- "-$(cat "$folder/pid")" 2> /dev/null || true

@@ -20,13 +20,13 @@ program() {
 tls="-lmbedtls -lmbedx509 -lmbedcrypto"
 program nodectl "$@" nodectl/*.c common/buf.c common/numbers.c common/die.c -lutil
 # shellcheck disable=SC2086 # several words
-program ask "$@" request/request.c common/address.c common/response.c common/buf.c common/dns.c common/numbers.c common/stream.c common/die.c $tls
+program request "$@" request/request.c common/address.c common/response.c common/buf.c common/dns.c common/numbers.c common/stream.c common/die.c $tls
 # shellcheck disable=SC2086 # several words
 program probe "$@" probe/probe.c common/address.c common/response.c common/buf.c common/die.c common/dns.c common/numbers.c common/stream.c common/websocket.c $tls
-program answer "$@" udp-server/udp-server.c common/address.c common/clients.c common/option.c common/numbers.c
-program pulse "$@" heartbeat/heartbeat.c common/numbers.c
+program udp-server "$@" udp-server/udp-server.c common/address.c common/clients.c common/option.c common/numbers.c
+program heartbeat "$@" heartbeat/heartbeat.c common/numbers.c
 program toa "$@" toa/toa.c common/address.c common/response.c common/buf.c common/clients.c common/numbers.c common/option.c toa/http-request.c common/segment.c toa/handshake.c common/websocket.c common/die.c -lmbedcrypto
-program refuse "$@" tcp-reset/tcp-reset.c common/segment.c common/numbers.c
+program tcp-reset "$@" tcp-reset/tcp-reset.c common/segment.c common/numbers.c
 program table "$@" table/table.c common/address.c common/buf.c common/numbers.c common/die.c
 # Preloaded into programs of other projects; User-Mode Linux is there on x86-64 alone.
 libraries=frrcaps

@@ -79,7 +79,7 @@ export function buildImage(build = buildNamed()): Image {
   if (build.kind === 'folder') return { name: 'dpvs', on: RUNTIME, brings: build.folder };
   const { id = '', env = {} } = looked.get(build.reference) ?? {};
   return {
-    name: 'dpvs-taken',
+    name: 'dpvs-from-image',
     own: true,
     on: RUNTIME,
     arguments: {

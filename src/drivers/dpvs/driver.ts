@@ -81,7 +81,7 @@ function control(run: RunInNode, node: LabNode): Control {
     },
     differences: async (lab) => differences(lab, node, await run(script('dpvs-network', MARKER))),
     about: async () => {
-      const [version = '', ...ways] = (await run(script('dpvs-about'))).trim().split('\n');
+      const [version = '', ...ways] = (await run(script('dpvs-info'))).trim().split('\n');
       return [`DPVS ${version}`, ...ways].join(', ');
     },
     portsRefused: async () => missedPorts(parseAddresses(await run(['dpip', '-s', 'addr', 'show']))),

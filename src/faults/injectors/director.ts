@@ -46,12 +46,12 @@ export const reloadInjector: FaultInjector = {
     const before = await reloads(hand, node);
     const { at } = await hand.timed(
       node,
-      script('reload', 'put', KEEPALIVED_CONF, PID_FILE, ...(brings ? [broughtPath(brings)] : [])),
+      script('reload', 'apply', KEEPALIVED_CONF, PID_FILE, ...(brings ? [broughtPath(brings)] : [])),
     );
     const heard = async () => ((await reloads(hand, node)) > before ? true : undefined);
     if (!(await eventually(heard, { within: HEARD_MS, every: 50, signal: hand.signal })))
       throw new CannotObserve(`keepalived on ${node} does not react to SIGHUP`);
     return at;
   },
-  heal: async (hand, { node }) => (await hand.timed(node, script('reload', 'back', KEEPALIVED_CONF, PID_FILE))).at,
+  heal: async (hand, { node }) => (await hand.timed(node, script('reload', 'restore', KEEPALIVED_CONF, PID_FILE))).at,
 };

@@ -1,5 +1,5 @@
 /*
- * pulse EVERY_MS LATE_MS BEAT_MS: reports when this machine is stalled.
+ * heartbeat EVERY_MS LATE_MS BEAT_MS: reports when this machine is stalled.
  *
  * It sleeps repeatedly until the next multiple of EVERY_MS. If it wakes more than LATE_MS late, no other process here
  * could run in time either: the machine was starved of CPU, or paused. Each such time is a JSON line, in microseconds
@@ -24,7 +24,7 @@ static long long us(clockid_t clock) {
 
 int main(int argc, char **argv) {
   if (argc != 4) {
-    fputs("usage: pulse EVERY_MS LATE_MS BEAT_MS\n", stderr);
+    fputs("usage: heartbeat EVERY_MS LATE_MS BEAT_MS\n", stderr);
     return 2;
   }
   long long every = number_argument("EVERY_MS", argv[1], 1, LONGEST_MS) * 1000, worth = number_argument("LATE_MS", argv[2], 1, LONGEST_MS) * 1000;

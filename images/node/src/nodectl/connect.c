@@ -5,7 +5,7 @@
  * socket to any process that requests it by a name in the fabric's own network namespace, which only commands in the
  * fabric can do.
  *
- * nodectl wire: one command for a lab. Reads a job from stdin:
+ * nodectl connect: one command for a lab. Reads a job from stdin:
  *
  *   DEADLINE_MS NODES PORTS BATCH_LENGTH
  *   NAME TOKEN FILES_LENGTH                (a line for each node)

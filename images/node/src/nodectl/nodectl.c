@@ -8,7 +8,7 @@
  *   svc start|stop|status   the node's services (a link to this file)
  *   nodectl signal ID N     sends a signal to the command that was started with LAB_EXEC=ID
  *   nodectl fabric          process 1 of the fabric
- *   nodectl wire            in the fabric: gives nodes their wires and files, reports each when it is ready
+ *   nodectl connect         in the fabric: gives nodes their wires and files, reports each when it is ready
  *   nodectl offload IFACE.. turns off the offloads that a veth leaves to the next hop
  *   nodectl await COND..    ends when all have been seen to hold: tcp:PORT, udp:PORT, or a path that exists
  *   nodectl mark N SEGMENT.. sends a frame that shows a capture that all earlier frames have arrived
@@ -57,13 +57,13 @@ int main(int argc, char **argv) {
   name = name ? name + 1 : argv[0];
   if (strcmp(name, "guest-init") == 0) return init_main(1, NULL);
   if (strcmp(name, "svc") == 0) return svc_main(argc - 1, argv + 1);
-  if (argc < 2) die("usage: nodectl init|exec|serve|signal|fabric|wire|offload|await|mark");
+  if (argc < 2) die("usage: nodectl init|exec|serve|signal|fabric|connect|offload|await|mark");
   if (strcmp(argv[1], "init") == 0) return init_main(0, argc > 2 ? argv[2] : NULL);
   if (strcmp(argv[1], "exec") == 0) return exec_main(argc - 2, argv + 2);
   if (strcmp(argv[1], "serve") == 0) return serve_main();
   if (strcmp(argv[1], "signal") == 0) return signal_main(argc - 2, argv + 2);
   if (strcmp(argv[1], "fabric") == 0) return fabric_main();
-  if (strcmp(argv[1], "wire") == 0) return wire_main();
+  if (strcmp(argv[1], "connect") == 0) return wire_main();
   if (strcmp(argv[1], "offload") == 0) return offload_main(argc - 2, argv + 2);
   if (strcmp(argv[1], "await") == 0) return await_main(argc - 2, argv + 2);
   if (strcmp(argv[1], "mark") == 0) return mark_main(argc - 2, argv + 2);

@@ -4,7 +4,7 @@
  * bytes (over SCTP: chunks) that the other side never acknowledged, whether packets of it were lost on the way (HTTP over TCP
  * only), and the answer itself. Three failures end it: the rest would only wait.
  *
- *   ask [-u [-o] [-w]] [-p] [-d] [-e] [-a] [-n COUNT] [-k] [-t MS] [-s SOURCE]... [-g PATH] [-b BYTES] ADDRESS PORT
+ *   request [-u [-o] [-w]] [-p] [-d] [-e] [-a] [-n COUNT] [-k] [-t MS] [-s SOURCE]... [-g PATH] [-b BYTES] ADDRESS PORT
  *
  *   -u  datagrams, each from a new port
  *   -o  all datagrams from one port
@@ -240,11 +240,11 @@ int main(int argc, char **argv) {
     else return 2;
   }
   if (argc - optind != 2) {
-    fputs("usage: ask [-uowpdeakl] [-n COUNT] [-t MS] [-s SOURCE]... [-g PATH] [-b BYTES] ADDRESS PORT\n", stderr);
+    fputs("usage: request [-uowpdeakl] [-n COUNT] [-t MS] [-s SOURCE]... [-g PATH] [-b BYTES] ADDRESS PORT\n", stderr);
     return 2;
   }
   if (parse_address(argv[optind], (unsigned short)number_argument("PORT", argv[optind + 1], 1, 65535), &to, &to_len) < 0) {
-    fprintf(stderr, "ask: ADDRESS: expected an IPv4 or IPv6 address, not \"%s\"\n", argv[optind]);
+    fprintf(stderr, "request: ADDRESS: expected an IPv4 or IPv6 address, not \"%s\"\n", argv[optind]);
     return 2;
   }
   host = argv[optind];
@@ -258,18 +258,18 @@ int main(int argc, char **argv) {
     int again = one_port && fd >= 0;
     if (!again) fd = socket(to.ss_family, (datagram ? SOCK_DGRAM : SOCK_STREAM) | SOCK_NONBLOCK | SOCK_CLOEXEC, sctp ? IPPROTO_SCTP : 0);
     if (fd < 0) {
-      perror("ask: socket");
+      perror("request: socket");
       return 1;
     }
     memset(&own, 0, sizeof own);
     own.ss_family = to.ss_family;
     const char *source = n_sources > 0 ? sources[i % n_sources] : "its own address";
     if (n_sources > 0 && parse_address(source, 0, &own, &own_len) < 0) {
-      fprintf(stderr, "ask: -s: expected an IPv4 or IPv6 address, not \"%s\"\n", source);
+      fprintf(stderr, "request: -s: expected an IPv4 or IPv6 address, not \"%s\"\n", source);
       return 2;
     }
     if (!again && bind_in_turn(fd, &own, own_len) < 0) {
-      fprintf(stderr, "ask: %s: %s\n", source, strerror(errno));
+      fprintf(stderr, "request: %s: %s\n", source, strerror(errno));
       return 1;
     }
     int error = 0;

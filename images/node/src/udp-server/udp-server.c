@@ -3,7 +3,7 @@
  * reached, and sends the answer from that address (a VIP on lo or tunl0 must be the source of the reply). A number at
  * the start of the datagram is repeated, so that the client knows which datagram was answered.
  *
- *   answer [-u|-w] NAME PORT...
+ *   udp-server [-u|-w] NAME PORT...
  *
  *   -w  it answers nothing. The captures of the lab must know what it received, so it confirms each datagram by a frame with
  *       the same bytes, which is for nobody.
@@ -73,7 +73,7 @@ static void serve(int fd, const char *name, in_port_t port, int reads_uoa) {
   struct cmsghdr *way = CMSG_FIRSTHDR(&message);
   *way = (struct cmsghdr){.cmsg_len = CMSG_LEN(sizeof info), .cmsg_level = IPPROTO_IPV6, .cmsg_type = IPV6_PKTINFO};
   memcpy(CMSG_DATA(way), &info, sizeof info);
-  if (sendmsg(fd, &message, 0) < 0) perror("answer: sendmsg");
+  if (sendmsg(fd, &message, 0) < 0) perror("udp-server: sendmsg");
 }
 
 /* IEEE 802's second EtherType for local use; the first one has the lab's marks (fabric.c). */
@@ -107,7 +107,7 @@ static void receive(int fd, int wire) {
   unsigned card = is_card(wire, info.ipi6_ifindex) ? info.ipi6_ifindex : first_card(wire);
   struct sockaddr_ll to = {.sll_family = AF_PACKET, .sll_protocol = htons(ETHER_RECEIPT), .sll_ifindex = (int)card, .sll_halen = 6,
                            .sll_addr = {0x02, 0x6c, 0x76, 0x73, 0x6c, 0x62}};
-  if (size > 0 && sendto(wire, data, (size_t)size, 0, (struct sockaddr *)&to, sizeof to) < 0) perror("answer: receipt");
+  if (size > 0 && sendto(wire, data, (size_t)size, 0, (struct sockaddr *)&to, sizeof to) < 0) perror("udp-server: receipt");
 }
 
 int main(int argc, char **argv) {
@@ -120,18 +120,18 @@ int main(int argc, char **argv) {
   argv += optind;
   int n = argc - optind - 1;
   if (n < 1) {
-    fputs("usage: answer [-u|-w] NAME PORT...\n", stderr);
+    fputs("usage: udp-server [-u|-w] NAME PORT...\n", stderr);
     return 2;
   }
   const char *name = argv[0];
   if (strlen(name) > NAME_MAX_BYTES) {
-    fprintf(stderr, "answer: NAME: %d characters at most, not \"%s\"\n", NAME_MAX_BYTES, name);
+    fprintf(stderr, "udp-server: NAME: %d characters at most, not \"%s\"\n", NAME_MAX_BYTES, name);
     return 2;
   }
   struct pollfd *polls = calloc((size_t)n, sizeof *polls);
   in_port_t *ports = calloc((size_t)n, sizeof *ports);
   if (!polls || !ports) {
-    perror("answer");
+    perror("udp-server");
     return 1;
   }
   for (int i = 0; i < n; i++) {
@@ -142,14 +142,14 @@ int main(int argc, char **argv) {
         setsockopt(fd, IPPROTO_IPV6, IPV6_RECVPKTINFO, &on, sizeof on) < 0 ||
         (reads_uoa && setsockopt(fd, IPPROTO_IP, IP_RECVOPTS, &on, sizeof on) < 0) ||
         bind(fd, (struct sockaddr *)&at, sizeof at) < 0) {
-      fprintf(stderr, "answer: port %s: %s\n", argv[i + 1], strerror(errno));
+      fprintf(stderr, "udp-server: port %s: %s\n", argv[i + 1], strerror(errno));
       return 1;
     }
     polls[i] = (struct pollfd){fd, POLLIN, 0};
   }
   int wire = one_way ? socket(AF_PACKET, SOCK_DGRAM | SOCK_CLOEXEC, 0) : -1;
   if (one_way && wire < 0) {
-    perror("answer: packet socket");
+    perror("udp-server: packet socket");
     return 1;
   }
   for (;;) {

@@ -1,5 +1,5 @@
 #!/bin/sh
-# tell-node.sh MARKER N ROUTE... N SYSCTL... FILE...: prints the links of a node, its programs (one that a signal has stopped is
+# inspect-node.sh MARKER N ROUTE... N SYSCTL... FILE...: prints the links of a node, its programs (one that a signal has stopped is
 # "paused"), N routes by their destinations and N sysctls, with a line with the marker before each, and once more before the
 # checksums of the files. What is no regular file has none: a device or a FIFO may never end.
 set -eu

@@ -1,5 +1,5 @@
 #!/bin/sh
-# lacks.sh LIBRARIES PROGRAM...: fails if programs of the user's lack libraries in an image, and those in the folder LIBRARIES,
+# check-libraries.sh LIBRARIES PROGRAM...: fails if programs of the user's lack libraries in an image, and those in the folder LIBRARIES,
 # with the names of all: the loader of a program that starts stops at the first. The image's own loader looks for them, and
 # nothing of the user's runs: a build has the network of the engine's machine.
 set -eu

@@ -1,5 +1,5 @@
 #!/bin/sh
-# each.sh COMMAND...: runs commands side by side, each given as lines with a word each. Prints a line for each that has ended:
+# run-parallel.sh COMMAND...: runs commands side by side, each given as lines with a word each. Prints a line for each that has ended:
 # its number, from 0, its exit code, and its output, in which \r stands for the end of a line.
 set -uf
 IFS='

@@ -1,5 +1,5 @@
 #!/bin/sh
-# take.sh ROOT PROGRAMS LIBRARIES: copies a build of DPVS from the file system of an image, which is at ROOT, to /opt/dpvs.
+# install.sh ROOT PROGRAMS LIBRARIES: copies a build of DPVS from the file system of an image, which is at ROOT, to /opt/dpvs.
 # PROGRAMS and LIBRARIES are folders of that image, separated by colons, in which programs and libraries are looked for. Of
 # libraries only those are copied that this image lacks. A program that is not there is told by the trial of DPVS.
 set -eu

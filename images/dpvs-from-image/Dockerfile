@@ -12,8 +12,8 @@ LABEL lvslab.dpvs=${ID}
 ARG PROGRAMS
 ARG LIBRARIES
 COPY --from=given / /given
-COPY take.sh /
-RUN sh /take.sh /given "$PROGRAMS" "$LIBRARIES"
+COPY install.sh /
+RUN sh /install.sh /given "$PROGRAMS" "$LIBRARIES"
 
 FROM ${BASE}
 ARG ID

@@ -1,8 +1,8 @@
 #!/bin/sh
 # Container engines of Debian's releases, beside the engine of this machine and apart from it; for bench/engines.mjs, as root.
-#   bed.sh unpack SUITE ROOT   unpacks a release with Docker and podman into a folder
-#   bed.sh serve ROOT KIND     runs an engine of that folder until it is killed; its socket is ROOT/run/engine/docker.sock
-#   bed.sh sweep               removes what engines have left in the machine's own file systems: control groups
+#   engine-sandbox.sh unpack SUITE ROOT   unpacks a release with Docker and podman into a folder
+#   engine-sandbox.sh serve ROOT KIND     runs an engine of that folder until it is killed; its socket is ROOT/run/engine/docker.sock
+#   engine-sandbox.sh sweep               removes what engines have left in the machine's own file systems: control groups
 # DISK=150M gives an engine of kind `docker` a disk of this size, which is empty at each start.
 # An engine has file systems, processes, a network without a way out and a host name of its own: with its first process,
 # everything of it ends.
@@ -27,7 +27,7 @@ enter() {
   mount -t tmpfs -o mode=755 tun "$1/dev/net"
   mknod -m 666 "$1/dev/net/tun" c 10 200
   mkdir -p "$1/run/engine" "$1/old"
-  cp "$0" "$1/bed.sh"
+  cp "$0" "$1/engine-sandbox.sh"
   cd "$1"
   pivot_root . old
   umount -l /old
@@ -35,7 +35,7 @@ enter() {
   hostname "$2"
   ip link set lo up
   # XDG_CACHE_HOME of another user keeps podman from finding an image.
-  exec env -i HOME=/root PATH=/usr/sbin:/usr/bin:/sbin:/bin sh /bed.sh run "$2"
+  exec env -i HOME=/root PATH=/usr/sbin:/usr/bin:/sbin:/bin sh /engine-sandbox.sh run "$2"
 }
 
 # Runs a command as the user `lab`.

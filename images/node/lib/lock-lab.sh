@@ -1,5 +1,5 @@
 #!/bin/bash
-# hold-lab.sh WHO first|next: holds a lab, by a lock on a file in its fabric, for the process that keeps stdin open. The
+# lock-lab.sh WHO first|next: holds a lab, by a lock on a file in its fabric, for the process that keeps stdin open. The
 # engine closes stdin when that process has ended, for whatever reason, and the kernel then gives the lock to the next
 # one that waits. While it waits, it also watches its stdin, so that it does not wait for a process that has ended.
 # Unfinished work is recorded in a file, for the next holder. `first` is the creator of the fabric: all others wait

@@ -1,5 +1,5 @@
 #!/bin/sh
-# ask-neighbours.sh TIMES [ADDRESS DEVICE]...: asks TIMES times for each address on its device, all in parallel.
+# probe-neighbours.sh TIMES [ADDRESS DEVICE]...: asks TIMES times for each address on its device, all in parallel.
 # Neighbour discovery has no tool of its own here: after its entry is deleted, the kernel asks for a neighbour again.
 set -eu
 times=$1

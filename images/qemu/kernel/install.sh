@@ -1,5 +1,5 @@
 #!/bin/sh
-# take.sh GIVEN FOLDER: takes a kernel out of a folder that has it as bzImage or vmlinux, with lib/modules/NAME: boot/vmlinux,
+# install.sh GIVEN FOLDER: takes a kernel out of a folder that has it as bzImage or vmlinux, with lib/modules/NAME: boot/vmlinux,
 # its modules, and lab/qemu-release with its name, in another folder.
 set -eu
 given=$1 out=$2

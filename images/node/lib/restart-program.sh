@@ -1,5 +1,5 @@
 #!/bin/sh
-# start-again.sh PROGRAM: starts a program of this node. If the program still runs, a killed process may have asked it
+# restart-program.sh PROGRAM: starts a program of this node. If the program still runs, a killed process may have asked it
 # to end: it is started when it has ended, within the 5 s after which the node ends it (init.c). A program that the node
 # does not have cannot have been stopped.
 set -eu

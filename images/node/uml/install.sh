@@ -1,5 +1,5 @@
 #!/bin/sh
-# take.sh PROVEN OUT: takes the User-Mode Linux kernel and its modules out of its Debian package, into a folder. The version
+# install.sh PROVEN OUT: takes the User-Mode Linux kernel and its modules out of its Debian package, into a folder. The version
 # PROVEN is taken as it is, if the mirror has it. Else versions are tried from the newest, and the first that boots in this
 # container is taken. OUT/lab/uml-package says which version it is, and whether it is the proven one.
 #

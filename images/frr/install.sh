@@ -1,5 +1,5 @@
 #!/bin/sh
-# take.sh ROOT: writes links into ROOT that put programs and libraries of /opt/frr, a build of the user's, in the place of the
+# install.sh ROOT: writes links into ROOT that put programs and libraries of /opt/frr, a build of the user's, in the place of the
 # image's, and the loader's list with them. A program finds the image's libraries by a path of its own (RUNPATH), so the user's
 # replace them there; other libraries are found by the list. Nothing here runs on them: they may be a stranger's, and a build
 # has the network of the engine's machine.
@@ -7,7 +7,7 @@ set -eu
 root=$1
 programs=$(find /opt/frr -type f ! -name 'lib*')
 # shellcheck disable=SC2086 # so they are parted
-sh /held/images/lacks.sh /opt/frr:/usr/lib/"$(uname -m)"-linux-gnu/frr $programs
+sh /held/images/check-libraries.sh /opt/frr:/usr/lib/"$(uname -m)"-linux-gnu/frr $programs
 link() {
   mkdir -p "$root${1%/*}"
   ln -s "/opt/frr/${1##*/}" "$root$1"

@@ -1,5 +1,5 @@
 #!/bin/sh
-# take.sh PACKAGE VERSION ROOT: puts the programs of keepalived or FRR in a version that a Debian release carries into ROOT,
+# install.sh PACKAGE VERSION ROOT: puts the programs of keepalived or FRR in a version that a Debian release carries into ROOT,
 # with the libraries of that release, in place of the image's own programs. The C library is the newer one of the two.
 set -eu
 package=$1 version=$2 root=$3

@@ -15,4 +15,4 @@ if [ "$(processor keepalived)" != "$(processor "$(readlink -f /bin/sh)")" ]; the
   echo "your keepalived is a program for another processor; this engine's is $(uname -m)"
   exit 1
 fi
-sh /held/images/lacks.sh '' /opt/keepalived/keepalived
+sh /held/images/check-libraries.sh '' /opt/keepalived/keepalived
