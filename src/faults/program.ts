@@ -79,7 +79,7 @@ export async function signalTo(
 }
 
 /** The message of `svc start` about a program that ended after its start. */
-const ENDED = 'it ended before it was ready';
+const ENDED = 'the service exited before it was ready';
 
 /**
  * Starts a node or program again. A program that ends at once counts as started: the checks judge the consequences.

@@ -115,7 +115,7 @@ describe.skipIf(missing !== undefined)(`a build of DPVS in an image (${missing ?
     const { code, stderr } = await lab(['test', 'fnat-two-arm', '--driver', 'dpvs', '--json'], {
       env: { LAB_DPVS: 'lvslab/base:trixie' },
     });
-    expect([code, stderr]).toEqual([3, expect.stringContaining('the build has no program dpvs')]);
+    expect([code, stderr]).toEqual([3, expect.stringContaining('the build is missing the program dpvs')]);
     await removeMade('lvslab/base:trixie');
   });
 });

@@ -129,26 +129,26 @@ describe('the node’s own programs, under sanitizers', () => {
   }, 300_000);
 
   it.each([
-    ['request -n 0 10.0.0.1 80', '-n: expected a whole number from 1 to'],
-    ['request 10.0.0.1 99999', 'PORT: expected a whole number from 1 to 65535, not "99999"'],
+    ['request -n 0 10.0.0.1 80', '-n: expected an integer from 1 to'],
+    ['request 10.0.0.1 99999', 'PORT: expected an integer from 1 to 65535, not "99999"'],
     ['request 10.0.0 80', 'ADDRESS: expected an IPv4 or IPv6 address, not "10.0.0"'],
     ['request -s nonsense 127.0.0.1 80', '-s: expected an IPv4 or IPv6 address, not "nonsense"'],
-    ['probe http 10.0.0.1 80 0 800 1', 'EVERY_MS: expected a whole number from 1 to'],
+    ['probe http 10.0.0.1 80 0 800 1', 'INTERVAL_MS: expected an integer from 1 to'],
     ['probe icmp 10.0.0.1 80 25 800 1', 'udp, syslog, dns-udp or dns-tcp, not "icmp"'],
-    ['probe http 10.0.0.1 80 25 800 257', 'HELD: expected a whole number from 0 to 256'],
-    ['udp-server rs1 80x', 'PORT: expected a whole number from 1 to 65535, not "80x"'],
-    [`udp-server ${'n'.repeat(600)} 53`, 'NAME: 255 characters at most'],
+    ['probe http 10.0.0.1 80 25 800 257', 'HELD: expected an integer from 0 to 256'],
+    ['udp-server rs1 80x', 'PORT: expected an integer from 1 to 65535, not "80x"'],
+    [`udp-server ${'n'.repeat(600)} 53`, 'NAME: expected at most 255 characters'],
     ['udp-server -u rs1', 'usage: udp-server [-u|-w] NAME PORT...'],
     ['toa rs1', 'usage: toa [-s] NAME PORT[@ADDRESS]...'],
     ['toa -s rs1 80@nowhere', 'PORT@ADDRESS: expected an IPv4 or IPv6 address, not "nowhere"'],
-    ['toa rs1 0', 'PORT: expected a whole number from 1 to 65535, not "0"'],
-    [`toa ${'n'.repeat(600)} 80`, 'NAME: 255 characters at most'],
-    ['heartbeat 50 100 -1', 'BEAT_MS: expected a whole number from 1 to'],
-    ['table 0 1000', 'EVERY_MS: expected a whole number from 1 to'],
-    ['tcp-reset 80 65536', 'PORT: expected a whole number from 1 to 65535, not "65536"'],
-    ['nodectl signal id 65', 'NUMBER: expected a whole number from 1 to 64, not "65"'],
-    ['nodectl mark 99999999999 lan', 'NUMBER: expected a whole number from 0 to 4294967295'],
-    ['nodectl offload a-name-of-seventeen', 'no interface has so long a name'],
+    ['toa rs1 0', 'PORT: expected an integer from 1 to 65535, not "0"'],
+    [`toa ${'n'.repeat(600)} 80`, 'NAME: expected at most 255 characters'],
+    ['heartbeat 50 100 -1', 'BEAT_MS: expected an integer from 1 to'],
+    ['table 0 1000', 'INTERVAL_MS: expected an integer from 1 to'],
+    ['tcp-reset 80 65536', 'PORT: expected an integer from 1 to 65535, not "65536"'],
+    ['nodectl signal id 65', 'NUMBER: expected an integer from 1 to 64, not "65"'],
+    ['nodectl mark 99999999999 lan', 'NUMBER: expected an integer from 0 to 4294967295'],
+    ['nodectl offload a-name-of-seventeen', 'interface name too long'],
     ['svc restart nginx', 'usage: svc'],
   ])('%s is refused in words', async (command, words) => {
     const { code, stderr } = await sanitized(command);
@@ -312,7 +312,7 @@ wait
     ].join('\n');
     const { stdout, stderr } = await sanitized(again);
     expect(stdout).toMatch(/^two running \d+\n0\n1\none ended 143\ntwo running \d+\nthree ended 3\n$/);
-    expect(stderr).toBe('svc: it ended before it was ready\n');
+    expect(stderr).toBe('svc: the service exited before it was ready\n');
     expect((await sanitized('cat /tmp/ready.log')).stdout).not.toContain('Sanitizer');
   });
 });

@@ -55,7 +55,7 @@ describe('names of a lab that mean something to a shell', () => {
 
 it('a script of such a name that fails is told by it', async () => {
   const { code, stdout, stderr } = await lab(['up', write({ [ODD[1] ?? '']: 'true\nfalse\n' }), '--no-wait']);
-  expect([code, stdout + stderr]).toEqual([1, expect.stringMatching(/\.\/p\(1\)\.sh:2: "false" ended with 1/)]);
+  expect([code, stdout + stderr]).toEqual([1, expect.stringMatching(/\.\/p\(1\)\.sh:2: "false" exited with code 1/)]);
 }, 300_000);
 
 it('a node and a segment called constructor are there as any other, and only there', async () => {

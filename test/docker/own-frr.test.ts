@@ -62,7 +62,7 @@ describe('an FRR of the user', () => {
       return copy;
     });
     const { code, stderr } = await lab(['up', file(), '--frr', broken]);
-    expect([code, stderr]).toEqual([3, expect.stringContaining(`your build lacks ${NOWHERE}`)]);
+    expect([code, stderr]).toEqual([3, expect.stringContaining(`your build is missing ${NOWHERE}`)]);
   });
 
   it('that is not there is a reason to skip', async () => {

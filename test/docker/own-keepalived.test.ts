@@ -45,7 +45,7 @@ describe('a keepalived of the user', () => {
     const broken = Buffer.from(program);
     broken.write(NOWHERE, at);
     const { code, stderr } = await lab(['up', file('own-keepalived'), '--keepalived', written('broken', broken)]);
-    expect([code, stderr]).toEqual([3, expect.stringContaining(`your build lacks ${NOWHERE}`)]);
+    expect([code, stderr]).toEqual([3, expect.stringContaining(`your build is missing ${NOWHERE}`)]);
   });
 
   it('finds the libraries beside it in its folder', async () => {

@@ -39,7 +39,7 @@ describe('lab up', () => {
     [
       'an unknown keyword of keepalived',
       () => keepalived('lb_algo', 'lb_algorithm'),
-      /lb1\| .*\.\/lb1\.conf: Line \d+\) Unknown keyword 'lb_algorithm'[\s\S]*keepalived refuses \.\/lb1\.conf/,
+      /lb1\| .*\.\/lb1\.conf: Line \d+\) Unknown keyword 'lb_algorithm'[\s\S]*keepalived rejected \.\/lb1\.conf/,
     ],
     [
       'a mistyped word, which leaves a service without real servers',
@@ -49,7 +49,7 @@ describe('lab up', () => {
     [
       'a brace too few for keepalived',
       () => keepalived('virtual_ipaddress {', 'virtual_ipaddress'),
-      /lb1\| .*(missing '\{'|Extra '\}')[\s\S]*keepalived refuses \.\/lb1\.conf/,
+      /lb1\| .*(missing '\{'|Extra '\}')[\s\S]*keepalived rejected \.\/lb1\.conf/,
     ],
     [
       'keepalived on a card that is not there',
@@ -59,18 +59,18 @@ describe('lab up', () => {
     [
       'an unknown directive of nginx',
       () => file('fnat-keepalived', 'rs1', '/etc/nginx/nginx.conf', 'events {}\nhttp {\n  servr {}\n}\n'),
-      /rs1\| .*unknown directive "servr" in \.\/mine\.conf:3[\s\S]*nginx refuses \.\/mine\.conf/,
+      /rs1\| .*unknown directive "servr" in \.\/mine\.conf:3[\s\S]*nginx rejected \.\/mine\.conf/,
     ],
     [
       'an unknown line of FRR',
       () => file('fnat-ospf', 'lb1', '/etc/frr/ospfd.conf', 'router ospf\n netwrk 10.0.0.0/8 area 0\n'),
-      /lb1\| .*line 2: % Unknown command\[\d+\]: +netwrk[\s\S]*ospfd refuses \.\/mine\.conf/,
+      /lb1\| .*line 2: % Unknown command\[\d+\]: +netwrk[\s\S]*ospfd rejected \.\/mine\.conf/,
     ],
   ])('with %s fails by the program’s own words', async (_what, write, words) => {
     const { code, stderr } = await lab(['up', write()]);
     expect([code, stderr]).toEqual([
       1,
-      expect.stringMatching(/these nodes did not come up: \w+: its init script ended with 1/),
+      expect.stringMatching(/these nodes did not come up: \w+: its init script exited with code 1/),
     ]);
     expect(stderr).toMatch(words);
     expect(await containersOf('start')).toEqual([]);
@@ -84,7 +84,7 @@ describe('lab up', () => {
     const { code, stderr } = await lab(['up', setup(node, script)]);
     expect([code, stderr]).toEqual([
       1,
-      expect.stringContaining(`these nodes did not come up: ${node}: ${name} ended with 7`),
+      expect.stringContaining(`these nodes did not come up: ${node}: ${name} exited with code 7`),
     ]);
     expect(stderr).toMatch(new RegExp(`${node}\\| ${name}: my last words`));
     expect(await containersOf('start')).toEqual([]);

@@ -13,7 +13,7 @@ const struct example examples[] = {
     EXAMPLE("n1.0\n"),
     EXAMPLE("10240\n"),
     EXAMPLE("unpacked\nready\n"),
-    EXAMPLE("failed: its init script ended with 3\n"),
+    EXAMPLE("failed: its init script exited with code 3\n"),
 };
 const size_t n_examples = sizeof examples / sizeof *examples;
 

@@ -14,7 +14,7 @@ fails() {
 }
 
 for program in dpvs dpip ipvsadm keepalived; do
-  [ -e "$bin/$program" ] || fails "the build has no program $program"
+  [ -e "$bin/$program" ] || fails "the build is missing the program $program"
   missing=$(ldd "$bin/$program" 2>&1 | sed -n 's/^[[:space:]]*\([^ ]*\) => not found$/\1/p' | paste -sd ' ' -)
   # shellcheck disable=SC2086 # names without spaces
   [ -z "$missing" ] || fails "$program needs libraries that the image lacks: $missing (Debian packages: $(/usr/local/lib/lab/library-packages.sh $missing)); link them statically, or name an image that has them instead of the folder"

@@ -56,7 +56,7 @@ done < /lab/checks
 set -- $pids
 while IFS=$tab read -r program file _; do
   wait "$1" || {
-    step "$program refuses $file"
+    step "$program rejected $file"
     exit 1
   }
   shift

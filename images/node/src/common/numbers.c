@@ -20,7 +20,7 @@ long long number_argument(const char *name, const char *text, long long min, lon
   long long value;
   size_t len = strlen(text);
   if (leading_number(text, len, max, &value) != len || len == 0 || value < min) {
-    fprintf(stderr, "%s: %s: expected a whole number from %lld to %lld, not \"%s\"\n", program_invocation_short_name, name, min, max, text);
+    fprintf(stderr, "%s: %s: expected an integer from %lld to %lld, not \"%s\"\n", program_invocation_short_name, name, min, max, text);
     exit(2);
   }
   return value;

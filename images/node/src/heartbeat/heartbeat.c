@@ -1,7 +1,7 @@
 /*
- * heartbeat EVERY_MS LATE_MS BEAT_MS: reports when this machine is stalled.
+ * heartbeat INTERVAL_MS LATE_MS BEAT_MS: reports when this machine is stalled.
  *
- * It sleeps repeatedly until the next multiple of EVERY_MS. If it wakes more than LATE_MS late, no other process here
+ * It sleeps repeatedly until the next multiple of INTERVAL_MS. If it wakes more than LATE_MS late, no other process here
  * could run in time either: the machine was starved of CPU, or paused. Each such time is a JSON line, in microseconds
  * of the machine's wall clock. A line with lateness 0, at once and then every BEAT_MS, means that it watches, and that
  * everything before has been reported:
@@ -24,10 +24,10 @@ static long long us(clockid_t clock) {
 
 int main(int argc, char **argv) {
   if (argc != 4) {
-    fputs("usage: heartbeat EVERY_MS LATE_MS BEAT_MS\n", stderr);
+    fputs("usage: heartbeat INTERVAL_MS LATE_MS BEAT_MS\n", stderr);
     return 2;
   }
-  long long every = number_argument("EVERY_MS", argv[1], 1, LONGEST_MS) * 1000, worth = number_argument("LATE_MS", argv[2], 1, LONGEST_MS) * 1000;
+  long long every = number_argument("INTERVAL_MS", argv[1], 1, LONGEST_MS) * 1000, worth = number_argument("LATE_MS", argv[2], 1, LONGEST_MS) * 1000;
   long long beat = number_argument("BEAT_MS", argv[3], 1, LONGEST_MS) * 1000;
   setvbuf(stdout, NULL, _IOLBF, 0);
   long long next = us(CLOCK_MONOTONIC), told = next - beat;

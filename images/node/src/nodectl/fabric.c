@@ -31,7 +31,7 @@ int offload_main(int argc, char **argv) {
       struct ethtool_value off = {.cmd = commands[c], .data = 0};
       struct ifreq request = {0};
       /* Truncated, it could be another interface's name. */
-      if (strlen(argv[i]) >= IFNAMSIZ) die("%s: no interface has so long a name", argv[i]);
+      if (strlen(argv[i]) >= IFNAMSIZ) die("%s: interface name too long", argv[i]);
       strcpy(request.ifr_name, argv[i]);
       request.ifr_data = (char *)&off;
       if (ioctl(fd, SIOCETHTOOL, &request) < 0 && errno != EOPNOTSUPP) {

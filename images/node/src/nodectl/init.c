@@ -231,7 +231,7 @@ static void ended(struct service *s, int status) {
   say(s->name, text, (size_t)n);
   answer(s->waiter, "ok\n");
   s->waiter = -1;
-  tell_starter(s, "error it ended before it was ready\n");
+  tell_starter(s, "error the service exited before it was ready\n");
 }
 
 static void reap(pid_t watched, int *watched_status) {
@@ -405,7 +405,7 @@ enum phase { PREPARING, STARTING, SETTLED };
 
 static void fail(const char *who, int status) {
   char text[SERVICE_NAME_MAX + 64];
-  snprintf(text, sizeof text, "failed: %s ended with %d\n", who, exit_code(status));
+  snprintf(text, sizeof text, "failed: %s exited with code %d\n", who, exit_code(status));
   set_state(text);
 }
 

@@ -1,8 +1,8 @@
 /*
- * probe HOW ADDRESS PORT EVERY_MS TIMEOUT_MS HELD: sends requests to a service continuously, as its clients do. HOW is one
+ * probe HOW ADDRESS PORT INTERVAL_MS TIMEOUT_MS HELD: sends requests to a service continuously, as its clients do. HOW is one
  * of `hows` below.
  *
- * Every EVERY_MS a new connection sends one request; HELD further connections stay open and send requests in turn. Each
+ * Every INTERVAL_MS a new connection sends one request; HELD further connections stay open and send requests in turn. Each
  * attempt becomes one JSON line on stdout, with times in microseconds of the machine's wall clock (the clock of packet
  * captures):
  *   {"kind":"new","n":1,"at":..,"end":..,"lag":..,"ok":true,"server":"rs1"}
@@ -11,7 +11,7 @@
  * connections it is the number of the connection. "lag" is how late the attempt started relative to its own schedule:
  * the probe's own error. A held connection that breaks is not reopened: whether it survives is what is measured. If the
  * server speaks first (banner), its first bytes are the answer, and no connection is held. Datagrams (udp) are each
- * sent from a new port; held ones are a stream, from one port, one every EVERY_MS, numbered; a duplicate answer is
+ * sent from a new port; held ones are a stream, from one port, one every INTERVAL_MS, numbered; a duplicate answer is
  * reported as a further line (queries of DNS in the same way):
  *   {"kind":"stream","n":17,...}
  *   {"kind":"again","n":17,...}
@@ -354,7 +354,7 @@ static void write_requests(const char *host) {
 
 int main(int argc, char **argv) {
   if (argc != 7) {
-    fputs("usage: probe HOW ADDRESS PORT EVERY_MS TIMEOUT_MS HELD\n", stderr);
+    fputs("usage: probe HOW ADDRESS PORT INTERVAL_MS TIMEOUT_MS HELD\n", stderr);
     return 2;
   }
   how = how_called(argv[1]);
@@ -362,7 +362,7 @@ int main(int argc, char **argv) {
     fprintf(stderr, "probe: ADDRESS: expected an IPv4 or IPv6 address, not \"%s\"\n", argv[2]);
     return 2;
   }
-  long long every = number_argument("EVERY_MS", argv[4], 1, INT_MAX) * 1000, timeout = number_argument("TIMEOUT_MS", argv[5], 1, INT_MAX) * 1000, begun = 0;
+  long long every = number_argument("INTERVAL_MS", argv[4], 1, INT_MAX) * 1000, timeout = number_argument("TIMEOUT_MS", argv[5], 1, INT_MAX) * 1000, begun = 0;
   int count = (int)number_argument("HELD", argv[6], 0, MAX_HELD);
   write_requests(argv[2]);
   for (int i = 0; i < MAX_ATTEMPTS; i++) attempts[i].to.fd = -1;

@@ -1,7 +1,7 @@
 /*
- * table EVERY_MS BEAT_MS: prints the services that this kernel balances (IPVS) with their real servers.
+ * table INTERVAL_MS BEAT_MS: prints the services that this kernel balances (IPVS) with their real servers.
  *
- * It looks every EVERY_MS, and prints the table when services, servers or weights have changed, and every BEAT_MS: the
+ * It looks every INTERVAL_MS, and prints the table when services, servers or weights have changed, and every BEAT_MS: the
  * counters change all the time, and whoever reads knows that this kernel runs. The format is that of `ipvsadm -Ln`; two more
  * words of a real server are its new connections per second and its kind of tunnel. An empty line ends a table.
  *   TCP 10.0.0.100:80 rr persistent 50
@@ -206,8 +206,8 @@ static long long now_ms(void) {
 }
 
 int main(int argc, char **argv) {
-  if (argc != 3) die("usage: table EVERY_MS BEAT_MS");
-  long long every = number_argument("EVERY_MS", argv[1], 1, LONGEST_MS), beat = number_argument("BEAT_MS", argv[2], 1, LONGEST_MS);
+  if (argc != 3) die("usage: table INTERVAL_MS BEAT_MS");
+  long long every = number_argument("INTERVAL_MS", argv[1], 1, LONGEST_MS), beat = number_argument("BEAT_MS", argv[2], 1, LONGEST_MS);
   kernel = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_GENERIC);
   if (kernel < 0) die("netlink: %s", strerror(errno));
   struct buf last = {0};

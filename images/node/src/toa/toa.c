@@ -371,7 +371,7 @@ int main(int argc, char **argv) {
   }
   name = argv[0];
   if (strlen(name) > NAME_MAX_BYTES) {
-    fprintf(stderr, "toa: NAME: %d characters at most, not \"%s\"\n", NAME_MAX_BYTES, name);
+    fprintf(stderr, "toa: NAME: expected at most %d characters, not \"%s\"\n", NAME_MAX_BYTES, name);
     return 2;
   }
   size_t listeners = (size_t)(argc - optind) - 1;

@@ -125,7 +125,7 @@ int main(int argc, char **argv) {
   }
   const char *name = argv[0];
   if (strlen(name) > NAME_MAX_BYTES) {
-    fprintf(stderr, "udp-server: NAME: %d characters at most, not \"%s\"\n", NAME_MAX_BYTES, name);
+    fprintf(stderr, "udp-server: NAME: expected at most %d characters, not \"%s\"\n", NAME_MAX_BYTES, name);
     return 2;
   }
   struct pollfd *polls = calloc((size_t)n, sizeof *polls);
