@@ -39,6 +39,6 @@ scenario:
   - contract: ssh
   - run:
       on: client
-      command: ask -l 172.17.42.200 36000
+      command: request -l 172.17.42.200 36000
       title: the container's ssh banner comes through the VIP
       matches: SSH-2.0-

@@ -46,7 +46,7 @@ interface Pulse {
 }
 
 /**
- * Watches whether nodes are stalled (starved of CPU, or paused): each node has its own pulse (images/node/src/pulse.c).
+ * Watches whether nodes are stalled (starved of CPU, or paused): each node has its own pulse (images/node/src/heartbeat/heartbeat.c).
  */
 export class Stalls {
   readonly #hand: Hand;
@@ -116,7 +116,7 @@ export class Stalls {
    * happens for long.
    */
   async #start(node: string): Promise<void> {
-    const command = ['pulse', ...[EVERY_MS, LATE_MS, BEAT_MS].map(String)];
+    const command = ['heartbeat', ...[EVERY_MS, LATE_MS, BEAT_MS].map(String)];
     const run = await this.#hand.spawn(node, command).catch(() => undefined);
     if (!run) return; // the checks report a node that is missing
     const pulse: Pulse = { run, reported: 0 };

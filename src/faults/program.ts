@@ -79,7 +79,7 @@ export async function signalTo(
 }
 
 /** The message of `svc start` about a program that ended after its start. */
-const ENDED = 'it ended before it was ready';
+const ENDED = 'the service exited before it was ready';
 
 /**
  * Starts a node or program again. A program that ends at once counts as started: the checks judge the consequences.
@@ -87,7 +87,7 @@ const ENDED = 'it ended before it was ready';
  */
 export async function again(hand: Hand, fault: Fault, _: readonly Standing[], bootDeadline: number): Promise<Stamp> {
   if (isWholeNode(fault)) return revive(hand, bootDeadline);
-  const start = script('start-again', fault.program ?? '');
+  const start = script('restart-program', fault.program ?? '');
   const { at, code, stderr } = await hand.tryTimed(fault.node, start);
   if (code !== 0 && !stderr.includes(ENDED))
     throw new CannotObserve(`${target(fault)} cannot be started: ${stderr.trim()}`);

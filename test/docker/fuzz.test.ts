@@ -19,16 +19,16 @@ const TAG = `lvslab-test/${STAGE}`;
 
 /** Each harness of test/fuzz, and what it needs of the programs' own sources. */
 const HARNESSES = {
-  frames: ['frames.c', 'buf.c', 'die.c'],
-  services: ['services.c', 'ready.c', 'numbers.c', 'buf.c', 'die.c'],
-  answers: ['answers.c', 'numbers.c'],
-  dns: ['dns.c', 'answers.c', 'numbers.c'],
-  segment: ['segment.c'],
-  option: ['option.c'],
-  request: ['request.c', 'answers.c', 'numbers.c', 'handshake.c'],
-  websocket: ['websocket.c', 'buf.c', 'die.c'],
-  arguments: ['address.c', 'numbers.c'],
-  job: ['job.c', 'numbers.c'],
+  frames: ['nodectl/frames.c', 'common/buf.c', 'common/die.c'],
+  services: ['nodectl/services.c', 'nodectl/ready.c', 'common/numbers.c', 'common/buf.c', 'common/die.c'],
+  response: ['common/response.c', 'common/numbers.c'],
+  dns: ['common/dns.c', 'common/response.c', 'common/numbers.c'],
+  segment: ['common/segment.c'],
+  option: ['common/option.c'],
+  request: ['toa/http-request.c', 'common/response.c', 'common/numbers.c', 'toa/handshake.c'],
+  websocket: ['common/websocket.c', 'common/buf.c', 'common/die.c'],
+  arguments: ['common/address.c', 'common/numbers.c'],
+  job: ['nodectl/job.c', 'common/numbers.c'],
 } as const;
 
 const engine = dockerEngine();
@@ -55,7 +55,8 @@ beforeAll(async () => {
   container = made.id;
   const tar = pack();
   for (const folder of [SOURCES, 'test/fuzz'])
-    for (const file of readdirSync(folder)) tar.entry({ name: join(folder, file) }, readFileSync(join(folder, file)));
+    for (const file of readdirSync(folder, { recursive: true, encoding: 'utf8' }))
+      if (/\.(c|h|sh)$/.test(file)) tar.entry({ name: join(folder, file) }, readFileSync(join(folder, file)));
   tar.finalize();
   await made.putArchive(tar as unknown as NodeJS.ReadableStream, { path: '/' });
   await made.start();
@@ -85,7 +86,7 @@ describe('parsers of the node’s own programs', () => {
   });
 
   it('a reader that trusts its input is found, by the same input each time', async () => {
-    const [one, two] = [await fuzz('planted', '1', '100000', []), await fuzz('planted', '1', '100000', [])];
+    const [one, two] = [await fuzz('known-bug', '1', '100000', []), await fuzz('known-bug', '1', '100000', [])];
     expect(one.code).not.toBe(0);
     expect(one.stderr).toContain('heap-buffer-overflow');
     const input = /seed 1, input \d+, \d+ bytes: [0-9a-f]+/.exec(one.stderr)?.[0];
@@ -102,8 +103,8 @@ describe('parsers of the node’s own programs', () => {
 });
 
 describe('User-Mode Linux', () => {
-  it('misses no news of a packet (images/node/src/umlwake.c)', async () => {
-    const build = `gcc -o /tmp/wakes /test/fuzz/wakes.c && gcc -shared -fPIC -o /tmp/umlwake.so /${SOURCES}/umlwake.c`;
+  it('misses no news of a packet (images/node/src/preload/umlwake.c)', async () => {
+    const build = `gcc -o /tmp/wakes /test/fuzz/uml-wakeups.c && gcc -shared -fPIC -o /tmp/umlwake.so /${SOURCES}/preload/umlwake.c`;
     const run = async (how: string) =>
       (await engine.exec(container, ['sh', '-c', `${build} && ${how} /tmp/wakes`])).stdout.trim().split('\n');
     const last = '0 events, then it sleeps until the timer';
@@ -128,26 +129,26 @@ describe('the node’s own programs, under sanitizers', () => {
   }, 300_000);
 
   it.each([
-    ['ask -n 0 10.0.0.1 80', '-n: expected a whole number from 1 to'],
-    ['ask 10.0.0.1 99999', 'PORT: expected a whole number from 1 to 65535, not "99999"'],
-    ['ask 10.0.0 80', 'ADDRESS: expected an IPv4 or IPv6 address, not "10.0.0"'],
-    ['ask -s nonsense 127.0.0.1 80', '-s: expected an IPv4 or IPv6 address, not "nonsense"'],
-    ['probe http 10.0.0.1 80 0 800 1', 'EVERY_MS: expected a whole number from 1 to'],
+    ['request -n 0 10.0.0.1 80', '-n: expected an integer from 1 to'],
+    ['request 10.0.0.1 99999', 'PORT: expected an integer from 1 to 65535, not "99999"'],
+    ['request 10.0.0 80', 'ADDRESS: expected an IPv4 or IPv6 address, not "10.0.0"'],
+    ['request -s nonsense 127.0.0.1 80', '-s: expected an IPv4 or IPv6 address, not "nonsense"'],
+    ['probe http 10.0.0.1 80 0 800 1', 'INTERVAL_MS: expected an integer from 1 to'],
     ['probe icmp 10.0.0.1 80 25 800 1', 'udp, syslog, dns-udp or dns-tcp, not "icmp"'],
-    ['probe http 10.0.0.1 80 25 800 257', 'HELD: expected a whole number from 0 to 256'],
-    ['answer rs1 80x', 'PORT: expected a whole number from 1 to 65535, not "80x"'],
-    [`answer ${'n'.repeat(600)} 53`, 'NAME: 255 characters at most'],
-    ['answer -u rs1', 'usage: answer [-u|-w] NAME PORT...'],
+    ['probe http 10.0.0.1 80 25 800 257', 'HELD: expected an integer from 0 to 256'],
+    ['udp-server rs1 80x', 'PORT: expected an integer from 1 to 65535, not "80x"'],
+    [`udp-server ${'n'.repeat(600)} 53`, 'NAME: expected at most 255 characters'],
+    ['udp-server -u rs1', 'usage: udp-server [-u|-w] NAME PORT...'],
     ['toa rs1', 'usage: toa [-s] NAME PORT[@ADDRESS]...'],
     ['toa -s rs1 80@nowhere', 'PORT@ADDRESS: expected an IPv4 or IPv6 address, not "nowhere"'],
-    ['toa rs1 0', 'PORT: expected a whole number from 1 to 65535, not "0"'],
-    [`toa ${'n'.repeat(600)} 80`, 'NAME: 255 characters at most'],
-    ['pulse 50 100 -1', 'BEAT_MS: expected a whole number from 1 to'],
-    ['table 0 1000', 'EVERY_MS: expected a whole number from 1 to'],
-    ['refuse 80 65536', 'PORT: expected a whole number from 1 to 65535, not "65536"'],
-    ['nodectl signal id 65', 'NUMBER: expected a whole number from 1 to 64, not "65"'],
-    ['nodectl mark 99999999999 lan', 'NUMBER: expected a whole number from 0 to 4294967295'],
-    ['nodectl offload a-name-of-seventeen', 'no interface has so long a name'],
+    ['toa rs1 0', 'PORT: expected an integer from 1 to 65535, not "0"'],
+    [`toa ${'n'.repeat(600)} 80`, 'NAME: expected at most 255 characters'],
+    ['heartbeat 50 100 -1', 'BEAT_MS: expected an integer from 1 to'],
+    ['table 0 1000', 'INTERVAL_MS: expected an integer from 1 to'],
+    ['tcp-reset 80 65536', 'PORT: expected an integer from 1 to 65535, not "65536"'],
+    ['nodectl signal id 65', 'NUMBER: expected an integer from 1 to 64, not "65"'],
+    ['nodectl mark 99999999999 lan', 'NUMBER: expected an integer from 0 to 4294967295'],
+    ['nodectl offload a-name-of-seventeen', 'interface name too long'],
     ['svc restart nginx', 'usage: svc'],
   ])('%s is refused in words', async (command, words) => {
     const { code, stderr } = await sanitized(command);
@@ -157,19 +158,19 @@ describe('the node’s own programs, under sanitizers', () => {
   });
 
   it('ask sends a path of any length', async () => {
-    const { code, stdout, stderr } = await sanitized(`ask -g /${'x'.repeat(5000)} 127.0.0.1 9`);
+    const { code, stdout, stderr } = await sanitized(`request -g /${'x'.repeat(5000)} 127.0.0.1 9`);
     expect([code, stderr]).toEqual([0, '']);
     expect(JSON.parse(stdout)).toMatchObject({ status: 0, answer: '' });
   });
 
   it('servers read the client from TOA and UOA, over both families, and from the connection where there is none', async () => {
     const start = [
-      `gcc -o /tmp/told /test/fuzz/told.c /${SOURCES}/address.c`,
-      '(toa rs1 8080 8081 & answer -u rs1 8080 &) > /tmp/servers.log 2>&1',
+      `gcc -o /tmp/fnat-client /test/fuzz/fnat-client.c /${SOURCES}/common/address.c`,
+      '(toa rs1 8080 8081 & udp-server -u rs1 8080 &) > /tmp/servers.log 2>&1',
       'timeout 60 nodectl await tcp:8080 tcp:8081 udp:8080',
     ].join(' && ');
     expect(await sanitized(start)).toMatchObject({ code: 0, stderr: '' });
-    const ask = async (words: string) => (await sanitized(`/tmp/told ${words}`)).stdout.trim();
+    const ask = async (words: string) => (await sanitized(`/tmp/fnat-client ${words}`)).stdout.trim();
     for (const [to, at] of [
       ['127.0.0.1', '127.0.0.1:8080'],
       ['::1', '[::1]:8080'],
@@ -207,8 +208,8 @@ timeout 3 probe http 127.0.0.1 8080 10 2000 64 > /tmp/probed
 exec 7<> /dev/tcp/127.0.0.1/8080
 printf 'no request\r\n\r\n' >&7
 head -n 1 <&7
-ask -n 3 -b 60000 127.0.0.1 8080
-ask -g /big 127.0.0.1 8080
+request -n 3 -b 60000 127.0.0.1 8080
+request -g /big 127.0.0.1 8080
 `;
     const { stdout } = await sanitized(`bash << 'END'\n${clients}\nEND\ncat /tmp/servers.log`);
     const [bad, ...answers] = stdout.trim().split('\n');
@@ -311,7 +312,7 @@ wait
     ].join('\n');
     const { stdout, stderr } = await sanitized(again);
     expect(stdout).toMatch(/^two running \d+\n0\n1\none ended 143\ntwo running \d+\nthree ended 3\n$/);
-    expect(stderr).toBe('svc: it ended before it was ready\n');
+    expect(stderr).toBe('svc: the service exited before it was ready\n');
     expect((await sanitized('cat /tmp/ready.log')).stdout).not.toContain('Sanitizer');
   });
 });

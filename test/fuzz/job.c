@@ -1,6 +1,6 @@
 /* The handover: a wiring job's lines, the length before a node's files, and what a node says in pieces. */
 #define _GNU_SOURCE
-#include "../../images/node/src/job.h"
+#include "../../images/node/src/nodectl/job.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -13,7 +13,7 @@ const struct example examples[] = {
     EXAMPLE("n1.0\n"),
     EXAMPLE("10240\n"),
     EXAMPLE("unpacked\nready\n"),
-    EXAMPLE("failed: its init script ended with 3\n"),
+    EXAMPLE("failed: its init script exited with code 3\n"),
 };
 const size_t n_examples = sizeof examples / sizeof *examples;
 

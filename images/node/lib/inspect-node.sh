@@ -1,0 +1,33 @@
+#!/bin/sh
+# inspect-node.sh MARKER N ROUTE... N SYSCTL... FILE...: prints the links of a node, its programs (one that a signal has stopped is
+# "paused"), N routes by their destinations and N sysctls, with a line with the marker before each, and once more before the
+# checksums of the files. What is no regular file has none: a device or a FIFO may never end.
+set -eu
+marker=$1 left=$2
+shift 2
+ip -json addr show
+echo "$marker"
+svc status | while read -r name state rest; do
+  [ "$state" != running ] || ! grep -qs '^State:.T' "/proc/$rest/status" || state=paused
+  echo "$name $state $rest"
+done
+while [ "$left" -gt 0 ]; do
+  echo "$marker"
+  case $1 in *:*) ip -6 route show "$1" ;; *) ip route show "$1" ;; esac
+  left=$((left - 1))
+  shift
+done
+left=$1
+shift
+while [ "$left" -gt 0 ]; do
+  echo "$marker"
+  sysctl -n "$1" || true
+  left=$((left - 1))
+  shift
+done
+echo "$marker"
+for file; do
+  shift
+  [ ! -f "$file" ] || set -- "$@" "$file"
+done
+[ $# -eq 0 ] || sha256sum -- "$@" 2>&1 || true
