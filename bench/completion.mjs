@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// How long the shell waits for completions, as a ratio of what Node takes to start; without an engine.
+// Measures shell completion latency relative to Node startup time. Does not need an engine.
 import { spawnSync } from 'node:child_process';
 
 const ROUNDS = 10;

@@ -34,12 +34,12 @@ const ALL = [
   ],
   ...['podman@bookworm', 'podman-rootless@bookworm', 'podman@trixie', 'podman-rootless@trixie'],
 ];
-/** Ways to an engine; it is an ordinary one. */
+/** A standard Docker engine reached over a different transport. */
 const WAYS = ['docker-tls', 'docker-ssh'];
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-engines-'));
 const pair = (text) => [text.slice(0, text.indexOf('=')), text.slice(text.indexOf('=') + 1)];
 
-/** Runs `lab` on an engine; returns what it printed, whatever its exit code is. */
+/** Runs `lab` and returns its output regardless of the exit code. */
 const lab = (args, env) =>
   run(process.execPath, ['bin/lab', ...args], {
     env: { ...process.env, ...env },
@@ -49,7 +49,6 @@ const lab = (args, env) =>
 
 const firstLine = (text) => (text ?? '').trim().split('\n')[0];
 
-/** Returns what came of a lab, in words. */
 function words({ counts, ms, error }) {
   if (counts.passed + counts.failed === 0 && error) return firstLine(error);
   const others = counts.inconclusive + counts.skipped;
@@ -57,7 +56,7 @@ function words({ counts, ms, error }) {
   return `${all}, ${(ms / 1000).toFixed(1)} s${error ? `: ${firstLine(error)}` : ''}`;
 }
 
-/** Tests labs, those without flags side by side; returns what came of each, in words. */
+/** Tests the labs and returns a summary of each. Labs without extra flags run concurrently. */
 async function tested(env) {
   const plain = labs.filter((text) => !text.includes(' '));
   const found = new Map();
@@ -89,7 +88,7 @@ async function row(name, env) {
   say(`| ${row.join(' | ')} |`);
 }
 
-/** Starts an engine of a Debian release, gives it the images of this machine's engine, and tests it. */
+/** Starts an engine from a Debian release, loads the host's images into it, and tests it. */
 async function onBed(name, beds, images) {
   const [kind, suite] = name.split('@');
   const own = join(folder, name);
@@ -117,7 +116,7 @@ try {
   say(`| --- | --- | ${labs.map(() => '---').join(' | ')} |`);
   for (const text of named) await row(pair(text)[0], { DOCKER_HOST: pair(text)[1] });
   for (const text of values.tls ?? []) {
-    // Not spawnSync above: the proxy is part of this process.
+    // The proxy runs in this process, so spawnSync would block it.
     const { env, close } = await overTls(pair(text)[1], folder);
     await row(pair(text)[0], env).finally(close);
   }

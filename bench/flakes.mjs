@@ -1,8 +1,9 @@
-// bench/flakes: checks whether verdicts depend on chance. Runs the whole catalogue (and optionally every must-fail
-// control) repeatedly, for hours if necessary, and writes a table of what did not pass. Every run has a folder of
-// evidence, which is kept if anything did not pass. Completed runs are recorded in runs.ndjson: another start with the
-// same folder continues there. Ctrl-C ends it, and takes down what runs.
-// node bench/flakes.mjs [--rounds N] [--for 90m] [--jobs N] [--load N] [--controls|--only-controls] [--out DIR] [LAB...]
+// Finds flaky checks by running the catalogue, and optionally the negative tests, repeatedly. Writes a summary table
+// and keeps the evidence of runs that did not pass. Progress is saved in runs.ndjson, so rerunning with the same folder
+// resumes. Ctrl-C stops the run and removes its labs.
+//
+// Usage: node bench/flakes.mjs [--rounds N] [--for 90m] [--jobs N] [--load N] [--controls|--only-controls] [--out DIR]
+// [LAB...]
 import { spawn, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -14,16 +15,16 @@ import { Worker } from 'node:worker_threads';
 const { values: given, positionals } = parseArgs({
   allowPositionals: true,
   options: {
-    /** How often each lab must have run in total. */
+    /** Total number of runs per lab. */
     rounds: { type: 'string', default: '1' },
     /** After this many minutes or hours, no new run starts. */
     for: { type: 'string' },
-    /** Number of labs at once. */
+    /** Number of concurrent labs. */
     jobs: { type: 'string', default: '3' },
-    /** Number of threads that only keep a processor busy, to test under load. */
+    /** Number of busy-loop threads, for testing under CPU load. */
     load: { type: 'string', default: '0' },
     controls: { type: 'boolean', default: false },
-    /** Every control, and no lab of the catalogue. */
+    /** Run only the negative tests. */
     'only-controls': { type: 'boolean', default: false },
     out: { type: 'string', default: 'flakes' },
   },
@@ -38,12 +39,12 @@ if (![rounds, jobs, load].every(Number.isInteger) || rounds < 1 || jobs < 1 || (
 }
 const until = unit ? Date.now() + Number(amount) * { m: 60_000, h: 3_600_000 }[unit] : Number.POSITIVE_INFINITY;
 
-process.env.LAB_CONTROLS = 'all'; // the tests run one control for each check
+process.env.LAB_CONTROLS = 'all'; // the default is one negative test per check
 const PREFIX = 'flakes-';
 const RUNS = join(out, 'runs.ndjson');
 mkdirSync(out, { recursive: true });
 
-/** All runs, the oldest first: one line of RUNS each. */
+/** All recorded runs, oldest first. */
 const runs = existsSync(RUNS)
   ? readFileSync(RUNS, 'utf8')
       .split('\n')
@@ -76,7 +77,7 @@ function run(command, args) {
   });
 }
 
-/** Returns the name of a check in a report, so that the lists of two runs can be compared. */
+/** Identifies a check across runs. */
 const nameOf = (result) => `${result.step} | ${result.id} ${result.subject}`;
 
 /** Tests a lab once; returns nothing if every check was skipped. */
@@ -85,7 +86,7 @@ async function testLab(lab, folder) {
   const { code, stdout, stderr } = await run(process.execPath, args);
   writeFileSync(join(folder, 'stderr.txt'), stderr);
   const results = stdout === '' ? [] : JSON.parse(stdout).results;
-  // Without a build of DPVS, say: this machine cannot run the lab.
+  // This machine cannot run the lab, for example because it has no DPVS build.
   if (results.length > 0 && results.every((r) => r.verdict === 'skipped')) return undefined;
   const wrong = results
     .filter((r) => r.verdict === 'failed' || r.verdict === 'inconclusive')
@@ -101,12 +102,12 @@ async function testLab(lab, folder) {
   return { code, checks: results.length, list: results.map(nameOf), wrong };
 }
 
-/** The files of must-fail controls: each of their tests breaks a lab in a way that a check must detect. */
+/** Each negative test breaks a lab in a way that a check must detect. */
 const CONTROLS = readdirSync('test/docker')
   .filter((file) => file.endsWith('controls.test.ts'))
   .map((file) => `test/docker/${file}`);
 
-/** Runs every control once, two files side by side as the tests do. */
+/** Runs every negative test once, with the same concurrency as the test suite. */
 async function testControls(_, folder) {
   const results = join(folder, 'vitest.json');
   const args = ['vitest', 'run', ...CONTROLS, '--reporter=json', `--outputFile=${results}`];
@@ -115,7 +116,7 @@ async function testControls(_, folder) {
   const all = existsSync(results)
     ? JSON.parse(readFileSync(results, 'utf8')).testResults.flatMap((f) => f.assertionResults)
     : [];
-  // Without a build of DPVS its controls are skipped.
+  // DPVS tests are skipped if there is no DPVS build.
   const tests = all.filter((t) => t.status === 'passed' || t.status === 'failed');
   const list = tests.map((t) => t.fullName).sort();
   const wrong = tests
@@ -125,7 +126,7 @@ async function testControls(_, folder) {
   return { code, checks: tests.length, list, wrong };
 }
 
-/** Makes one run, and keeps its evidence if anything did not pass. */
+/** Runs a target once and keeps the evidence if anything did not pass. */
 async function once(what, work) {
   const n = runs.filter((r) => r.what === what).length + 1;
   const name = `${what.replaceAll('/', '-')}-${n}`;
@@ -157,15 +158,13 @@ async function once(what, work) {
   process.stdout.write(`${wrong.length > 0 ? 'LOOK' : 'pass'}  ${name}  ${(row.ms / 1000).toFixed(1)} s${how}\n`);
 }
 
-/**
- * Returns the runs so far as a table, a row for each lab and one for all controls; the causes are filled in by hand.
- */
+/** Renders one row per lab and one for the negative tests. The cause column is filled in manually. */
 function table() {
   const rows = [...new Set(runs.map((r) => r.what))].sort().map((what) => {
     const own = runs.filter((r) => r.what === what);
     const failed = own.filter((r) => r.wrong.some((w) => w.verdict === 'failed'));
     const open = own.filter((r) => r.wrong.length > 0 && !failed.includes(r));
-    // A run that its environment interrupted has a shorter list; its verdict shows this.
+    // An aborted run has fewer checks, which its verdict already reflects.
     const lists = new Set(own.filter((r) => r.checks > 0).map((r) => r.hash)).size;
     const ids = [...new Set(own.flatMap((r) => r.wrong.map((w) => w.id)))].join(', ');
     return `| ${what} | ${own.length} | ${failed.length} | ${open.length} | ${lists} | ${ids} | |`;
@@ -180,7 +179,7 @@ function table() {
   ].join('\n')}\n`;
 }
 
-/** Takes down what an interrupted run (a machine switched off) has left. */
+/** Removes labs left behind by an aborted run, such as after a power failure. */
 async function tidy() {
   const { stdout } = await run(process.execPath, ['bin/lab', 'ls', '--json']);
   const left = JSON.parse(stdout || '[]').map((lab) => lab.name);
@@ -188,7 +187,7 @@ async function tidy() {
   if (own.length > 0) await run(process.execPath, ['bin/lab', 'down', ...own]);
 }
 
-/** Makes a run of each, `atOnce` at a time. */
+/** Runs each target once. */
 async function round(what, work, atOnce) {
   const queue = [...what];
   const worker = async () => {
@@ -207,7 +206,7 @@ try {
   const due = (all, n) => all.filter((what) => runs.filter((r) => r.what === what).length < n);
   for (let n = 1; n <= rounds; n++) {
     if (!given['only-controls']) await round(due(labs, n), testLab, jobs);
-    // The tests of controls compare the machine before and after them, so no other lab runs meanwhile.
+    // Negative tests compare the host state before and after, so no other lab may run at the same time.
     if (given.controls || given['only-controls']) await round(due(['controls'], n), testControls, 1);
   }
 } finally {

@@ -1,7 +1,8 @@
-// bench/fleet: how long a job takes on 1 to 64 machines, by simulation of the scheduler's policy from recorded durations: the
-// longest lab first, each where a place is free first. Beside it the time that no scheduler can go below.
-//   node bench/fleet.mjs --durations REPORT|durations.json [--runs 768] [--slots 3] [--overhead 3] [--measured MACHINES=SECONDS]
-// The labs of the durations are repeated until there are as many runs as --runs says, as the cells of a matrix repeat them.
+// Simulates a job on 1 to 64 machines from recorded durations and compares it with the theoretical lower bound. The
+// scheduler assigns the longest lab to the first free slot. Labs are repeated, as in a matrix, to reach --runs.
+//
+// Usage: node bench/fleet.mjs --durations REPORT|durations.json [--runs 768] [--slots 3] [--overhead 3] [--measured
+// MACHINES=SECONDS]
 import { readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';

@@ -1,12 +1,14 @@
-// bench/mutants: alters one thing in a running lab, runs the lab's test on it, and reports which check detects it.
-// node bench/mutants.mjs [--labs a,b] [--only KIND] [--most N] [--jobs N] [--out FILE] [--again] [--full] [--list]
-//                        [--table]
+// Mutation testing: changes one thing in a running lab, tests the lab, and reports which checks detect the change.
 //
-// --most N tries N mutations of each lab, spread over its kinds. Every lab is started with the contracts of its
-// scenario; each mutation is undone, or the lab recreated, and after every few mutations the unaltered lab must pass,
-// or these few are repeated, each on a new lab. Survivors are tried with the whole scenario if --full is given, and
-// with the contracts again if --again is. Results are lines of JSON in FILE; mutations that are already there are not
-// repeated.
+// Usage: node bench/mutants.mjs [--labs a,b] [--only KIND] [--most N] [--jobs N] [--out FILE] [--again] [--full]
+// [--list] [--table]
+//
+// By default only the contracts of each scenario run. After each mutation, the change is undone or the lab is
+// recreated. The unmodified lab must pass after each group of mutations; otherwise the group is repeated on fresh labs.
+//
+// --most N tries N mutations per lab, spread across kinds.
+// --full retries survivors with the complete scenario; --again retries them with the contracts.
+// --out appends results as JSON lines. Mutations already in the file are skipped.
 import { spawn } from 'node:child_process';
 import {
   appendFileSync,
@@ -44,7 +46,7 @@ const { values: options } = parseArgs({
 });
 /** Number of mutations after which the unaltered lab must pass. */
 const GROUP = 5;
-/** Milliseconds that one command may take, including a whole scenario. */
+/** Long enough for a complete scenario. */
 const LONGEST_MS = 900_000;
 
 const say = (line) => process.stdout.write(`${line}\n`);
@@ -74,7 +76,7 @@ function lab(...args) {
   });
 }
 
-/** Returns the reader of lab files, built from the sources. */
+/** Builds and imports the lab file reader. */
 async function reader() {
   const outfile = join(folder, 'read.mjs');
   const banner = { js: "import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);" };
@@ -90,7 +92,7 @@ async function reader() {
   return (await import(pathToFileURL(outfile).href)).readLab;
 }
 
-/** Copies a lab's file under another name, with only its contracts or the whole scenario, and the files beside it. */
+/** Copies a lab folder under a new name. Keeps only the contract steps unless `fullScenario` is set. */
 function copyOf(name, whole) {
   const beside = join(folder, `${whole ? 'whole' : 'contracts'}-${name}`);
   cpSync(join('labs', name), beside, { recursive: true });
@@ -98,21 +100,21 @@ function copyOf(name, whole) {
   const file = parse(readFileSync(path, 'utf8'), { merge: true });
   file.lab = `mut-${name}`;
   const contracts = file.scenario?.some((s) => s.contract);
-  // Keeps the steps on which a contract depends: routes that a command sets.
+  // The contracts of dr-host-route depend on routes that its run steps add.
   if (contracts && !whole)
     file.scenario = file.scenario.filter((s) => s.contract || (s.run && name === 'dr-host-route'));
   writeFileSync(path, stringify(file, { aliasDuplicateObjects: false }));
   return { name: file.lab, path };
 }
 
-/** Recreates a lab, and waits until it answers. */
+/** Recreates a lab and waits until it is ready. */
 async function anew({ name, path }) {
   await lab('down', name);
   const { code, stderr } = await lab('up', path);
   if (code !== 0) throw new Error(`${name} does not come up: ${stderr.slice(-400)}`);
 }
 
-/** Returns the result of the lab's test: which checks fail, or that none does. */
+/** Tests the lab and returns the outcome with the IDs of any failed checks. */
 async function verdict({ name }) {
   const { code, stdout, stderr } = await lab('test', name, '--json', '--bail', '--retries', '1');
   let report;

@@ -1,6 +1,7 @@
-// bench/outages: what clients notice of faults, lab by lab, as the tables of docs/measured.md: how long they get no answer, and
-// which share of the open connections a route change breaks.
-// node bench/outages.mjs [RUNS] [LABS AT ONCE]
+// Generates the tables in docs/measured.md: outage durations per lab and fault, and the percentage of open connections
+// that a route change breaks.
+//
+// Usage: node bench/outages.mjs [RUNS] [JOBS]
 import { spawn } from 'node:child_process';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -25,7 +26,7 @@ const ROWS = [
   ['fnat-ospf-bfd', 'kill:lb1'],
 ];
 
-/** With many connections held open: by service, because services differ in this. */
+/** Number of connections to hold open. Results differ by service, so each is measured separately. */
 const FLOWS = 64;
 const FLOW_ROWS = [
   ['dr-ospf', 'kill:lb1', 'rr'],

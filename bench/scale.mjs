@@ -1,5 +1,5 @@
-// bench/scale: labs of 6 to 300 plain nodes on one segment. Measures the time per node to create, start and remove it,
-// which must stay flat; and the time to wire and release all of them. One run.
+// Runs labs of 6 to 300 plain nodes on one segment, once each. Measures the per-node time to create, start and remove
+// nodes, which must stay constant, and the total time to connect and boot them.
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,7 +1,8 @@
-// bench/strangers: labs that nobody wrote. Makes labs as an operator may write them, the same ones for the same numbers,
-// tests them, and lists each verdict that is not "passed": a mistake of a check or of lvslab, or one of the lab that
-// `lab validate` should have told. Labs of which its advice says that they do not work are left out.
-// node bench/strangers.mjs [FROM] [TO] [OUT]
+// Generates a lab for each seed in a range, tests it, and lists failed and inconclusive checks. Each one indicates a
+// bug in lvslab or a lab error that `lab validate` should have reported. Skips labs that lint warnings show cannot
+// work.
+//
+// Usage: node bench/strangers.mjs [FROM] [TO] [OUT]
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
@@ -15,7 +16,7 @@ process.chdir(join(dirname(fileURLToPath(import.meta.url)), '..'));
 const say = (line) => process.stdout.write(`${line}\n`);
 const lab = (...args) => spawnSync('bin/lab', args, { encoding: 'utf8', maxBuffer: 2 ** 30 });
 
-/** Advice that a lab does not work as it is written. */
+/** Lint warnings that mean a lab cannot work as written. */
 const BROKEN = /reply-dropped|hash-drained|asymmetric-route|nat-client-segment|ovf-low-weights|tunnel-mtu/;
 const labs = [];
 const refused = [];

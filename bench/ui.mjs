@@ -1,7 +1,9 @@
-// bench/ui: how fast the page of `lab ui` is, measured in Debian's chromium: from its address to the first paint and to the
-// drawing of a lab; from an event in the lab to the words on the page; and the processor time of all that works for the page.
-// node bench/ui.mjs [ROUNDS [MORE]]; MORE: number of small labs that come up for a second measurement beside them;
-// ENGINE_PID: the engine's process, if it is not that of /var/run/docker.pid
+// Benchmarks `lab ui` in Debian's Chromium: page load time, latency from a lab event to the page, and CPU usage.
+//
+// Usage: node bench/ui.mjs [ROUNDS [EXTRA_LABS]]
+//
+// EXTRA_LABS starts that many small labs for a second measurement. Set ENGINE_PID if the engine's PID is not in
+// /var/run/docker.pid.
 import { execFile, spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { loadavg, tmpdir } from 'node:os';
@@ -15,17 +17,16 @@ process.chdir(join(dirname(fileURLToPath(import.meta.url)), '..'));
 const ROUNDS = Number(process.argv[2] ?? 10);
 const MORE = Number(process.argv[3] ?? 0);
 const LAB = 'bench-ui';
-/** Number of the small labs that are brought up at once. */
 const AT_ONCE = 2;
-/** Milliseconds for which processor time is measured. */
+/** Duration of a CPU measurement. */
 const IDLE_MS = 20_000;
-/** Milliseconds before that: what a page has loaded is still compiled and tidied up, and a lab that has just been opened is drawn often. */
+/** Delay before a CPU measurement, so that compilation, garbage collection and initial rendering can finish. */
 const LOADED_MS = 10_000;
 const say = (line) => process.stdout.write(`${line}\n`);
 const docker = new Docker();
 const ENGINE = Number(process.env.ENGINE_PID ?? readFileSync('/var/run/docker.pid', 'utf8'));
 
-/** Runs `lab` to its end; throws if it fails. */
+/** Runs `lab` and rejects if it fails. */
 const lab = (...args) => promisify(execFile)(process.execPath, ['bin/lab', ...args]);
 
 function write(folder, name, text) {
@@ -35,7 +36,7 @@ function write(folder, name, text) {
   return path;
 }
 
-/** The labs `fnat-keepalived` with fast health checks, and clients of which one is killed in each round; and one of two nodes. */
+/** One client is killed per round. The main lab is otherwise `fnat-keepalived` with fast health checks. */
 const CLIENTS = Array.from({ length: ROUNDS + 1 }, (_, i) => `  c${i}: { kind: client, lan: 10.9.0.${100 + i} }\n`);
 const WHOLE = `segments: { lan: 10.9.0.0/24 }
 nodes:
@@ -64,8 +65,8 @@ async function run(node, command) {
 }
 
 /**
- * Returns when the page shows an event with a text, in milliseconds of the wall clock: the next one, or with `ever` one that may be
- * there already. It looks at each change.
+ * Waits for the page to show a new event containing `text` and returns the time in epoch milliseconds. With
+ * `includeExisting`, an event that is already shown also counts.
  */
 const shown = (page, text, ever = false) =>
   page.evaluate(
@@ -86,26 +87,26 @@ const shown = (page, text, ever = false) =>
     [text, ever],
   );
 
-/** Returns the processor time of a process in milliseconds (proc(5): ticks of 10 ms). */
+/** proc(5) reports CPU time in ticks of 10 ms. */
 function cpuOf(pid) {
   const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1].split(' ');
   return (Number(fields[11]) + Number(fields[12])) * 10;
 }
 
-/** Returns the processor time of the engine in milliseconds, with the containerd that it has started. */
+/** Includes the engine's containerd child process. */
 function engineTime() {
   const children = readFileSync(`/proc/${ENGINE}/task/${ENGINE}/children`, 'utf8').trim();
   return [ENGINE, ...children.split(' ').filter((pid) => pid !== '')].reduce((sum, pid) => sum + cpuOf(pid), 0);
 }
 
-/** Returns the processor time of all containers of the lab in milliseconds. */
+/** Sums the CPU time of the lab's containers. */
 async function nodesTime() {
   const all = await docker.listContainers({ filters: { label: [`lvslab.lab=${LAB}`] } });
   const stats = await Promise.all(all.map((c) => docker.getContainer(c.Id).stats({ stream: false, 'one-shot': true })));
   return stats.reduce((sum, s) => sum + s.cpu_stats.cpu_usage.total_usage / 1e6, 0);
 }
 
-/** Returns when a director's keepalived wrote a text after a time, in milliseconds of the wall clock; waits until it has. */
+/** Waits for a director to log `text` after `sinceMs` and returns the line's time in epoch milliseconds. */
 async function wroteAt(director, text, since) {
   const container = docker.getContainer(`lvslab.${LAB}.${director}`);
   const options = { stdout: true, stderr: true, timestamps: true, follow: true, since: Math.floor(since / 1000) };
@@ -120,17 +121,17 @@ async function wroteAt(director, text, since) {
   throw new Error(`${director} has ended`);
 }
 
-/** Returns when the strip shows a connection that was lost within the last second, in milliseconds of the wall clock. */
+/** Waits for the timeline to show a connection lost in the last second and returns the time in epoch milliseconds. */
 const lostShown = async (page) => {
   const look = () => {
     const strokes = document.querySelector('.probe path.lost').getAttribute('d') ?? '';
     const newest = Number(strokes.slice(strokes.lastIndexOf('M') + 1).split(' ')[0]);
-    return newest > 1000 && performance.timeOrigin + performance.now(); // of 1024, where it is now
+    return newest > 1000 && performance.timeOrigin + performance.now(); // x = 1024 is the present
   };
   return (await page.waitForFunction(look, undefined, { timeout: 30_000 })).jsonValue();
 };
 
-/** Returns the time that the page tells of the newest event with a text, in milliseconds of the wall clock. */
+/** Returns the displayed timestamp of the latest event containing `text`. */
 const toldAt = async (page, text) => {
   const time = page.locator('.log li').filter({ hasText: text }).first().locator('time');
   return Date.parse(await time.getAttribute('datetime'));
@@ -158,14 +159,14 @@ try {
   const browserTime = async () =>
     (await session.send('SystemInfo.getProcessInfo')).processInfo.reduce((sum, p) => sum + p.cpuTime * 1000, 0);
   const times = async () => [cpuOf(ui.pid), engineTime(), await nodesTime(), await browserTime()];
-  /** Returns the share of a core that server, engine, nodes and browser take while nothing happens, in percent. */
+  /** Returns the idle CPU usage of the server, engine, nodes and browser, in percent of one core. */
   const idle = async () => {
     await new Promise((over) => setTimeout(over, LOADED_MS));
     const before = await times();
     await new Promise((over) => setTimeout(over, IDLE_MS));
     return (await times()).map((time, i) => (time - before[i]) / (IDLE_MS / 100));
   };
-  /** Opens a fresh page at the lab; returns when it painted at first, and when it had drawn the lab, in milliseconds. */
+  /** Opens the lab in a new page and returns the milliseconds to first paint and to the rendered topology. */
   const opened = async () => {
     const context = await browser.newContext();
     const fresh = await context.newPage();
@@ -176,7 +177,7 @@ try {
     await context.close();
     return [paint, drawn];
   };
-  /** Gives a real server another weight in a director; returns how long the page takes to show it. */
+  /** Changes a real server's weight and returns the milliseconds until the page shows it. */
   const weighed = async (page, weight) => {
     const seen = shown(page, `lb1 gives rs1 in web weight ${weight}, before`);
     const change = ['sh', '-c', `ipvsadm -e -t 10.9.0.10:80 -r 10.9.0.3:80 -m -w ${weight} && date +%s%3N`];
@@ -200,7 +201,7 @@ try {
   for (let round = 0; round < ROUNDS; round++) {
     weights.push(await weighed(page, 10 + round));
 
-    // The journal is where every injection is noted, and all that the page hears of it.
+    // The page only detects injected faults through the journal.
     const fault = `cut:c${round + 1}`;
     const injected = shown(page, `${fault} is active`);
     const journal = (what) => `/usr/local/lib/lab/journal.sh ${what} '{"fault":"${fault}"}'`;
@@ -242,9 +243,9 @@ try {
       ['stop', 'lb2'],
       ['start', 'lb1'],
     ]) {
-      // Calm: both would be masters for a moment if one came back at once.
+      // Let the lab settle. An immediate restart would briefly produce two masters.
       await page.getByText('c0 asks once a second').waitFor();
-      // Or both are, if the old master's last advert comes after the first of the new one.
+      // Also matches a dual-master event, in case the adverts of the old and new masters overlap.
       const seen = shown(page, 'of VI_1');
       const since = Date.now();
       await run('lb1', ['svc', command, 'keepalived']);

@@ -1,7 +1,8 @@
-// bench/up: `lab up fnat-keepalived` to the first verified answer through the VIP, compared with a bare script that
-// only creates the same containers, wires and guests, all in parallel. Both alternate in one run; the figure is the
-// ratio of the medians.
-// node bench/up.mjs [ROUNDS] [DRIVER]
+// Measures the time from `lab up fnat-keepalived` to the first verified response through the VIP. The baseline is a
+// minimal script that creates the same containers, links and guests in parallel. The two alternate, and the result is
+// the ratio of their medians.
+//
+// Usage: node bench/up.mjs [ROUNDS] [DRIVER]
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -21,8 +22,8 @@ const sh = (command) => execFileSync('sh', ['-c', command], { encoding: 'utf8', 
 const up = (...more) => lab('up', 'fnat-keepalived', '--driver', DRIVER, '--name', NAME, ...more);
 
 /**
- * Takes the files that lvslab installs in the nodes from a running lab, and returns the image of each node: the bare script
- * must create the same guests.
+ * Copies each node's generated files from a running lab and returns the node images, so that the baseline script
+ * creates identical guests.
  */
 function nodesOfLab(folder) {
   up('--no-wait');

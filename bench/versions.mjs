@@ -1,14 +1,15 @@
-// bench/versions: labs of different kinds with several kernels and several versions of keepalived, and a table of the verdicts.
-//   node bench/versions.mjs [--labs LAB,LAB] [--kernels uml,5.10,6.1,6.12] [--keepalived 2.2.7,image,2.3.4]
-// An axis that is given as '' is left out. Each kernel runs the image's own keepalived, and each keepalived the kernel that `auto`
-// chooses. What a combination cannot run is told with its reason; a check that was not judged, because the machine was busy, is
-// counted apart.
+// Tests labs with several kernel and keepalived versions and prints a table of verdicts.
+//
+// Usage: node bench/versions.mjs [--labs LAB,LAB] [--kernels uml,5.10,6.1,6.12] [--keepalived 2.2.7,image,2.3.4]
+//
+// Pass '' to skip an axis. Kernels are tested with the image's keepalived, and keepalived versions with the `auto`
+// kernel. Unsupported combinations show a reason, and inconclusive checks are counted separately.
 import { spawn } from 'node:child_process';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 
-/** Those of the README's table. */
+/** The labs in the README's table. */
 const LABS = [
   ...['dr-one-arm', 'tun-one-arm', 'nat-one-arm', 'vrrp-equal', 'dr-two-arm', 'dr-host-route'],
   ...['tun-gre-gue', 'fwmark', 'udp-flow', 'vlan', 'snat-gre', 'persistence'],
@@ -44,7 +45,7 @@ async function reportsWith(axis, listed) {
   return JSON.parse(json);
 }
 
-/** Returns what came of a lab in words: its verdict, and the checks that failed. */
+/** Summarizes a lab's verdict and failed checks. */
 function words({ counts, results, error }) {
   const failed = [...new Set(results.filter((r) => r.verdict === 'failed').map((r) => r.id))];
   const open = counts.inconclusive > 0 ? `, ${counts.inconclusive} not judged` : '';
@@ -53,7 +54,7 @@ function words({ counts, results, error }) {
   return `passed (${counts.passed})${open}`;
 }
 
-/** Returns the name of a column: the version of the image's own keepalived is in the reports. */
+/** For `image`, looks up the actual keepalived version in the reports. */
 function column(axis, value, reports) {
   if (value !== 'image') return `${axis} ${value}`;
   const line = reports.flatMap((r) => r.software).find((s) => s.startsWith('keepalived ')) ?? '';

@@ -9,13 +9,13 @@ import { checkPage } from './page.ts';
 
 interface WayProps {
   readonly lab: Lab;
-  /** The check whose hops are explained; all of them without it. */
+  /** If set, only the hops that this check verifies are explained. */
   readonly only?: string | undefined;
-  /** Whether each hop is explained below the picture. */
+  /** Whether to explain each hop below the diagram. */
   readonly explained?: boolean;
 }
 
-/** Returns a lab as `lab test` reports draw it, with the way of its packets, and each hop in words as `lab explain` tells it. */
+/** Renders the topology diagram used in reports, followed by the hop descriptions of `lab explain`. */
 export function way(props: WayProps): string {
   return render(<Way {...props} />);
 }
@@ -30,7 +30,7 @@ function Way({ lab, only, explained = true }: WayProps) {
   );
 }
 
-/** The drawing of a report; the script of the page brings it to life with the same data. */
+/** Embeds the diagram data so that client.tsx can hydrate it. */
 function Drawing({ picture, name }: { picture: Picture; name: string }) {
   return (
     <div class="drawing" data-name={name} data-picture={JSON.stringify(picture)}>

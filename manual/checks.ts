@@ -10,7 +10,7 @@ interface Known {
   readonly labs: readonly string[];
 }
 
-/** Returns every check that a lab of the catalogue makes, with what it promises there. */
+/** Returns every check used in the catalogue, with its expectation in each lab. */
 function known(): ReadonlyMap<string, Known> {
   const all = new Map<string, { promises: string[]; labs: string[] }>();
   for (const [name, lab] of catalogue)
@@ -25,7 +25,7 @@ function known(): ReadonlyMap<string, Known> {
   return new Map([...all].sort(([a], [b]) => a.localeCompare(b)));
 }
 
-/** Returns how controls break a lab so that a check must fail, by the check. */
+/** Returns the defects that negative tests introduce, keyed by the check that must detect them. */
 function controls(): ReadonlyMap<string, readonly string[]> {
   const folder = 'test/docker';
   const found = new Map<string, string[]>();
@@ -37,7 +37,7 @@ function controls(): ReadonlyMap<string, readonly string[]> {
   return found;
 }
 
-/** Returns a page for each check: its promise, where on a packet's way it looks, and what makes it fail. */
+/** Builds a page per check: what it expects, which hops it inspects, and what makes it fail. */
 export function checkPages(): readonly Page[] {
   const broken = controls();
   return [...known()].map(([id, { promises, labs }]) => {

@@ -1,4 +1,4 @@
-// Brings a page of the manual to life: its search, and the drawings, whose ways can be chosen as in a report.
+// Client-side script of the manual: search and interactive topology diagrams.
 import MiniSearch from 'minisearch';
 import { hydrate } from 'preact';
 import type { Picture } from '../src/page/data.ts';
@@ -7,7 +7,7 @@ import { SEARCHED, type Searched } from './searched.ts';
 
 declare global {
   interface Window {
-    /** The index of all pages, as JSON (index.js). */
+    /** The search index as JSON, set by index.js. */
     readonly manual?: string;
   }
 }

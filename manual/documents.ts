@@ -8,11 +8,11 @@ interface Replayed {
   readonly name: string;
   readonly title: string;
   readonly about: string;
-  /** The document's own commands, by the lab that replays them. */
+  /** The document's original commands, keyed by the lab that reproduces them. */
   readonly labs: Readonly<Record<string, string>>;
 }
 
-/** Returns a page for each document that labs replay: its commands, ours, and what came out, side by side. */
+/** Builds a page per source document, comparing its commands with the lab file and the recorded output. */
 export function documentPages(): readonly Page[] {
   const all = parse(readFileSync('docs/documents.yaml', 'utf8')) as readonly Replayed[];
   return all.map(({ name, title, about, labs }) => ({

@@ -23,10 +23,10 @@ const SERVING = {
   open: 'answers late or not at all; no timer of the lab says when',
 } as const;
 
-/** Faults of this lab are shown, where it has what they hit; else those of the next one. */
+/** Labs to use for examples, in order of preference. */
 const SHOWN = ['fnat-keepalived', 'dr-ospf', 'faults', 'reload'];
 
-/** Returns a page for each fault: what it does, who notices it, and what clients may notice at most. */
+/** Builds a page per fault: what it does, how it is detected, and the maximum client impact. */
 export function faultPages(): readonly Page[] {
   return (Object.keys(faults) as FaultKind[]).map((kind) => {
     const story = faults[kind];
@@ -51,7 +51,7 @@ function sentence(text: string): string {
   return `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
 }
 
-/** Returns the fault in the first of these labs that can have it: commands, what notices it, promises, and the way. */
+/** Renders commands, effects, expectations and the packet path for the first lab that supports the fault. */
 function exampleOf(kind: FaultKind, story: FaultStory, names: readonly string[]): string {
   for (const name of names) {
     const lab = catalogue.get(name);
@@ -70,7 +70,7 @@ function exampleOf(kind: FaultKind, story: FaultStory, names: readonly string[])
       ...(story.spares === undefined ? [] : [`no request may be lost, because ${story.spares}`]),
     ];
     const promised = promisesOf(lab, stepOf(lab, { fault: text, runs: 1, flows: 1 })).filter(
-      (p) => !p.id.startsWith('table.'), // that directors still agree belongs to every step
+      (p) => !p.id.startsWith('table.'), // table checks run in every step
     );
     return [
       `<h2>${escaped(text)} in ${name}</h2>`,
@@ -86,7 +86,7 @@ function exampleOf(kind: FaultKind, story: FaultStory, names: readonly string[])
   return '';
 }
 
-/** Returns what faults can be written for: nodes, their programs, their wires, and pairs. */
+/** Lists possible fault targets: nodes, programs, links and node pairs. */
 function targets({ nodes, services }: Lab): readonly string[] {
   const order = ['director', 'realserver', 'switch', 'client', 'host'];
   const names = [...nodes].sort((a, b) => order.indexOf(a.kind) - order.indexOf(b.kind)).map((n) => n.name);

@@ -4,7 +4,7 @@ import MarkdownIt from 'markdown-it';
 import anchor from 'markdown-it-anchor';
 import type { Page } from './page.ts';
 
-/** Files of the repository that are pages, in the order of the navigation. */
+/** The Markdown files included in the manual, in navigation order. */
 const GUIDES: Readonly<Record<string, Page['part']>> = {
   'docs/tutorial.md': 'Start',
   'README.md': 'Start',
@@ -34,7 +34,6 @@ const GUIDES: Readonly<Record<string, Page['part']>> = {
   'CHANGELOG.md': 'About lvslab',
 };
 
-/** Returns a page for each document of the repository. */
 export function guidePages(): readonly Page[] {
   return Object.entries(GUIDES).map(([path, part]) => {
     const text = readFileSync(path, 'utf8');
@@ -47,7 +46,7 @@ function pageOf(path: string): string {
   return basename(path, '.md').toLowerCase();
 }
 
-/** Returns Markdown as HTML, with links to other documents led to their pages. */
+/** Renders Markdown as HTML and rewrites links to point to manual pages. */
 export function rendered(text: string, path: string): string {
   const markdown = new MarkdownIt({ html: false, linkify: false }).use(anchor);
   const led = (target: string) => {
@@ -58,7 +57,7 @@ export function rendered(text: string, path: string): string {
     const rest = place === undefined ? '' : `#${place}`;
     if (there in GUIDES) return `${pageOf(there)}.html${rest}`;
     if (dirname(there) === 'labs') return `lab-${basename(there)}.html${rest}`;
-    return there.endsWith('.png') ? basename(there) : `../${there}`; // beside the manual, in a clone and in the package
+    return there.endsWith('.png') ? basename(there) : `../${there}`; // valid in both a clone and the package
   };
   markdown.core.ruler.push('links', ({ tokens }) => {
     for (const token of tokens.flatMap((t) => t.children ?? []))

@@ -4,7 +4,7 @@ import { catalogue } from './labs.ts';
 import { escaped, type Page } from './page.ts';
 import { way } from './Way.tsx';
 
-/** Returns a page for each lab of the catalogue: its README, its drawing, and how its packets travel. */
+/** Builds a page per catalogue lab, with its README, topology and packet paths. */
 export function labPages(): readonly Page[] {
   return [...catalogue].map(([name, lab]) => {
     const path = `labs/${name}/README.md`;

@@ -11,7 +11,7 @@ function mustBe<T>(what: string, result: Result<T, unknown>): T {
   return result.value;
 }
 
-/** Returns a lab that `lab init` writes; undefined where it writes none. */
+/** Returns the lab that `lab init` would generate, or undefined if the combination is unsupported. */
 export function madeLab(choices: Partial<Template>): Lab | undefined {
   const template: Template = {
     ...{ name: 'mine', mode: 'fnat', arm: 'one', family: '4', protocol: 'tcp', ha: 'none' },
@@ -25,17 +25,17 @@ export function madeLab(choices: Partial<Template>): Lab | undefined {
   );
 }
 
-/** The labs of the catalogue, by their names. */
+/** The catalogue labs by name. */
 export const catalogue: ReadonlyMap<string, Lab> = new Map(
   labNames().map((name) => [name, mustBe(name, readLab(findLabFile(name)))]),
 );
 
-/** Returns the names of the catalogue's labs of which something is true. */
+/** Returns the names of the catalogue labs that match a predicate. */
 export function catalogueOf(is: (lab: Lab) => boolean): readonly string[] {
   return [...catalogue].filter(([, lab]) => is(lab)).map(([name]) => name);
 }
 
-/** Returns a list of labs, with the command that tests the first one. */
+/** Renders links to labs and the command that tests the first one. */
 export function labLinks(names: readonly string[]): string {
   const [first] = names;
   if (first === undefined) return '<p>No lab of the catalogue has it.</p>';

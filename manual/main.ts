@@ -1,4 +1,4 @@
-// Writes the manual: a folder of HTML files that need nothing from elsewhere. `node scripts/docs.mjs` runs it.
+// Generates the manual as a self-contained static site. Run it with `node scripts/docs.mjs`.
 import { copyFileSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import MiniSearch from 'minisearch';
@@ -14,7 +14,7 @@ import { schedulerPages } from './schedulers.ts';
 import { SEARCHED, type Searched } from './searched.ts';
 
 const OUT = 'site';
-/** Characters of a page that are searched: what stands further below is found by its headings. */
+/** Only the beginning of each page is indexed for search. */
 const SEARCHED_TEXT = 4000;
 
 const pages = [
@@ -29,7 +29,7 @@ const pages = [
   libraryPage(),
 ];
 
-/** Returns the navigation: every part, and the pages of the one that the page belongs to. */
+/** Lists all sections and expands the current one. */
 function navigation(now: Page): string {
   const parts = PARTS.map((part) => {
     const own = pages.filter((page) => page.part === part);
@@ -67,7 +67,7 @@ ${page.body}
 `;
 }
 
-/** Returns the words of a page, as they are searched. */
+/** Returns a page's plain text for the search index. */
 function wordsOf({ body }: Page): string {
   const text = body.replaceAll(/<svg[\s\S]*?<\/svg>|data-picture="[^"]*"|<[^>]+>/g, ' ');
   return text.replaceAll(/&\w+;/g, ' ').replaceAll(/\s+/g, ' ').slice(0, SEARCHED_TEXT);
@@ -82,6 +82,6 @@ for (const picture of readdirSync('docs').filter((file) => file.endsWith('.png')
   copyFileSync(join('docs', picture), join(OUT, picture));
 const index = new MiniSearch<Searched>(SEARCHED);
 index.addAll(pages.map((page) => ({ id: page.name, title: page.title, part: page.part, text: wordsOf(page) })));
-// A script, because a page on a disk may not read another file.
+// Write the index as a script because file:// pages cannot fetch other files.
 writeFileSync(join(OUT, 'index.js'), `window.manual=${JSON.stringify(JSON.stringify(index))};\n`);
 process.stdout.write(`${pages.length} pages: ${OUT}/index.html\n`);

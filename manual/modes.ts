@@ -16,7 +16,7 @@ const ARMS = [
   ['two', 'Two arms', 'The director stands between the clients’ segment and the real servers’.'],
 ] as const;
 
-/** Returns a page for each forwarding mode: what happens to a packet, with one arm and with two. */
+/** Builds a page per forwarding mode, showing the packet path in one-arm and two-arm topologies. */
 export function modePages(): readonly Page[] {
   return (Object.keys(WORDS) as Template['mode'][]).map((mode) => ({
     name: `mode-${mode}`,

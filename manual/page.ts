@@ -1,4 +1,4 @@
-/** The parts of the manual, in the order of its navigation. */
+/** In navigation order. */
 export const PARTS = [
   'Start',
   'Guides',
@@ -12,22 +12,20 @@ export const PARTS = [
   'About lvslab',
 ] as const;
 
-/** A page of the manual: one file in one folder, so that links work from a disk, too. */
+/** A manual page. All pages share one folder, so links also work without a web server. */
 export interface Page {
-  /** Its name, without `.html`. */
+  /** File name without `.html`. */
   readonly name: string;
   readonly title: string;
   readonly part: (typeof PARTS)[number];
-  /** HTML of what stands below the title. */
+  /** The HTML below the title. */
   readonly body: string;
 }
 
-/** Returns text as it stands in HTML. */
 export function escaped(text: string): string {
   return text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;').replaceAll('"', '&quot;');
 }
 
-/** Returns the name of the page of a check. */
 export function checkPage(id: string): string {
   return `check-${id.replaceAll('.', '-')}`;
 }

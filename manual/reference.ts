@@ -4,7 +4,7 @@ import { type Group, verbs } from '../src/commands/verbs.ts';
 import { rendered } from './guides.ts';
 import { escaped, type Page } from './page.ts';
 
-/** Returns the reference of the command line, from the declarations of its verbs. */
+/** Builds the CLI reference from the command definitions. */
 export function commandPage(): Page {
   const all = verbs.flatMap((one) => ('verbs' in one ? inGroup(one) : [section(one.name, one)]));
   return { name: 'commands', title: 'Commands', part: 'Reference', body: all.join('\n') };
@@ -37,13 +37,13 @@ function sentence(text: string): string {
 /** An exported declaration of a .d.ts file, with its comment. */
 const DECLARED =
   /(\/\*\*(?:[^*]|\*(?!\/))*\*\/\n)?export (?:declare )?(?:class|interface|type|function) (\w+)[^\n]*(?:\n(?!export |\/\/ |\/\*\*)[^\n]*)*/g;
-/** The entries of the package, by the file that declares what they export. */
+/** Maps each package entry point to its declaration file. */
 const ENTRIES = {
   lvslab: 'library/index.d.ts',
   'lvslab/testcontainers': 'library/testcontainers.d.ts',
 } as const;
 
-/** Returns the reference of the library, from its declared surface (test/cli/library.txt, which a test keeps true). */
+/** Builds the library reference from the API snapshot, which a test keeps up to date. */
 export function libraryPage(): Page {
   const surface = readFileSync('test/cli/library.txt', 'utf8');
   const [, ...files] = surface.split(/^\/\/ (?=[\w./-]+\.d\.ts$)/m);

@@ -24,7 +24,7 @@ const WORDS: Readonly<Record<Scheduler, string>> = {
     'Consistent hashing of DPVS: the client’s address decides, and only clients of a real server that goes are moved.',
 };
 
-/** Returns a page for each scheduler: whom it chooses, and how a lab proves that it does. */
+/** Builds a page per scheduler: how it selects a real server and how that is verified. */
 export function schedulerPages(): readonly Page[] {
   return SCHEDULERS.map((scheduler) => {
     const labs = catalogueOf((lab) => lab.services.some((s) => s.scheduler === scheduler));

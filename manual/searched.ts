@@ -1,6 +1,6 @@
 import type { Options } from 'minisearch';
 
-/** What is searched of a page, and shown of one that is found. */
+/** A page's entry in the search index. */
 export interface Searched {
   /** The page's name. */
   readonly id: string;
@@ -9,7 +9,7 @@ export interface Searched {
   readonly text: string;
 }
 
-/** The same for the index that is written and the page that reads it. */
+/** The index must be built and loaded with the same options. */
 export const SEARCHED: Options<Searched> = {
   fields: ['title', 'part', 'text'],
   storeFields: ['title', 'part'],

@@ -1,14 +1,13 @@
-// Bundles src/ into dist/: one file with the code that every call needs, and others that are loaded with their verb; and
-// web/ into the shell of a report's page and the live page.
+// Bundles src/ into dist/, with a shared entry point and a lazily loaded chunk per command. Also bundles web/ into the
+// report template and the live page.
 import { rmSync, writeFileSync } from 'node:fs';
 import { build } from 'esbuild';
 import { licensesIn } from './licenses.mjs';
 import { livePage, pageShell } from './page.mjs';
 
 /**
- * Parts of libraries that nothing here calls, but that take time whenever `lab` starts: dockerode's session with BuildKit
- * (images are built without one), its own SSH client (src/engine/ssh-tunnel.ts runs the user's `ssh`), and the XML parser
- * (src/xml.ts only writes).
+ * Stubs out unused library modules that slow down startup: dockerode's BuildKit session, its SSH client (lvslab runs
+ * the user's `ssh`), and the XML parser (lvslab only writes XML).
  */
 const uncalled = {
   name: 'uncalled',
@@ -32,13 +31,14 @@ const { metafile } = await build({
   format: 'esm',
   platform: 'node',
   target: 'node20.19',
-  // A third less to read when `lab` starts.
+  // Cuts the code loaded at startup by a third.
   minifySyntax: true,
   minifyWhitespace: true,
   sourcemap: 'linked',
-  // Optional parts of ssh2 and ws that are not there. `open` declares a name of the banner itself; it is loaded only where a browser is to be opened.
+  // The optional native parts of ssh2 and ws are not installed. `open` declares a name that conflicts with the banner,
+  // and is only loaded to open a browser.
   external: ['cpu-features', '*.node', 'open', 'bufferutil', 'utf-8-validate'],
-  // Libraries in the older module format need these.
+  // Bundled CommonJS libraries need these globals.
   banner: {
     js: "import { createRequire as __createRequire } from 'node:module'; import { fileURLToPath as __toPath } from 'node:url'; const require = __createRequire(import.meta.url); const __filename = __toPath(import.meta.url); const __dirname = __toPath(new URL('.', import.meta.url));",
   },

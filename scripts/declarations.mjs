@@ -1,4 +1,4 @@
-// Writes the types of the library into dist/types: those files only that its surface leads to.
+// Writes the type declarations reachable from the public API to dist/types.
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path';
 
 const OUT = 'dist/types';
 const SURFACE = ['library/index.d.ts', 'library/testcontainers.d.ts'];
-/** The place of a file in an import or export of a declaration. */
+/** Matches the module path in a relative import or export. */
 const FROM = /(from |import\()'(\.[^']*)\.ts'/g;
 
 const all = mkdtempSync(join(tmpdir(), 'lvslab-types-'));

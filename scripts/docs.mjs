@@ -1,4 +1,4 @@
-// npm run docs: builds the manual in site/, from the documents, the code's own registries and the labs.
+// npm run docs: builds the manual in site/ from the Markdown docs, the source code and the labs.
 import { rmSync, writeFileSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { build } from 'esbuild';

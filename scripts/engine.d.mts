@@ -1,5 +1,5 @@
-/** Returns the context that the command `docker` uses, if it is not the default socket. */
+/** Returns the active Docker context, or undefined for the default one. */
 export function contextOf(env: NodeJS.ProcessEnv): string | undefined;
 
-/** Waits until an engine answers; `say` reports what is installed or started first. */
+/** Waits until an engine responds, installing and starting one if needed. `report` receives progress messages. */
 export function ensureEngine(say: (text: string) => void): Promise<void>;

@@ -1,4 +1,4 @@
-// Provides a container engine: the one that answers, else Debian's own docker.io.
+// Uses the running container engine, or installs and starts Debian's docker.io.
 import { existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { homedir } from 'node:os';
@@ -6,13 +6,12 @@ import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { $ } from 'zx';
 
-/** The configuration of dockerd. */
 const CONFIG = '/etc/docker/daemon.json';
 const START_DEADLINE_MS = 30_000;
 /** Seconds to wait for another apt-get or dpkg. */
 const LOCK_DEADLINE_S = 300;
 
-/** Returns the context that the command `docker` uses, if it is not the default socket (src/engine/where.ts). */
+/** Returns the active Docker context, or undefined for the default one. */
 export function contextOf(env) {
   if (env.DOCKER_HOST) return undefined;
   let name = env.DOCKER_CONTEXT;
@@ -21,12 +20,12 @@ export function contextOf(env) {
       readFileSync(join(env.DOCKER_CONFIG || join(homedir(), '.docker'), 'config.json'), 'utf8'),
     ).currentContext;
   } catch {
-    // there is none
+    // No readable Docker configuration.
   }
   return name === 'default' ? undefined : name || undefined;
 }
 
-/** Returns whether an engine answers at DOCKER_HOST, or at the default socket. */
+/** Returns whether an engine responds at DOCKER_HOST or the default socket. */
 function answers() {
   const host = process.env.DOCKER_HOST || 'unix:///var/run/docker.sock';
   if (host.startsWith('ssh://') || process.env.DOCKER_TLS_VERIFY || contextOf(process.env))
@@ -59,10 +58,7 @@ async function has(command) {
   return (await $({ nothrow: true, quiet: true })`command -v ${command}`).exitCode === 0;
 }
 
-/**
- * Installs packages, and others that may be missing in the archive. A new machine often updates itself meanwhile, so apt-get waits
- * for its lock.
- */
+/** Installs required and optional packages. Waits for the apt lock, since new machines often run automatic updates. */
 async function install(say, packages, more = []) {
   const all = [...packages, ...more];
   if (all.length === 0) return;
@@ -81,7 +77,7 @@ async function install(say, packages, more = []) {
 }
 
 /**
- * Offers crun to an engine that has no configuration yet, beside its own runtime: containers start with less work
+ * Adds crun as an extra runtime if the engine has no configuration yet, because it starts containers with less overhead
  * (docs/decisions.md).
  */
 async function offerCrun() {
@@ -93,7 +89,7 @@ async function offerCrun() {
 async function start(say) {
   if (existsSync('/run/systemd/system')) {
     say('starting the engine with systemctl');
-    // Its package may have started it, without the configuration.
+    // The package may have started the engine before the configuration was written.
     await $({ quiet: true })`systemctl restart docker`;
   } else {
     say('starting the engine: dockerd, its log in /var/log/dockerd.log');
@@ -106,9 +102,7 @@ async function start(say) {
   stop(say, 'the engine was started and does not answer; see /var/log/dockerd.log');
 }
 
-/**
- * Waits until an engine answers; reports what it installs or starts first; ends the process if it cannot provide one.
- */
+/** Waits until an engine responds, installing and starting one if needed. Exits the process on failure. */
 export async function ensureEngine(say) {
   const root = process.getuid?.() === 0;
   const canInstall = root && isDebian();

@@ -1,10 +1,10 @@
-// Licences of the libraries whose code becomes part of a bundle: each lets its code be passed on with its licence only.
+// Bundled libraries may only be redistributed together with their licences.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 const PACKAGE = /^.*node_modules\/(?:@[^/]+\/)?[^/]+(?=\/)/;
 
-/** Returns the licences of the packages of which a bundle has code, each text once; `metafile` is esbuild's. */
+/** Returns the deduplicated licence texts of the packages in an esbuild metafile. */
 export function licensesIn({ outputs }) {
   const files = Object.values(outputs).flatMap(({ inputs }) => Object.entries(inputs));
   const folders = files.flatMap(([file, { bytesInOutput }]) => (bytesInOutput > 0 && file.match(PACKAGE)) || []);

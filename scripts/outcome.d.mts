@@ -1,4 +1,4 @@
 import type { Report } from '../src/report/report.ts';
 
-/** Returns what became of a lab from the exit code of `lab test`, and from the counts in its report, if it left one. */
+/** Classifies a run by the exit code of `lab test` and the counts in its report, if any. */
 export function outcomeOf(status: number | null, counts: Report['counts'] | undefined): 'passed' | 'failed' | 'skipped';

@@ -1,7 +1,4 @@
-/**
- * A lab that the machine cannot run, with skipped checks alone, has exit code 3, as one with an inconclusive check has. Only
- * the counts of its report tell them apart.
- */
+/** Skipped and inconclusive labs both exit with code 3, so the report counts are needed to distinguish them. */
 export function outcomeOf(status, counts) {
   if (status === 0) return 'passed';
   const judged = counts ? counts.passed + counts.failed + counts.inconclusive : 0;

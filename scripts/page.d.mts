@@ -1,5 +1,5 @@
-/** Returns the shell of a report's page, in which `@@DATA@@` stands for the data. */
+/** Builds the report template, with `@@DATA@@` as the data placeholder. */
 export function pageShell(): Promise<string>;
 
-/** Returns the live page, which may connect to its own server only. */
+/** Builds the live page, which may only connect to its own server. */
 export function livePage(): Promise<string>;

@@ -1,11 +1,10 @@
-// Pages as one HTML file each, with nothing from elsewhere: the shell of a report's page, web/report, with a place for the
-// data; and the live page, web/live.
+// Builds the report template (web/report) and the live page (web/live) as self-contained HTML files.
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { build } from 'esbuild';
 import { licensesIn } from './licenses.mjs';
 
-/** Bundles a script or style, and returns its text with the licences of what is in it: pages are passed on alone. */
+/** Bundles a script or stylesheet. Licences are appended because pages are shared as single files. */
 export async function bundle(entry, options) {
   const { outputFiles, metafile } = await build({
     entryPoints: [entry],
@@ -21,7 +20,7 @@ export async function bundle(entry, options) {
   return `${outputFiles[0].text.trim()}${licenses && `\n/*!\n${licenses}*/`}`;
 }
 
-/** Returns a page of web/: its script, its style, and a policy that lets nothing else run. */
+/** Builds a page with inline script and styles, and a Content Security Policy that blocks everything else. */
 async function page(folder, { title, body, head = '', styles, more = [] }) {
   const { version } = JSON.parse(readFileSync('package.json', 'utf8'));
   const script = await bundle(`web/${folder}/main.tsx`, {
@@ -60,7 +59,7 @@ ${body}
 `;
 }
 
-/** Returns the shell of a report's page, in which `@@DATA@@` stands for the data. */
+/** Builds the report template, with `@@DATA@@` as the data placeholder. */
 export function pageShell() {
   return page('report', {
     title: 'lvslab test report',
@@ -70,14 +69,14 @@ export function pageShell() {
   });
 }
 
-/** Returns the live page, which may connect to its own server only. */
+/** Builds the live page, which may only connect to its own server. */
 export function livePage() {
   return page('live', {
     title: 'lvslab',
     body: `<noscript>This page is drawn by a script. \`lab watch\` shows a lab in the terminal.</noscript>
 <div id="app"></div>`,
-    head: '<link rel="icon" href="data:,">\n', // else the browser asks the server for one
-    // The terminal and the editor make their own styles. A style can load nothing here.
+    head: '<link rel="icon" href="data:,">\n', // prevents a favicon request
+    // The terminal and editor inject styles. The policy still prevents styles from loading resources.
     styles: "'unsafe-inline'",
     more: ["connect-src 'self'", 'img-src data:'],
   });

@@ -1,7 +1,7 @@
-// Writes what comes out of labs that replay documents: the table of each director, and what clients get. The manual shows
-// it beside what the document prints (docs/documents/LAB.txt).
+// Records the service tables and client responses of labs that reproduce a source document. The output goes to
+// docs/documents/LAB.txt and appears in the manual.
 //
-//   node scripts/record-documents.mjs LAB...
+// Usage: node scripts/record-documents.mjs LAB...
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { Lab } from 'lvslab';
 import { parse } from 'yaml';

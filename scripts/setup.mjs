@@ -1,5 +1,5 @@
-// Prepares the project: packages, build, engine, images. Skips steps that are done. Uses only Node's own modules before
-// the packages are installed.
+// Installs packages, builds the project, starts the engine and builds the images, skipping steps that are up to date.
+// Only Node built-ins may be imported until the packages are installed.
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -13,7 +13,7 @@ export function say(text) {
   process.stderr.write(`» ${text}\n`);
 }
 
-/** Runs a command and shows its output; ends this process with the command's exit code if it fails. */
+/** Runs a command with inherited stdio. If it fails, exits with its exit code. */
 export function must(command, args, options = {}) {
   const { status, signal, error } = spawnSync(command, args, { stdio: 'inherit', ...options });
   if (error) {
@@ -35,7 +35,7 @@ function digest(paths) {
   return hash.digest('hex');
 }
 
-/** Does a step unless its inputs are unchanged since it was last done. */
+/** Runs a step only if its inputs have changed since the last run. */
 function once(stamp, inputs, text, work) {
   const now = digest(inputs);
   if (existsSync(stamp) && readFileSync(stamp, 'utf8') === now) return;

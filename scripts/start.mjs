@@ -1,4 +1,4 @@
-// npm start: from a fresh clone to a running cluster that answers.
+// npm start: sets up a fresh clone and starts an example cluster.
 import { must, say, setup } from './setup.mjs';
 
 await setup();

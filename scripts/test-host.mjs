@@ -1,5 +1,5 @@
-// npm run test:host [-- LAB...]: tests labs with --kernel host on the engine at DOCKER_HOST (or the default one). Labs that the
-// machine cannot run are skipped; if none is left, the exit code is 3.
+// npm run test:host [-- LAB...]: tests labs with --kernel host on the engine at DOCKER_HOST, or the default engine.
+// Skips labs that the machine cannot run, and exits with code 3 if all are skipped.
 
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
@@ -34,7 +34,7 @@ for (const lab of labs) {
   if (interrupted) break;
   const outcome = outcomeOf(status, countsOf(report));
   number[outcome]++;
-  // What failed has its packets and logs there.
+  // Keep the captures and logs of failed labs.
   if (outcome !== 'failed') rmSync(report, { recursive: true, force: true });
 }
 if (interrupted) process.exit(130);

@@ -1,2 +1,2 @@
-/** The first word of the hidden call by which a shell asks what may follow. */
+/** The hidden subcommand that shells call to get completions. */
 export const ASKING = '__complete';

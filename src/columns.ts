@@ -6,7 +6,7 @@ export function padded(text: string, width: number, fill = ' '): string {
   return text + fill.repeat(Math.max(0, width - stringWidth(text)));
 }
 
-/** Formats columns, aligned by their widest cell; a cell is one line. */
+/** Formats rows as aligned columns. Each cell is escaped to a single line. */
 export function table(rows: readonly (readonly string[])[]): string {
   const shown = rows.map((row) => row.map(visibleLine));
   const widths = (shown[0] ?? []).map((_, i) => Math.max(...shown.map((r) => stringWidth(r[i] ?? ''))));

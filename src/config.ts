@@ -5,8 +5,8 @@ import { Failure } from './failure.ts';
 import { makeFolder } from './own-file.ts';
 
 /**
- * What a user can set once for all calls: the environment variable in whose place it stands, what it means, and whether its
- * value is a path always, if it looks like one, or never.
+ * Persistent user settings. Each provides the default for an environment variable. `path` says when its value is
+ * treated as a file path.
  */
 export const SETTINGS = {
   registry: {
@@ -32,17 +32,19 @@ export const SETTINGS = {
 export type SettingName = keyof typeof SETTINGS;
 export const SETTING_NAMES = Object.keys(SETTINGS) as SettingName[];
 
-/** Values by the names of settings. */
 export type Settings = Readonly<Partial<Record<SettingName, string>>>;
 
-/** Returns the user's file of settings: in $XDG_CONFIG_HOME, or in ~/.config. */
+/** Returns the path of the settings file, under $XDG_CONFIG_HOME or ~/.config. */
 export function configFile(): string {
   const given = process.env['XDG_CONFIG_HOME'];
-  // By the XDG specification a path that is not absolute is none.
+  // The XDG specification says to ignore relative paths.
   return join(given?.startsWith('/') ? given : join(homedir(), '.config'), 'lvslab', 'config.json');
 }
 
-/** Reads the user's settings; none if there is no file. Throws a Failure if the file is damaged, or has an unknown setting. */
+/**
+ * Reads the settings file, if it exists.
+ * @throws Failure if it is malformed or contains an unknown setting.
+ */
 export function readSettings(): Settings {
   const file = configFile();
   let text: string;
@@ -68,7 +70,7 @@ export function readSettings(): Settings {
   return value as Settings;
 }
 
-/** Writes the user's settings, whole or not at all; without any, the file is removed. */
+/** Writes the settings file atomically, or removes it if there are no settings. */
 export function writeSettings(settings: Settings): void {
   const file = configFile();
   try {
@@ -85,12 +87,12 @@ export function writeSettings(settings: Settings): void {
   }
 }
 
-/** The settings of the file that apply to this call: those whose variable is not set. */
+/** The settings that were taken from the file because their variable was unset. */
 let applied: Settings = {};
 
 /**
- * Puts the user's settings into the environment, where it has none of its own: a flag goes before the environment, and the
- * environment before the file. A variable that is set to nothing is set.
+ * Copies the saved settings into unset environment variables. Flags override the environment, which overrides the file.
+ * An empty variable counts as set.
  */
 export function useSettings(): void {
   const settings = readSettings();
@@ -103,7 +105,7 @@ export function useSettings(): void {
   }
 }
 
-/** Returns what is set for this call, and where: in the environment, or in the user's file. */
+/** Returns the settings in effect and the source of each: an environment variable or the settings file. */
 export function inForce(): readonly { readonly name: SettingName; readonly value: string; readonly from: string }[] {
   return SETTING_NAMES.flatMap((name) => {
     const value = process.env[SETTINGS[name].env];

@@ -1,4 +1,4 @@
-/** Everything that happens, as data: only output/ turns it into text, and a report keeps it unchanged. */
+/** A progress event. The output layer renders events as text, and reports store them unchanged. */
 export type Event =
   | { readonly type: 'note'; readonly text: string }
   | { readonly type: 'plan'; readonly lab: string; readonly nodes: readonly string[] }
@@ -17,11 +17,11 @@ export type Event =
       readonly ms: number;
     }
   | { readonly type: 'retry'; readonly lab: string }
-  /** A run begins of a lab that is tested several times; `of` is absent if nobody knows how often. */
+  /** Starts one run of a repeated test. `of` is the total number of runs, if known. */
   | { readonly type: 'run'; readonly lab: string; readonly run: number; readonly total?: number }
   | { readonly type: 'step'; readonly lab: string; readonly title: string }
   | { readonly type: 'wait'; readonly lab: string; readonly text: string }
-  /** A fault took effect at a time (microseconds of the engine's wall clock), or, with `over`, its end did. */
+  /** A fault was injected or, with `over`, healed. `at` is in microseconds on the engine's wall clock. */
   | {
       readonly type: 'fault';
       readonly lab: string;
@@ -31,7 +31,7 @@ export type Event =
     }
   /** Changes of a run that could not be undone. */
   | { readonly type: 'cleanup-failed'; readonly lab: string; readonly changes: readonly string[] }
-  /** A check begins to look; `within`: milliseconds until its promise must hold, 0 if it looks once. */
+  /** A check has started. `within` is its timeout in milliseconds, or 0 if it is evaluated only once. */
   | {
       readonly type: 'checking';
       readonly lab: string;
@@ -63,11 +63,11 @@ export type Emit = (event: Event) => void;
 
 export type Verdict = 'passed' | 'failed' | 'inconclusive' | 'skipped';
 
-/** The result of a check: what was promised, what was seen, and where the evidence is. */
+/** The result of a check: the expected and actual behaviour, and the evidence. */
 export interface CheckResult {
-  /** Its ID in reports and tests: `fnat.source`. */
+  /** The check ID, such as `fnat.source`. */
   readonly id: string;
-  /** Its subject: a service, a director. */
+  /** What was checked, such as a service or a director. */
   readonly subject: string;
   readonly step: string;
   readonly verdict: Verdict;
@@ -76,14 +76,11 @@ export interface CheckResult {
   /** Names of files in the report's folder. */
   readonly evidence: readonly string[];
   readonly ms: number;
-  /** Figures for programs, such as outage times, in milliseconds. */
+  /** Machine-readable metrics, such as outage times in milliseconds. */
   readonly metrics?: Readonly<Record<string, number>>;
-  /** The frames that decided it, as far as it looks at frames. */
+  /** The captured frames that the verdict is based on, if any. */
   readonly frames?: readonly FrameRef[];
-  /**
-   * Inconclusive because a node was stalled, or this machine was too busy to look in time: a re-run may reach a
-   * verdict.
-   */
+  /** The check is inconclusive because a node stalled or the machine was too busy. A re-run may reach a verdict. */
   readonly stalled?: true;
 }
 
@@ -96,9 +93,9 @@ export function countResults(results: readonly Pick<CheckResult, 'verdict'>[]): 
 /** A frame in a report's captures. */
 export interface FrameRef {
   readonly segment: string;
-  /** Its time in microseconds, by which the capture of its segment has it. */
+  /** The timestamp in microseconds, which identifies the frame in its segment's capture. */
   readonly timeUs: number;
-  /** It is not as promised. */
+  /** The frame violates the expectation. */
   readonly unexpected?: true;
 }
 

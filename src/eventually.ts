@@ -1,16 +1,14 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
 export interface EventuallyOptions {
-  /** Milliseconds until it gives up. */
   readonly within: number;
-  /** Milliseconds between two looks. */
   readonly every: number;
   readonly signal?: AbortSignal | undefined;
 }
 
 /**
- * Looks at once, and again until the condition holds or the deadline has passed. Returns the result of the condition,
- * or undefined at the deadline. Throws when aborted.
+ * Calls `poll` immediately and then at intervals until it returns something other than undefined. Returns that value,
+ * or undefined on timeout. Throws when aborted.
  */
 export async function eventually<T>(
   look: () => T | undefined | Promise<T | undefined>,

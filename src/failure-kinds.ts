@@ -1,14 +1,14 @@
-/** The kinds of endings of a command; each has an exit code (see EXIT). */
+/** The ways a command can fail. Each has an exit code in EXIT_CODES. */
 export type Ending = 'failed' | 'usage' | 'environment' | 'interrupted';
 
-/** A failure in words: what is wrong and where, and what to do about it. */
+/** The user-facing message for a failure, with a hint for fixing it. */
 export interface FailureWords {
   readonly ending: Ending;
   readonly message: string;
   readonly hint?: string | undefined;
 }
 
-/** A mistake of the user, who can correct the command or the file. */
+/** An error that the user can fix in the command line or the lab file. */
 export const usage = (message: string, hint?: string): FailureWords => ({ ending: 'usage', message, hint });
-/** The machine, or something on it, cannot do what is asked. */
+/** An error caused by the machine or its software. */
 export const environment = (message: string, hint?: string): FailureWords => ({ ending: 'environment', message, hint });

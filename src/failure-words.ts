@@ -2,7 +2,7 @@ import { type Ending, environment, type FailureWords, usage } from './failure-ki
 import { JOB_WORDS } from './job-words.ts';
 import { didYouMean } from './nearest.ts';
 
-/** A container of a lab: of a node, or of its fabric. */
+/** The lab and node that a container belongs to. */
 export interface Owner {
   readonly lab: string;
   /** Undefined for the lab's fabric. */
@@ -17,9 +17,9 @@ const wiresOf = ({ node }: Owner) => (node === undefined ? ', and the lab’s wi
 const back = ({ node }: Owner) => (node === undefined ? '`lab up` starts the lab over' : '`lab up` brings it back');
 const logsOf = ({ lab, node }: Owner) => `\`lab logs ${[lab, node ?? []].flat().join(' ')}\``;
 
-/** The message of every reason why a command cannot do its work. Only this table words failures. */
+/** The message and hint for every failure reason. All failure text is defined here. */
 const WORDS = {
-  // Mistakes in the user's input.
+  // Invalid user input.
   'invalid-lab-name': (f: { name: string }) =>
     usage(
       `invalid lab name "${f.name}"`,
@@ -321,7 +321,7 @@ const WORDS = {
     ),
   ...JOB_WORDS,
 
-  // Errors of the engine, in words of what they mean for the lab.
+  // Engine errors, described in terms of the lab.
   'container-gone': (f: { owner: Owner }) =>
     environment(
       `${whose(f.owner)} is gone${wiresOf(f.owner)}: its container was removed`,
@@ -355,10 +355,10 @@ const WORDS = {
   interrupted: (): FailureWords => ({ ending: 'interrupted', message: 'interrupted' }),
 } satisfies Record<string, (facts: never) => FailureWords>;
 
-/** The reason why a command could not do its work. */
+/** Identifies why a command failed. */
 export type FailureReason = keyof typeof WORDS;
 
-/** The facts that go into the message of a reason. */
+/** The values interpolated into the message for a reason. */
 export type Facts<R extends FailureReason> = Parameters<(typeof WORDS)[R]> extends [infer F] ? F : Record<never, never>;
 
 /** Returns the message of a failure. */

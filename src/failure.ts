@@ -8,19 +8,19 @@ export const EXIT = { ok: 0, failed: 1, usage: 2, environment: 3, interrupted: 1
 >;
 
 /**
- * The reason why a command could not do its work, as a value: code that has effects throws it; cli.ts catches it once
- * and shows its message, which is in failure-words.ts.
+ * An expected error with a machine-readable reason. cli.ts catches it and prints its message, which is defined in
+ * failure-messages.ts.
  */
 export class Failure<R extends FailureReason = FailureReason> extends Error {
   override readonly name = 'Failure';
   readonly reason: R;
   readonly details: Facts<R>;
   /**
-   * How the command ends: `usage`: the user can correct the command or the file; `environment`: the machine is the
-   * cause.
+   * Determines the exit code. `usage` means that the command or lab file is wrong, and `environment` that the machine
+   * is the cause.
    */
   readonly kind: Ending;
-  /** What to do about it, in one line. */
+  /** A one-line suggestion for fixing the problem. */
   readonly hint: string | undefined;
 
   constructor(reason: R, facts: Facts<R>) {

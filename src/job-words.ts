@@ -1,7 +1,7 @@
 import { environment, type FailureWords, usage } from './failure-kinds.ts';
 import { didYouMean } from './nearest.ts';
 
-/** What to do about the codes with which an S3-compatible store refuses. */
+/** Hints for S3 error codes. */
 const STORE_HINTS: readonly (readonly [RegExp, string])[] = [
   [/^NoSuchBucket$/, 'create the bucket, or name another one'],
   [/Redirect|^AuthorizationHeaderMalformed$/, 'AWS_REGION must be the region of the bucket'],
@@ -11,7 +11,7 @@ const STORE_HINTS: readonly (readonly [RegExp, string])[] = [
   [/./, 'look whether AWS_ENDPOINT_URL names the store, and what the store itself says'],
 ];
 
-/** The failures of jobs on many machines, in words. */
+/** Failure messages for distributed jobs. */
 export const JOB_WORDS = {
   'no-job': (f: { why: string }) =>
     usage(

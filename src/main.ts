@@ -1,6 +1,6 @@
 import { ASKING } from './asking.ts';
 
-// A shell that completes a line waits: it must not load what only the commands need.
+// Shell completion must be fast, so avoid loading the full CLI for it.
 if (process.argv[2] === ASKING)
   process.exitCode = await (await import('./commands/complete.ts')).complete(process.argv.slice(3));
 else {

@@ -1,12 +1,12 @@
 import { runInNewContext } from 'node:vm';
 import { fail, ok, type Result } from './result.ts';
 
-/** Milliseconds that one search may take: an expression with a repetition in a repetition can take years. */
+/** Guards against catastrophic backtracking. */
 const MOST_MS = 2000;
 
 /**
- * Returns whether a text has a match of an expression that a lab file gives; `^` and `$` match at each line. Fails if the
- * search takes too long, which would stop the whole process, signals included.
+ * Tests text against a regular expression from a lab file, in multiline mode. Fails on timeout, because a slow match
+ * would block the entire process, including signal handling.
  */
 export function matches(expression: string, text: string): Result<boolean, string> {
   const search = 'new RegExp(expression, "m").test(text)';

@@ -1,11 +1,10 @@
 import { distance } from 'fastest-levenshtein';
 
-/** Fewest letters that say which word they begin. */
 const BEGINNING = 3;
 
 /**
- * Returns the candidate that `word` is most likely a misspelling or the beginning of; undefined if more than a third of the
- * letters differ in all, and not exactly one begins so.
+ * Returns the closest candidate that differs in at most a third of its letters or, failing that, the only candidate
+ * that starts with `word`.
  */
 export function nearest(word: string, candidates: Iterable<string>): string | undefined {
   let best: string | undefined;

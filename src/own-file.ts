@@ -3,9 +3,8 @@ import { dirname } from 'node:path';
 import { Failure } from './failure.ts';
 
 /**
- * Prepares a path in a folder that somebody else may have filled, such as a lab's own, for a file or folder of ours: removes a
- * link there, which would lead what is written somewhere else, and a FIFO or device, on which it would hang. Plain files and
- * folders stay. Returns the path.
+ * Makes a path in an untrusted folder safe to write to, and returns it. Removes a symlink, which would redirect the
+ * write, and a FIFO or device, which could block it. Regular files and folders are left alone.
  */
 export function ownPath(path: string): string {
   const there = lstatSync(path, { throwIfNoEntry: false });
@@ -13,15 +12,18 @@ export function ownPath(path: string): string {
   return path;
 }
 
-/** Returns what keeps the user's file or folder from being used: permissions, a full disk; undefined for another error. */
+/**
+ * Converts a file system error, such as a permission error or a full disk, to a Failure. Returns undefined for other
+ * errors.
+ */
 export function noAccess({ code, syscall, path, message }: NodeJS.ErrnoException): Failure | undefined {
   if (code === undefined || syscall === undefined || typeof path !== 'string') return undefined;
   return new Failure('no-access', { path, said: message.replace(/^[A-Z]+: /, '').replace(/, [^,]*$/, '') });
 }
 
 /**
- * Creates a folder and those above it, unless they exist; throws a Failure if it cannot. Node's own does not end in some folders,
- * such as /proc.
+ * Creates a folder and its parents. Node's recursive mkdir hangs in some locations, such as /proc.
+ * @throws Failure if the folder cannot be created.
  */
 export function makeFolder(path: string, mode = 0o777): void {
   if (statSync(path, { throwIfNoEntry: false })?.isDirectory()) return;
@@ -29,7 +31,7 @@ export function makeFolder(path: string, mode = 0o777): void {
   try {
     mkdirSync(path, mode);
   } catch (error) {
-    // Another process may have been faster.
+    // Another process may have just created it.
     if (!statSync(path, { throwIfNoEntry: false })?.isDirectory())
       throw noAccess(error as NodeJS.ErrnoException) ?? error;
   }

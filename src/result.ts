@@ -1,4 +1,4 @@
-/** A value, or the reason why there is none. A user's mistake is a value; `throw` is for bugs in this program. */
+/** A value or an error. Invalid user input is returned as an error rather than thrown. */
 export type Result<T, E> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly error: E };
 
 /** Wraps a value as a success. */
@@ -11,7 +11,7 @@ export function fail<E>(error: E): { readonly ok: false; readonly error: E } {
   return { ok: false, error };
 }
 
-/** Ends a switch over a union: the compiler rejects it while a member is not handled. */
+/** Asserts at compile time that a switch over a union is exhaustive. */
 export function unreachable(value: never): never {
   throw new Error(`unreachable: ${JSON.stringify(value)}`);
 }

@@ -1,8 +1,8 @@
 import type { z } from 'zod';
 
 /**
- * Reads JSON that a program in a node printed, as a value of a shape; returns undefined if it is not one. The program
- * that answers in a node need not be the one that was asked.
+ * Parses and validates JSON, returning undefined if it is invalid. Output from a node is untrusted, because its
+ * programs can be replaced.
  */
 export function readSaid<T>(shape: z.ZodType<T>, text: string): T | undefined {
   let value: unknown;

@@ -1,6 +1,6 @@
 /**
- * Characters that a terminal acts on or hides: C0, DEL and C1 (callers handle newline and tab), halves of surrogate
- * pairs, marks that change the direction of writing, line separators, and characters that show nothing.
+ * Characters that a terminal interprets or hides: C0, DEL and C1 controls (callers handle newline and tab), lone
+ * surrogates, bidirectional marks, line separators and invisible characters.
  */
 const HIDDEN =
   /[\p{Cc}\p{Cs}\u00ad\u061c\u115f\u1160\u180e\u200b\u200e\u200f\u2028-\u202e\u2060-\u206f\u3164\ufeff\uffa0\ufff9-\ufffb\u{1d173}-\u{1d17a}\u{e0000}-\u{e0fff}]/gu;
@@ -11,20 +11,17 @@ function written(c: string): string {
   return code < 0x10000 ? `\\u${code.toString(16).padStart(4, '0')}` : `\\u{${code.toString(16)}}`;
 }
 
-/**
- * Returns text of several lines with every character that a terminal would act on or hide written out: ESC as `\x1b`.
- * Newlines and tabs stay.
- */
+/** Escapes unprintable characters, for example ESC as `\x1b`. Preserves newlines and tabs. */
 export function visible(text: string): string {
   return text.replaceAll(HIDDEN, (c) => (c === '\n' || c === '\t' ? c : written(c)));
 }
 
-/** Like `visible`, for a place of one line: a newline is written out too, and a tab becomes a space. */
+/** Like `escapeUnprintable`, but also escapes newlines and replaces tabs with spaces. */
 export function visibleLine(text: string): string {
   return text.replaceAll(HIDDEN, (c) => (c === '\t' ? ' ' : c === '\n' ? '\\n' : written(c)));
 }
 
-/** Returns a value as JSON in which nothing is hidden: it parses to the same value, and is safe to display. */
+/** Serializes a value as JSON that is safe to print and parses back to the same value. */
 export function visibleJson(value: unknown, indent?: number): string {
   return JSON.stringify(value, null, indent).replaceAll(HIDDEN, (c) =>
     c === '\n'
@@ -33,7 +30,7 @@ export function visibleJson(value: unknown, indent?: number): string {
   );
 }
 
-/** Returns a value with each of its strings changed. */
+/** Recursively transforms every string in a value. */
 export function mapStrings<T>(value: T, change: (text: string) => string): T {
   if (typeof value === 'string') return change(value) as T;
   if (Array.isArray(value)) return value.map((v: unknown) => mapStrings(v, change)) as T;

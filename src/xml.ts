@@ -1,10 +1,9 @@
 import { DOMImplementation, type Document, type Node, XMLSerializer } from '@xmldom/xmldom';
 
-/** An XML element; its attributes and texts may be anything. */
+/** An XML element. Attribute values and text may contain any characters. */
 export interface Element {
   readonly name: string;
   readonly attributes: Readonly<Record<string, string | number>>;
-  /** Its content: text, or elements. */
   readonly content: string | readonly Element[];
 }
 
@@ -27,7 +26,7 @@ export function writeXml(root: Element): string {
   return `${new XMLSerializer().serializeToString(document, { requireWellFormed: true })}\n`;
 }
 
-/** Adds an element. `line`: an end of line and the indent of the element. */
+/** Appends an element. `indent` is a newline followed by the element's indentation. */
 function add(document: Document, to: Node, { name, attributes, content }: Element, line: string): void {
   const made = document.createElement(name);
   to.appendChild(made);

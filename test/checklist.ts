@@ -22,7 +22,7 @@ export interface Item {
   readonly group: string;
   readonly priority: number;
   readonly shows: string;
-  /** Why no lab shows it, if that is known. */
+  /** Why no lab covers the item, if known. */
   readonly open?: string | undefined;
 }
 
@@ -33,16 +33,16 @@ export function checklistItems(): readonly Item[] {
   );
 }
 
-/** A step of a lab that says which items it shows. */
+/** A scenario step that declares which checklist items it covers. */
 export interface Cover {
   readonly lab: string;
   readonly title: string;
   readonly covers: readonly string[];
-  /** Number of results that it reports. */
+  /** Number of checks in the step. */
   readonly checks: number;
 }
 
-/** Returns the steps with items of all labs that are tested with DPVS. */
+/** Returns the steps that cover checklist items, from all labs that are tested with DPVS. */
 export function coversOfLabs(): readonly Cover[] {
   return readdirSync('labs').flatMap((name) => {
     const lab = dpvsLab(name);
@@ -59,7 +59,7 @@ export function coversOfLabs(): readonly Cover[] {
   });
 }
 
-/** Returns a lab as the tests run it with DPVS; undefined if they do not. */
+/** Loads a lab with the DPVS driver. Returns undefined if the tests do not run it with DPVS. */
 function dpvsLab(name: string): Lab | undefined {
   const path = `labs/${name}/lab.yaml`;
   const lab = DPVS_LABS.includes(name) ? readLab(path, { driver: 'dpvs' }) : readLab(path);
@@ -73,14 +73,14 @@ function row({ id, shows, priority, open }: Item, covers: readonly Cover[]): str
   return `| ${shows} | P${priority} | ${by.join('; ')} | ${by.length > 0 ? '' : (open ?? 'no lab')} |`;
 }
 
-/** Returns how many items labs show, in words. */
+/** Describes how many items the labs cover. */
 function summary(items: readonly Item[], covers: readonly Cover[]): string {
   const shown = items.filter((i) => covers.some((c) => c.covers.includes(i.id)));
   const first = (of: readonly Item[]) => of.filter((i) => i.priority === 1).length;
   return `${shown.length} of its ${items.length} items are shown by a lab (of those with priority 1, ${first(shown)} of ${first(items)})`;
 }
 
-/** Returns the README with its small table, which counts the items of each group. */
+/** Returns the README with an updated table of covered items per group. */
 export function withCounts(readme: string, items: readonly Item[], covers: readonly Cover[]): string {
   const of = (some: readonly Item[]) =>
     `${some.filter((i) => covers.some((c) => c.covers.includes(i.id))).length} of ${some.length}`;
@@ -96,7 +96,7 @@ export function withCounts(readme: string, items: readonly Item[], covers: reado
   return readme.replace(new RegExp(`${begin}\\n(\\|.*\\n)*`), () => `${begin}\n${lines}\n`);
 }
 
-/** Returns the whole table as Markdown. */
+/** Renders the full checklist as Markdown. */
 export function checklistTable(items: readonly Item[], covers: readonly Cover[]): string {
   const groups = [...new Set(items.map((i) => i.group))];
   return `# DPVS's release checklist

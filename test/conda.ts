@@ -3,16 +3,19 @@ import { mkdirSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { promisify } from 'node:util';
 
-/** Where programs of conda-forge stay from one run to the next, each package in a folder of its own. */
+/** Caches conda-forge packages between runs, in one folder per package. */
 const FOLDER = resolve('node_modules/.cache/conda');
 
-/** Installs packages into a folder, anew if an earlier try was cut off. `flock`: several test files may want the same ones. */
+/**
+ * Installs packages, starting over after an interrupted attempt. Runs under `flock` because test files may share
+ * packages.
+ */
 const INSTALL = `[ ! -e "$0/whole" ] || exit 0
 rm -rf "$0" && micromamba create -y -q -p "$0" --override-channels -c conda-forge "$@" && touch "$0/whole"`;
 
 /**
- * Returns the path of a program in a package of conda-forge, or why it cannot be had here. `beside`: packages whose programs are in
- * the same folder.
+ * Installs a conda-forge package and returns the path of `program`, or the reason it is unavailable. `extraPackages`
+ * are installed into the same prefix.
  */
 export async function fromConda(
   name: string,

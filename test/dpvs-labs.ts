@@ -1,4 +1,4 @@
-/** Labs of kernel LVS that run with DPVS, too; the catalogue's test runs those that are for DPVS alone. */
+/** Kernel LVS labs that also run with DPVS. DPVS-only labs are covered by the catalogue test. */
 export const DPVS_LABS: readonly string[] = [
   'fnat-two-arm',
   'fnat-simple',

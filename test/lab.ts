@@ -14,13 +14,13 @@ export interface RunOptions {
   readonly cwd?: string;
   readonly input?: string | Buffer;
   readonly env?: Readonly<Record<string, string>>;
-  /** Milliseconds after which it is killed: its code is then null. */
+  /** The process is killed after this time, and its exit code is then null. */
   readonly deadline?: number;
 }
 
 const LAB = resolve('bin/lab');
 
-/** Starts the real command. It was built by `npm test` before. */
+/** Starts the built CLI. `npm test` builds it first. */
 export function startLab(
   args: readonly string[],
   options: RunOptions = {},
@@ -36,7 +36,7 @@ export function startLab(
   let stderr = '';
   child.stdout.on('data', (chunk: Buffer) => (stdout += chunk.toString()));
   child.stderr.on('data', (chunk: Buffer) => (stderr += chunk.toString()));
-  child.stdin.on('error', () => undefined); // it may end before it has read all
+  child.stdin.on('error', () => undefined); // the process may exit before reading all its input
   child.stdin.end(options.input ?? '');
   const done = new Promise<Outcome>((resolved) =>
     child.once('close', (code, signal) => resolved({ code, signal, stdout, stderr })),
@@ -44,10 +44,10 @@ export function startLab(
   return { child, done };
 }
 
-/** Lets a command started with this environment say each command that it begins in a container: see `eachCommand`. */
+/** Makes the CLI log every command that it starts in a container. See `onContainerCommand`. */
 export const TELLS_COMMANDS = { NODE_DEBUG: 'lvslab' };
 
-/** Calls back with each command that a `lab` command begins in a container, with its container's ID before it. */
+/** Calls `listener` with each command that the CLI starts in a container, prefixed with the container ID. */
 export function eachCommand(child: ChildProcess, tell: (command: string) => void): void {
   let open = '';
   child.stderr?.on('data', (chunk: Buffer) => {
@@ -60,28 +60,31 @@ export function eachCommand(child: ChildProcess, tell: (command: string) => void
   });
 }
 
-/** Runs the real command to its end. */
+/** Runs the CLI and waits for it to exit. */
 export async function lab(args: readonly string[], options: RunOptions = {}): Promise<Outcome> {
   return startLab(args, options).done;
 }
 
-/** Returns what came of a call; throws with its output when it did not end with 0. */
+/**
+ * Returns the result unchanged.
+ * @throws Error with the output if the exit code is not 0.
+ */
 export function succeeded(args: readonly string[], outcome: Outcome): Outcome {
   if (outcome.code === 0) return outcome;
   throw new Error(`lab ${args.join(' ')} ended with ${outcome.code}\n${outcome.stdout}\n${outcome.stderr}`);
 }
 
-/** Runs it, and throws with its output when it does not end with 0. */
+/** Like `runLab`, but throws with the output if the exit code is not 0. */
 export async function labOk(args: readonly string[], options: RunOptions = {}): Promise<Outcome> {
   return succeeded(args, await lab(args, options));
 }
 
-/** The lab of the first slice as a plain value, to be changed. */
+/** Reads the fnat-keepalived lab file as a plain object that tests can modify. */
 export function fnatFile(): LabFile {
   return withoutFiles(parse(readFileSync('labs/fnat-keepalived/lab.yaml', 'utf8')) as LabFile);
 }
 
-/** Returns a lab without the steps that need a file beside it: outputs of documents. */
+/** Removes the steps that compare output with a file next to the lab file. */
 export function withoutFiles(file: LabFile): LabFile {
   const shows = (step: unknown) => typeof step === 'object' && 'output' in ((step as { check?: object }).check ?? {});
   return { ...file, scenario: (file.scenario ?? []).filter((step) => !shows(step)) };
@@ -96,7 +99,7 @@ export interface LabFile {
   [key: string]: unknown;
 }
 
-/** Writes a lab and the files beside it; returns the lab file's path. */
+/** Writes a lab file and its supporting files. Returns the path of the lab file. */
 export function writeLab(
   folder: string,
   file: LabFile,

@@ -17,10 +17,10 @@ import type { Packet } from '../src/net/packet.ts';
 import { parsePacket } from '../src/net/parse-packet.ts';
 import { PcapReader } from '../src/net/pcap.ts';
 
-/** Recorded contracts: labs, whole and broken, with the packets of their wires and the verdicts of their checks. */
+/** Recorded contracts of intact and broken labs, with their packet captures and verdicts. */
 export const RECORDED = 'test/recorded';
 
-/** One verdict of a recorded check. */
+/** The verdicts of the recorded checks. */
 const VERDICTS = z.array(z.object({ id: z.string(), verdict: z.enum(['passed', 'failed']), actual: z.string() }));
 type Verdicts = z.infer<typeof VERDICTS>;
 
@@ -31,7 +31,7 @@ const STRETCH = z.strictObject({
   directors: z.array(z.string()),
 });
 
-/** The checks of a contract that need nothing but its traffic. */
+/** Returns the contract checks that depend only on captured traffic. */
 export function trafficAlone(lab: Lab, service: Service, traffic: () => Promise<Traffic>): readonly CheckSpec[] {
   const again = () => Promise.reject(new Error('a recorded contract sends nothing again'));
   return [
@@ -43,8 +43,8 @@ export function trafficAlone(lab: Lab, service: Service, traffic: () => Promise<
 }
 
 /**
- * Keeps the first contract of a report as a recorded one: lab file and its own files, captures, requests, and the
- * verdicts of the checks that need nothing but these. Returns false if the report has no such contract.
+ * Saves the first contract in a report as a recording: the lab file and its supporting files, captures, requests and
+ * the verdicts of the replayable checks. Returns false if the report has no such contract.
  */
 export function record(report: string, labFile: string, serviceName: string, name: string): boolean {
   const all = readdirSync(report);
@@ -77,7 +77,7 @@ export function record(report: string, labFile: string, serviceName: string, nam
   return true;
 }
 
-/** A recorded contract: its verdicts as they were, and its checks, ready to judge it again. */
+/** The original verdicts of a recorded contract, and a function that evaluates it again. */
 export interface Recorded {
   readonly verdicts: Verdicts;
   readonly judge: () => Promise<Verdicts>;

@@ -6,11 +6,11 @@ import type { TestProject } from 'vitest/node';
 const PREFIX = 'lvslab-tests-';
 
 /**
- * Gives all tests, and all that they start, one temporary folder. It is removed after the last test, unless a test
- * failed: it then has the evidence.
+ * Gives all tests and their child processes a shared temporary folder. It is removed at the end, unless a test failed
+ * and it is needed for debugging.
  */
 export default function oneFolder({ vitest }: TestProject): (() => void) | undefined {
-  if (basename(tmpdir()).startsWith(PREFIX)) return undefined; // an earlier project has made it
+  if (basename(tmpdir()).startsWith(PREFIX)) return undefined; // already created by another vitest project
   const folder = mkdtempSync(join(tmpdir(), PREFIX));
   process.env['TMPDIR'] = folder;
   return () => {

@@ -1,4 +1,4 @@
-// The real command (dist/main.js), run again and again in one process: see test/warm-lab.ts. It gets one call at a time.
+// Runs the CLI (dist/main.js) repeatedly in one process, one call at a time. See warm-lab.ts.
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 
@@ -24,7 +24,7 @@ process.on('message', async ({ args, cwd, env }) => {
   process.chdir(cwd);
   process.argv = [process.execPath, MAIN, ...args];
   process.exitCode = undefined;
-  // A module runs once for each address. What it imports stays loaded.
+  // A unique URL makes the entry module run again, while its imports stay cached.
   await import(`${pathToFileURL(MAIN).href}?${calls++}`);
   const [stdout, stderr] = ['stdout', 'stderr'].map((channel) => Buffer.concat(written[channel]).toString());
   process.send({ code: process.exitCode ?? 0, signal: null, stdout, stderr });

@@ -8,7 +8,7 @@ const PROGRAM = resolve('test/warm-lab.mjs');
 let standing: ChildProcess | undefined;
 let earlier: Promise<unknown> = Promise.resolve();
 
-/** Returns the process, started if there is none. Nothing waits for it: it ends with its caller. */
+/** Returns the worker process, starting it if needed. It does not keep its parent alive and exits with it. */
 function started(): ChildProcess {
   if (standing) return standing;
   const child = fork(PROGRAM, { execArgv: [], stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
@@ -36,9 +36,9 @@ async function call(args: readonly string[], { cwd, env, deadline }: RunOptions)
 }
 
 /**
- * Runs the real command to its end, as `lab` of test/lab.ts does, but in a process that stays: Node needs a third of a second of a
- * processor to start, load and warm up, ten times what most calls need. For calls that are about arguments, files and messages;
- * not for signals, standard input, or what a process leaves when it ends.
+ * Like `runLab` in lab.ts, but reuses one process. Starting Node takes about a third of a second of CPU time, ten times
+ * more than most calls need.
+ * Use it to test arguments, files and messages, but not signals, stdin or cleanup on exit.
  */
 export function lab(args: readonly string[], options: Omit<RunOptions, 'input'> = {}): Promise<Outcome> {
   const outcome = earlier.then(() => call(args, options));
@@ -46,7 +46,7 @@ export function lab(args: readonly string[], options: Omit<RunOptions, 'input'> 
   return outcome;
 }
 
-/** Runs it, and throws with its output when it does not end with 0. */
+/** Like `runLab`, but throws with the output if the exit code is not 0. */
 export async function labOk(args: readonly string[], options: Omit<RunOptions, 'input'> = {}): Promise<Outcome> {
   return succeeded(args, await lab(args, options));
 }

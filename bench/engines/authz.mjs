@@ -6,8 +6,8 @@ import { json } from 'node:stream/consumers';
 const NAME = 'readers';
 
 /**
- * Serves an authorisation plugin to the Docker of a release that is unpacked in a folder, which finds it by the name `readers`.
- * It allows everything until `forbid` is called, and reading only from then on.
+ * Starts an authorisation plugin named `readers` for the Docker installation under `root`. It allows all requests until
+ * `forbid` is called, and only reads after that.
  */
 export async function authorisation(root) {
   let readOnly = false;

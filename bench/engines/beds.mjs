@@ -7,10 +7,13 @@ import { fileURLToPath } from 'node:url';
 import { authorisation } from './authz.mjs';
 
 const BED = join(dirname(fileURLToPath(import.meta.url)), 'engine-sandbox.sh');
-/** Milliseconds in which an engine must answer: the first start of podman makes its database. */
+/** Allows time for Podman to create its database on first start. */
 const START_MS = 60_000;
 
-/** Runs a program to its end, with its output in a file; throws its last line if it fails. */
+/**
+ * Runs a program and appends its output to a file.
+ * @throws Error with the last output line if the program fails.
+ */
 async function logged(file, program, args) {
   const out = openSync(file, 'a');
   const child = spawn(program, args, { stdio: ['ignore', out, out] });
@@ -20,7 +23,7 @@ async function logged(file, program, args) {
 
 const lastLine = (file) => readFileSync(file, 'utf8').trim().split('\n').at(-1);
 
-/** Returns whether an engine answers at a socket. */
+/** Returns whether an engine responds on a socket. */
 function answers(socketPath) {
   return new Promise((done) => {
     const asked = request({ socketPath, path: '/_ping', timeout: 2000 }, (answer) => {
@@ -34,9 +37,8 @@ function answers(socketPath) {
 }
 
 /**
- * Starts an engine of a Debian release (`podman-rootless`, `trixie`), which is unpacked into a folder if it is not there.
- * Returns its socket and what ends it; its output is in `log`. `forbid` lets its clients only read from then on, if it has an
- * authorisation plugin.
+ * Starts an engine (such as `podman-rootless`) from a Debian release (such as `trixie`), unpacking the release if
+ * needed. Returns its socket and a `stop` function. With an authorisation plugin, `forbid` makes it read-only.
  */
 export async function startBed(kind, suite, folder) {
   const root = join(folder, suite);
@@ -67,8 +69,8 @@ export async function startBed(kind, suite, folder) {
 }
 
 /**
- * Returns the environment in which ssh://bed is the machine of an engine: `ssh` speaks to an sshd that it starts there itself,
- * so no port is open. Keys and settings are in a folder of their own.
+ * Returns the environment variables for reaching an engine over SSH. sshd runs as a ProxyCommand, so no port is opened.
+ * Keys and settings are stored in `folder`.
  */
 export async function overSsh({ pid, root }, folder) {
   const key = join(folder, 'key');

@@ -4,7 +4,7 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { createServer } from 'node:tls';
 
-/** Certificates of an authority, a server on the loopback and a client, as the engine's own client expects them. */
+/** Creates CA, loopback server and client certificates with the file names that the Docker CLI expects. */
 function certificates(folder) {
   const openssl = (...args) => execFileSync('openssl', args, { cwd: folder, stdio: 'ignore' });
   const request = ['req', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes'];
@@ -21,8 +21,8 @@ function certificates(folder) {
 }
 
 /**
- * Serves a socket over TLS to clients with a certificate of an authority that is made for it, in a folder; returns the
- * environment that names it.
+ * Proxies a socket over mutual TLS, with certificates generated in `folder`. Returns the client's environment
+ * variables.
  */
 export async function overTls(socket, folder) {
   certificates(folder);

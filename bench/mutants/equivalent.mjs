@@ -1,4 +1,5 @@
-// Mutations that survive because a lab with them keeps every promise: a pattern of their IDs, with the reason.
+// Equivalent mutations, which survive because the lab still meets every expectation. Each has an ID pattern and a
+// reason.
 
 export const equivalent = [
   {

@@ -1,5 +1,5 @@
-// Mutations as data: everything in a resolved lab (src/model/lab.ts) that may be altered, always in the same order.
-// Each is a shell line in a node, with the line that undoes it, if there is one.
+// Lists the possible mutations of a resolved lab in a deterministic order. Each is a shell command to run in a node,
+// with an optional undo command.
 
 const FLAG = { nat: '-m', fnat: '-m', dr: '-g', tun: '-i' };
 const OTHER_FLAG = { nat: '-g', fnat: '-g', dr: '-m', tun: '-m' };
@@ -7,7 +7,7 @@ const at = (address, port) => (address.includes(':') ? `[${address}]:${port}` : 
 const host = (address) => `${address}/${address.includes(':') ? 128 : 32}`;
 const family = (address) => (address.includes(':') ? '-6' : '-4');
 
-/** Returns a service's name for ipvsadm. */
+/** Returns the ipvsadm arguments that select a service. */
 const named = (s) => `${s.protocol === 'tcp' ? '-t' : '-u'} ${at(s.vip, s.port)}`;
 const sticky = (s) => {
   if (!s.persistence) return '';
@@ -21,7 +21,6 @@ const server = (s, r) => `${named(s)} -r ${at(r.address, r.port)}`;
 const edit = (s, more) => `ipvsadm -E ${named(s)} ${more}`;
 const right = (s) => edit(s, `-s ${s.scheduler}${sticky(s)}${flags(s)}`);
 
-/** Returns alterations of a director's table. */
 function table(lab, director) {
   const on = (kind, words, make, undo) => ({ node: director.name, kind, words, make, undo });
   return [
@@ -113,7 +112,7 @@ const stranger = (s) => (s.reals[0].address.includes(':') ? '2001:db8:ffff::9' :
 const times = ({ timeouts }) =>
   timeouts ? [timeouts.tcp, timeouts.fin, timeouts.udp].map((ms) => Math.ceil(ms / 1000)).join(' ') : '900 120 300';
 
-/** Returns mutations that change a sysctl, and restore the value that was found. */
+/** Creates a mutation that sets sysctls and restores their previous values on undo. */
 function sysctl(node, kind, words, values) {
   const keep = '/run/mutant.sysctl';
   const names = Object.keys(values).join(' ');
@@ -128,7 +127,7 @@ const every = (node, name, value) =>
     ['all', ...node.interfaces.map((i) => i.name)].map((dev) => [`net.ipv4.conf.${dev}.${name}`, value]),
   );
 
-/** Returns alterations of any node's network. */
+/** Returns the network mutations that apply to any node. */
 function network(lab, node) {
   const on = (kind, words, make, undo) => ({ node: node.name, kind, words: `${node.name}: ${words}`, make, undo });
   const links = [...node.interfaces, ...node.devices];
@@ -182,7 +181,7 @@ function network(lab, node) {
 
 const v6 = (lab) => lab.segments.some((s) => s.subnets.some((n) => n.includes(':')));
 
-/** Returns alterations of a director, except its table. */
+/** Returns the director mutations that do not involve the service table. */
 function directing(lab, node) {
   const on = (kind, words, make, undo) => ({ node: node.name, kind, words: `${node.name}: ${words}`, make, undo });
   const vips = [...new Set(lab.services.map((s) => s.vip))];
@@ -297,7 +296,6 @@ function directing(lab, node) {
   ];
 }
 
-/** Returns alterations of a real server. */
 function serving(lab, node) {
   const on = (kind, words, make, undo) => ({ node: node.name, kind, words: `${node.name}: ${words}`, make, undo });
   const services = lab.services.filter((s) => s.reals.some((r) => r.node === node.name));
@@ -382,11 +380,11 @@ function serving(lab, node) {
   ];
 }
 
-/** Returns a command of FRR's own shell that enters blocks of the running configuration and gives lines there. */
+/** Builds a vtysh command that applies lines to FRR's running configuration. */
 const speak = (...lines) => `vtysh ${['configure terminal', ...lines].map((l) => `-c '${l}'`).join(' ')}`;
 const seconds = (ms) => ms / 1000;
 
-/** Returns alterations of OSPF on a node, in the running daemon: the files of its configuration stay as they are. */
+/** Mutates the running OSPF daemon without changing its configuration files. */
 function ospf(lab, node, domain) {
   const on = (kind, words, make, undo) => ({ node: node.name, kind, words: `${node.name}: ${words}`, make, undo });
   const six = domain.family === 6;
@@ -396,7 +394,7 @@ function ospf(lab, node, domain) {
   const announced = six
     ? ['interface lo', `ipv6 ospf6 area ${domain.area}`]
     : [router, `network ${host(vip)} area ${domain.area}`];
-  /** Gives the link another interval, and waits until a neighbour that does not bear it is dead. */
+  /** Changes an interval and waits for the mismatch to bring the adjacency down. */
   const timer = (which, other, meant) =>
     on(
       `ospf ${which}`,
@@ -432,7 +430,7 @@ function ospf(lab, node, domain) {
   ];
 }
 
-/** Returns alterations of BGP on a node, in the running daemon. */
+/** Mutates the running BGP daemon. */
 function bgp(lab, node, domain) {
   const on = (kind, words, make, undo) => ({ node: node.name, kind, words: `${node.name}: ${words}`, make, undo });
   const member = domain.members.includes(node.name);
@@ -448,7 +446,7 @@ function bgp(lab, node, domain) {
   const unicast = `address-family ipv${domain.family} unicast`;
   const to = (line) => speak(router, `neighbor ${neighbour} ${line}`);
   const not = (line) => speak(router, `no neighbor ${neighbour} ${line}`);
-  /** A hold time counts from the next session on. */
+  /** A new hold time only takes effect after a session reset. */
   const hold = (times) => `${to(`timers ${times}`)} && vtysh -c 'clear bgp ${neighbour}' && sleep 4`;
   return [
     on('bgp stopped', 'BGP is stopped', 'svc stop bgpd', undefined),
@@ -474,7 +472,7 @@ function bgp(lab, node, domain) {
   ];
 }
 
-/** Returns alterations of the fast detection that a domain has (BFD): routers watch directors, by what both agree on. */
+/** Mutates the BFD sessions that routers use to monitor directors at a negotiated interval. */
 function watching(node, { name, bfd, members }) {
   const on = (kind, words, make, undo) => ({ node: node.name, kind, words: `${node.name}: ${words}`, make, undo });
   const [way, words] = members.includes(node.name) ? ['transmit', 'sends'] : ['receive', 'wants to hear'];
@@ -485,7 +483,7 @@ function watching(node, { name, bfd, members }) {
   ];
 }
 
-/** Returns alterations of a router or switch, and of FRR on any node. */
+/** Returns mutations for routers, switches and any node that runs FRR. */
 function routing(lab, node) {
   const speaks = (domain) => [...domain.members, ...domain.routers].includes(node.name);
   const domains = [...lab.ospf, ...(lab.bgp ?? [])].filter(speaks);
@@ -507,10 +505,10 @@ function routing(lab, node) {
   ];
 }
 
-/** Maximum number of mutations of one kind per lab: they are much alike. */
+/** Per lab. Mutations of the same kind are very similar. */
 export const EACH = 2;
 
-/** Returns every mutation of a lab, at most EACH of a kind, spread over its nodes and services. */
+/** Returns up to MAX_PER_KIND mutations of each kind, spread across the lab's nodes and services. */
 export function mutationsOf(lab) {
   const all = lab.nodes.flatMap((node) => [
     ...(node.kind === 'director' && lab.services.length > 0 ? table(lab, node) : []),

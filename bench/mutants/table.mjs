@@ -1,6 +1,6 @@
 // Formats the results of bench/mutants as the table of docs/mutants.md.
 
-/** Returns the last result of each mutation, and whether its survival is explained. */
+/** Returns the latest result of each mutation, with a reason if it is a known equivalent. */
 export function judged(results, equivalent) {
   const last = new Map(results.map((r) => [r.id, r]));
   return [...last.values()].map((r) => ({

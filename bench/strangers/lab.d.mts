@@ -1,4 +1,4 @@
 import type { LabFile } from '../../test/lab.ts';
 
-/** Returns the lab with a number, the same one each time. */
+/** Generates a lab deterministically from a seed. */
 export function strangerOf(number: number): LabFile;

@@ -1,7 +1,7 @@
-// Labs that nobody wrote, as an operator may write them.
+// Generates random but realistic lab files.
 import fc from 'fast-check';
 
-/** Where clients, directors and real servers are, and the modes that work there. */
+/** Network topologies and the forwarding modes that each supports. */
 const SHAPES = {
   'all on one segment': { modes: ['dr', 'tun', 'fnat'] },
   'clients behind a router': { modes: ['dr', 'tun', 'nat', 'fnat'], router: true },
@@ -13,14 +13,13 @@ const SHAPES = {
 const SCHEDULERS = ['rr', 'wrr', 'lc', 'wlc', 'sh', 'mh', 'sed', 'nq', 'dh', 'fo', 'ovf', 'lblc', 'lblcr'];
 const PORTS = [80, 8080, 443, 53, 3306, 8000, 9000];
 const WEIGHTS = [0, 1, 2, 3, 4, 10, 100, 1000, 65535];
-/** What happens to a director, and to a real server. */
 const FAULTS = [
   ...['kill:lb1', 'stop:lb1', 'pause:lb1', 'stop:lb1/keepalived', 'kill:lb1/keepalived', 'hang:lb1/keepalived'],
   ...['cut:lb1@lan', 'mute:lb1@lan', 'deaf:lb1@lan', 'partition:lb1+lb2', 'reload:lb1/keepalived', 'kill:lb2'],
 ];
 const LOSSES = ['kill:rs1', 'stop:rs1', 'pause:rs1', 'cut:rs1', 'drain:rs1', 'reset:rs1', 'halfopen:rs1', 'slow:rs1'];
 
-/** Makes choices of one lab. */
+/** The source of random choices for one lab. */
 class Chance {
   #gen;
   constructor(gen) {
@@ -35,13 +34,13 @@ class Chance {
   percent(share) {
     return this.from(1, 100) <= share;
   }
-  /** An entry of an object, or nothing. */
+  /** Returns `entry()` with the given probability in percent, or else an empty object. */
   maybe(share, entry) {
     return this.percent(share) ? entry() : {};
   }
 }
 
-/** Returns a lab; `number` is in its name only. */
+/** `seed` is only used in the lab name. */
 function labOf(chance, number) {
   const [six, small] = [chance.percent(20), chance.percent(15)];
   const address = (net, host) => (six ? `fd00:0:0:${net}::${host.toString(16)}` : `10.${net}.0.${host}`);
@@ -246,7 +245,7 @@ function vrrpOf(chance, { six, twoArms, local, moves, moved }) {
   return { vrrp, ...chance.maybe(40, () => ({ scenario })) };
 }
 
-/** Returns the lab with a number, the same one each time. */
+/** Generates a lab deterministically from a seed. */
 export function strangerOf(number) {
   const [made] = fc.sample(
     fc.gen().map((gen) => labOf(new Chance(gen), number)),

@@ -18,7 +18,7 @@ export const advertsRefused: Rule = {
     ),
 };
 
-/** Returns the first thing that two directors say differently and must say alike. */
+/** Finds the first setting that must match between two directors but does not. */
 function differing(name: string, best: Candidate, other: Candidate): Finding | undefined {
   for (const [i, { what, value, secret, at }] of other.claims.entries()) {
     const right = best.claims[i]?.value;
@@ -32,14 +32,14 @@ function differing(name: string, best: Candidate, other: Candidate): Finding | u
   return undefined;
 }
 
-/** Returns that one of two directors sends its adverts by unicast, and not to the other. */
+/** Finds a director whose unicast peers do not include the other director. */
 function unheard({ lab }: Subject, name: string, one: Candidate, two: Candidate): Finding | undefined {
   for (const [from, to] of [
     [one, two],
     [two, one],
   ] as const) {
     const receiver = nodeOf(lab, to.node);
-    // A script may give it others.
+    // A setup script may add more addresses.
     const known = receiver.setup === undefined && !receiver.manual;
     if (from.peers.length === 0 || !known || from.peers.some((p) => addressesOf(receiver).includes(p))) continue;
     return {

@@ -9,18 +9,18 @@ import { rules } from './index.ts';
 
 const IGNORE_DIRECTIVES = ['lint_ignore', ...getOldNames('lintComment', 'lint_ignore')].join('|');
 
-/** A piece of advice about a lab: its place, what was found there, why it matters, and how to turn it off. */
+/** A lint finding, with an explanation, a suggested fix and a way to suppress it. */
 export interface Advice extends Diagnostic {
   readonly id: AdviceId;
   readonly reason: string;
   readonly fix: string;
-  /** What to write at the top of the lab file to turn it off. */
+  /** The top-level lab file entry that suppresses the rule. */
   readonly suppression: string;
 }
 
 /**
- * Returns the advice about a lab, without what it turns off as a whole or at a place: by rule, and for each in the order of
- * the lab.
+ * Returns a lab's lint warnings, except those suppressed globally or inline. Ordered by rule, then by position in the
+ * lab.
  */
 export function adviceOn({ lab, source, folder }: LabFile): readonly Advice[] {
   const confs = confsOf(lab, folder);
@@ -37,13 +37,13 @@ export function adviceOn({ lab, source, folder }: LabFile): readonly Advice[] {
         ? []
         : [{ ...redactDiagnostic(diagnostic, redactor), id, reason: why, fix: instead, suppression: off }];
     });
-    // The members of a virtual_server_group share their lines.
+    // Members of a virtual_server_group share source lines, so remove duplicates.
     const key = ({ file, place, message }: Advice) => `${file}:${place?.line}:${place?.column} ${message}`;
     return all.filter((a, i) => all.findIndex((b) => key(a) === key(b)) === i);
   });
 }
 
-/** Returns whether a comment gives the reason against a piece of advice: on its line, or on the lines of comments above. */
+/** Returns whether a suppression comment with a reason is on the line, or in the comment block above it. */
 function isOffAt(lines: readonly string[], line: number, id: AdviceId): boolean {
   const ids = [id, ...getOldNames('lintRule', id)].join('|');
   const reason = new RegExp(`[#!]\\s*(?:${IGNORE_DIRECTIVES}) (?:${ids}):\\s*\\S`);
@@ -61,7 +61,7 @@ function linesOf({ files }: Confs, file: string): readonly string[] {
   );
 }
 
-/** Returns the diagnostic of a line of a configuration. */
+/** Creates a diagnostic that spans one line of a keepalived configuration. */
 function atLine(confs: Confs, { file, line }: Place, message: string): Diagnostic {
   const text = linesOf(confs, file)[line - 1]?.trimEnd() ?? '';
   const indent = text.length - text.trimStart().length;

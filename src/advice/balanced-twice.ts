@@ -3,7 +3,7 @@ import { nodeOf, serviceOf } from '../model/lookup.ts';
 import { instancesBalancedTwice } from '../nodes/realserver.ts';
 import { keyAt, type Rule } from './rule.ts';
 
-/** Returns whether keepalived runs a program when its state changes: that may end the balancing of a backup. */
+/** Returns whether keepalived runs a script on state changes, which might disable balancing on a backup. */
 function notifies({ programs }: Director): boolean {
   return programs.some(({ at }) => /^(vrrp_)?notify/.test(at.words[0] ?? ''));
 }

@@ -34,7 +34,9 @@ export const confDiffers: Rule = {
   },
 };
 
-/** Returns what the directors of an instance say otherwise than the lab; what they say differently is other advice. */
+/**
+ * Compares the highest-priority director's settings with the lab file. Other rules cover differences between directors.
+ */
 function ofInstance({ name, vrrp, candidates: [best] }: Election): readonly Finding[] {
   const member = vrrp.members.find((m) => m.node === best?.node);
   if (!best || !member) return [];
@@ -50,7 +52,7 @@ function ofInstance({ name, vrrp, candidates: [best] }: Election): readonly Find
       },
     ];
   });
-  // keepalived ignores nopreempt of a director that starts as master.
+  // keepalived ignores nopreempt on a director that starts as master.
   const preempts = best.preempt || best.startsAsMaster;
   return [
     ...others,
@@ -83,7 +85,7 @@ function ofInstance({ name, vrrp, candidates: [best] }: Election): readonly Find
   ].map(({ at, text }) => ({ at, message: `${name} on ${best.node}: ${text}` }));
 }
 
-/** Returns which addresses directors move that the lab's instance does not, and the other way round. */
+/** Finds virtual addresses that appear only in keepalived.conf or only in the lab file. */
 function ofAddresses({ name, vrrp, candidates }: Election): readonly Finding[] {
   const meant = vrrp.addresses.map((a) => a.address);
   return candidates.flatMap(({ node, addresses, at }) => {
@@ -97,9 +99,9 @@ function ofAddresses({ name, vrrp, candidates }: Election): readonly Finding[] {
   });
 }
 
-/** Returns the directors that wait longer after their start than the lab file says: a contract would find no master. */
+/** Finds directors with a longer startup delay than the lab file declares. A contract would then find no master. */
 function ofStart({ lab, confs }: Subject): readonly Finding[] {
-  // Every instance has the same.
+  // All instances share the same startup delay.
   const [vrrp] = lab.vrrp;
   return [...confs].flatMap(([node, { instances }]) => {
     const [own] = instances;
@@ -121,10 +123,10 @@ function ofServices({ lab, confs }: Subject): readonly Finding[] {
   );
 }
 
-/** Returns what a configuration says otherwise than the lab about a service, in words. */
+/** Describes how a virtual_server differs from the service in the lab file. */
 function differencesOf(own: Virtual, service: Service): readonly string[] {
   const { scheduler, persistence } = service;
-  // Where the director changes no port, that of a real server says nothing.
+  // Real server ports matter only if the director rewrites ports.
   const byPort = service.entry === undefined && modes[service.mode].mapsPorts;
   const name = (address: string, port: number) => (byPort ? endpoint(address, port) : address);
   const there = new Map(own.reals.map((r) => [name(r.address.text, r.port), r]));
@@ -142,12 +144,12 @@ function differencesOf(own: Virtual, service: Service): readonly string[] {
     ...ofFlags(own, service),
     ...(own.scheduler === scheduler ? [] : [`its scheduler is ${own.scheduler}, not ${scheduler}`]),
     ...(times[0] === times[1] ? [] : [`its persistence is ${times[0]}, not ${times[1]}`]),
-    // Limits are known to a lab file, too.
+    // Lab files do support connection thresholds.
     ...own.unsupported.filter(({ at }) => !at.words[0]?.endsWith('threshold')).map(({ text }) => text),
   ];
 }
 
-/** Returns what a configuration lacks of what the lab file says beside a health check. */
+/** Finds health and quorum options in the lab file that the configuration does not match. */
 function ofSupervision(own: Virtual, { health, quorum, alpha, omega, sorry }: Service): readonly string[] {
   if (!health) return [];
   const weight = own.quorum?.weight ?? 1;
@@ -176,7 +178,7 @@ function ofFlags(own: Virtual, service: Service): readonly string[] {
   return words.flatMap(([word, meant, there]) => (meant === there ? [] : [`it ${there ? 'has' : 'lacks'} ${word}`]));
 }
 
-/** Returns that a configuration begins to check later than the lab file says, if it does. */
+/** Reports a configuration whose first checks start later than the lab file declares. */
 function ofWarmup({ reals, every }: Virtual, { health }: Service): readonly string[] {
   if (!health) return [];
   const waits = Math.max(0, ...reals.flatMap((r) => r.checkers.map((c) => c.warmup ?? c.every ?? every)));
@@ -184,7 +186,7 @@ function ofWarmup({ reals, every }: Virtual, { health }: Service): readonly stri
   return [`its first checks wait up to ${formatMs(waits)} (warmup); write warmup: ${timeText(waits)} under health`];
 }
 
-/** Returns that a configuration notices a dead real server later than the lab file says, or never, if it does. */
+/** Reports a configuration that detects a failed real server later than the lab file declares, or never. */
 function ofHealth({ reals, every }: Virtual, { health }: Service): readonly string[] {
   if (!health) return [];
   const promised = silentBudget(health).ms;

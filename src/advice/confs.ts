@@ -8,18 +8,17 @@ import { nodeOf } from '../model/lookup.ts';
 import type { LabNode, UserFile } from '../model/node.ts';
 import type { Service } from '../model/service.ts';
 
-/** What the directors' own configurations say, and the files that they consist of. */
+/** The directors' parsed custom configurations and their source files. */
 export interface Confs {
   readonly directors: ReadonlyMap<string, Director>;
   readonly files: readonly ConfFile[];
-  /** The words that keepalived does not take. */
+  /** Keywords that keepalived would not accept. */
   readonly refused: Notes['refused'];
 }
 
 /**
- * Reads the keepalived.conf of each director that has one of the user's own, with what it includes of the node's files, and those
- * that faults bring. `folder` is that of the lab file. What keepalived would not understand is passed over: keepalived itself
- * tells it.
+ * Parses each director's custom keepalived.conf with its includes, and the configurations of reload faults. `folder` is
+ * the lab file's folder. Invalid content is skipped, because keepalived reports it.
  */
 export function confsOf(lab: Lab, folder: string): Confs {
   const files: ConfFile[] = [];
@@ -29,7 +28,7 @@ export function confsOf(lab: Lab, folder: string): Confs {
     const [main] = keepalived ? from.find('/etc/keepalived/keepalived.conf') : [];
     if (!main) return undefined;
     const notes = new Notes();
-    // Without a config-id, keepalived takes the machine's name.
+    // Without a config-id, keepalived uses the host name.
     const conf = readConfFrom(from, main.local, node.name, notes);
     const director = readDirector(conf, { host: node.name, marks: [] }, notes);
     files.push(...conf.files);
@@ -44,7 +43,7 @@ export function confsOf(lab: Lab, folder: string): Confs {
   return { directors: new Map(directors), files, refused };
 }
 
-/** Returns whether a service of a configuration is one of the lab's; one under a firewall mark is not found. */
+/** Returns whether a virtual_server corresponds to a lab service. Firewall-mark services never match. */
 export function isOf({ vip, port, protocol, mark }: Virtual, service: Service): boolean {
   if (service.entry?.kind === 'mark' || mark !== undefined) return false;
   const listed = service.entry ? 0 : service.port;

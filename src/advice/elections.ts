@@ -4,7 +4,7 @@ import { familyOf } from '../model/lookup.ts';
 import { OWNER, type VrrpInstance, type VrrpMember, type VrrpTrack } from '../model/vrrp.ts';
 import { type At, keyAt, type Subject, valueAt } from './rule.ts';
 
-/** Something tracked that changes a director's priority. */
+/** A tracked script or interface that changes a director's priority. */
 export interface Weighed {
   readonly what: string;
   /** How much lower the priority is when it fails. */
@@ -12,36 +12,35 @@ export interface Weighed {
   readonly at: At;
 }
 
-/** What a director says of an instance, and compares with what another one's adverts say before it takes them. */
+/** A setting that must match between directors for them to accept each other's adverts. */
 export interface Claim {
   readonly what: string;
   readonly value: string;
-  /** Whether the value is not to be shown. */
+  /** Whether the value must be kept out of messages. */
   readonly secret?: true;
   readonly at: At;
 }
 
-/** A director in the election of an instance, as its own keepalived.conf says, else as the lab does. */
+/** A director's VRRP settings, from its custom keepalived.conf or else from the lab file. */
 export interface Candidate {
   readonly node: string;
-  /** Its priority while all that is tracked is well. */
+  /** The effective priority while all tracked items are healthy. */
   readonly priority: number;
-  /** Milliseconds between two adverts. */
   readonly advert: number;
   readonly version: 2 | 3;
   readonly preempt: boolean;
   /** Whether its configuration starts it as master. */
   readonly startsAsMaster: boolean;
   readonly weighed: readonly Weighed[];
-  /** The same claims in the same order for every director. */
+  /** Listed in the same order for every director. */
   readonly claims: readonly Claim[];
-  /** The addresses that it has as master. */
+  /** The virtual addresses. */
   readonly addresses: readonly string[];
-  /** What the lab file says of the instance and this director's configuration does not, by the words of keepalived.conf. */
+  /** keepalived.conf keywords that the lab file implies but this director's configuration omits. */
   readonly lacks: readonly string[];
-  /** The addresses to which it sends adverts, if not to a group. */
+  /** Unicast peer addresses. Empty for multicast. */
   readonly peers: readonly string[];
-  /** Where each of these is said. */
+  /** Where each setting is defined. */
   readonly at: Readonly<Record<'instance' | 'priority' | 'advert' | 'preempt' | 'peers' | 'addresses', At>>;
 }
 
@@ -52,7 +51,7 @@ export interface Election {
   readonly candidates: readonly Candidate[];
 }
 
-/** Returns the elections of a lab. */
+/** Returns one election per VRRP instance. */
 export function electionsOf({ lab, confs }: Subject): readonly Election[] {
   return lab.vrrp.map((vrrp) => ({
     name: vrrp.name,
@@ -74,7 +73,7 @@ export function electionsOf({ lab, confs }: Subject): readonly Election[] {
   }));
 }
 
-/** Returns a director in the election as the lab file says. */
+/** Builds a candidate from the lab file alone. */
 export function fromLab(vrrp: VrrpInstance, { node, priority }: VrrpMember): Candidate {
   const { name, advert, version, preempt, track } = vrrp;
   const path = ['vrrp', name];
@@ -92,7 +91,7 @@ export function fromLab(vrrp: VrrpInstance, { node, priority }: VrrpMember): Can
     claims: claimsOf({ ...vrrp, family: familyOf(addresses[0] ?? '') }, () => keyAt(...path)),
     addresses,
     lacks: [],
-    // The lab writes the addresses of the others.
+    // Generated configurations always list the correct peers.
     peers: [],
     at: {
       instance: keyAt(...path),
@@ -109,7 +108,7 @@ function trackWords(track: VrrpTrack): string {
   return 'script' in track ? `the script "${track.script}"` : `the interface on "${track.segment}"`;
 }
 
-/** Returns what must be the same on all directors of an instance, with the place of the keyword that says it. */
+/** Returns the settings that must match on all directors, with their locations. */
 function claimsOf(
   said: Pick<VrrpInstance, 'id' | 'version' | 'unicast'> & {
     readonly password?: string | undefined;
@@ -119,12 +118,12 @@ function claimsOf(
   at: (word: string) => At,
 ): readonly Claim[] {
   const { id, version, password, unicast, family } = said;
-  // A configuration's own group is for IPv4 (vrrp_mcast_group4).
+  // A custom group applies only to IPv4 (vrrp_mcast_group4).
   const group = family === 6 ? 'ff02::12' : (said.group ?? '224.0.0.18');
   return [
     { what: 'virtual_router_id', value: String(id), at: at('virtual_router_id') },
     { what: 'version', value: String(version), at: at('version') },
-    // Only adverts of version 2 carry it.
+    // Only version 2 adverts carry a password.
     { what: 'auth_pass', value: version === 2 ? (password ?? '') : '', secret: true, at: at('authentication') },
     {
       what: 'destination of adverts',
@@ -134,7 +133,7 @@ function claimsOf(
   ];
 }
 
-/** Returns what a configuration lacks of what the lab file says of an instance. */
+/** Lists the keywords that the lab file implies but the configuration omits. */
 function lackingIn(own: Instance, vrrp: VrrpInstance): readonly string[] {
   const words: readonly (readonly [string, unknown, unknown])[] = [
     ['use_vmac', vrrp.vmac, own.vmac],
@@ -152,7 +151,7 @@ function lackingIn(own: Instance, vrrp: VrrpInstance): readonly string[] {
 function fromConf(node: string, own: Instance, { scripts }: Director): Omit<Candidate, 'lacks'> {
   const at = (word: string): At => ({ place: own.places.get(word) ?? own.place });
   const family = own.vips[0]?.address.family ?? 4;
-  // keepalived takes version 3 for IPv6 by itself.
+  // keepalived automatically uses version 3 for IPv6.
   const version = family === 6 ? 3 : (own.version ?? 2);
   const weightOf = ({ kind, name, weight }: Tracked) =>
     weight ?? (kind === 'script' ? (scripts.get(name)?.weight ?? 0) : 0);
@@ -166,7 +165,8 @@ function fromConf(node: string, own: Instance, { scripts }: Director): Omit<Cand
     startsAsMaster: own.master,
     weighed: own.tracked.flatMap((tracked) => {
       const { kind, name, place } = tracked;
-      // A positive weight is added while all is well, so its loss counts as much (keepalived.conf(5)).
+      // A positive weight applies while healthy, so a failure lowers the priority by the same amount
+      // (keepalived.conf(5)).
       const drop = Math.abs(weightOf(tracked));
       const what = kind === 'script' ? `script "${name}"` : `interface "${name}"`;
       return drop === 0 ? [] : [{ what, drop, at: { place } }];

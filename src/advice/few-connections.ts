@@ -1,7 +1,7 @@
 import { takers } from '../model/turn.ts';
 import { keyAt, type Rule } from './rule.ts';
 
-/** There is advice for fewer connections at once than this: a single busy client may have as many. */
+/** Warn below this capacity, which a single busy client can exhaust. */
 const FEW = 32;
 
 export const fewConnections: Rule = {

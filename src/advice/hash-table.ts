@@ -3,7 +3,7 @@ import { realName } from '../model/lookup.ts';
 import { strandsClients, takers } from '../model/turn.ts';
 import { keyAt, type Rule } from './rule.ts';
 
-/** How small a server's share of the clients may be, in parts of what its weight says, before there is advice. */
+/** Warn if a server may get less than this fraction of the share that its weight implies. */
 const TOO_SMALL = 0.5;
 
 export const hashDrained: Rule = {

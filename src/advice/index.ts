@@ -68,7 +68,7 @@ export const rules: Readonly<Record<AdviceId, Rule>> = {
   'ftp-address': ftpAddress,
 };
 
-/** Returns the reference of all advice as Markdown. */
+/** Generates the Markdown reference of all lint rules. */
 export function adviceReference(): string {
   const parts = ADVICE.map((id) => {
     const { title, why, instead } = rules[id];

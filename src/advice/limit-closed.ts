@@ -3,7 +3,7 @@ import { realName } from '../model/lookup.ts';
 import { formatMs } from '../net/duration.ts';
 import { keyAt, type Rule } from './rule.ts';
 
-/** There is advice for fewer new connections per second than this. */
+/** Warn if the limit allows a lower rate of new connections than this. */
 const FEW = 10;
 
 export const limitClosed: Rule = {

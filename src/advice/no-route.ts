@@ -4,8 +4,8 @@ import { addressesOf, domainsIn, familyOf, idleClients, nodeOf } from '../model/
 import { keyAt, type Rule } from './rule.ts';
 
 /**
- * Returns whether the routes of the lab file are all that a node has: no script, program or user adds others. Directors learn
- * none by OSPF or BGP, but routers learn theirs to the VIPs.
+ * Returns whether the lab file is the only source of a node's routes. Routers learn VIP routes through OSPF or BGP;
+ * directors learn none.
  */
 function isRoutedByLab(lab: Lab, name: string): boolean {
   const node = nodeOf(lab, name);
@@ -18,7 +18,7 @@ function isRoutedByLab(lab: Lab, name: string): boolean {
   );
 }
 
-/** Returns the clients that reach no VIP, each with one of its family. */
+/** Finds the clients that cannot reach any VIP, each paired with a VIP of its address family. */
 function withoutWay(lab: Lab): readonly { readonly node: string; readonly to: string }[] {
   return idleClients(lab).flatMap((n) => {
     const families = addressesOf(n).map(familyOf);

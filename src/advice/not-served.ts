@@ -18,13 +18,12 @@ export const notServed: Rule = {
     }),
 };
 
-/** Returns whether only the lab's own programs run on a real server. */
 function isBare(lab: Lab, { node }: Real): boolean {
   const own = nodeOf(lab, node);
   return own.container === undefined && isAsMade(own, lab.scenario);
 }
 
-/** Finds a health check of a port where no program of the lab answers. */
+/** Finds a health check on a port that no built-in server listens on. */
 function asked(lab: Lab, { name, health }: Service, bare: readonly Real[]): readonly Finding[] {
   const { port } = health ?? {};
   if (!health || port === undefined) return [];
@@ -38,12 +37,12 @@ function asked(lab: Lab, { name, health }: Service, bare: readonly Real[]): read
   ];
 }
 
-/** Finds a health check that expects another status than the one with which the lab's web servers answer. */
+/** Finds a health check that expects a status the built-in web servers never return. */
 function unanswered(lab: Lab, { name, health }: Service, bare: readonly Real[]): readonly Finding[] {
   const probe = health?.probe;
   if (probe?.kind !== 'http' && probe?.kind !== 'ssl') return [];
   const other = probe.pages.find((page) => page.status !== undefined && page.status !== 200);
-  // Files of the user's own may have such a page.
+  // Custom files may provide the page.
   const plain = bare.filter(({ node }) => Object.keys(nodeOf(lab, node).files).length === 0);
   if (!other || plain.length === 0) return [];
   return [
@@ -63,7 +62,7 @@ function answers(lab: Lab, { node }: Real, port: number): boolean {
   );
 }
 
-/** Finds a server of the user's own that no script starts. */
+/** Finds an app that needs a custom server which no script starts. */
 function unserved(service: Service, bare: readonly Real[]): readonly Finding[] {
   if (appOf(service).program !== undefined || bare.length === 0) return [];
   return [

@@ -26,8 +26,8 @@ export const quorumUnreached: Rule = {
 };
 
 /**
- * Returns the weight with which a service gains its quorum. keepalived reduces a quorum above the weight of all real servers to
- * that, and a hysteresis to less than the quorum (validate_check_config in check/check_data.c).
+ * Returns the weight needed to gain quorum. keepalived caps the quorum at the total weight, and the hysteresis below
+ * the quorum (validate_check_config in check/check_data.c).
  */
 function neededBy({ quorum, hysteresis }: Virtual, whole: number): number {
   const weight = Math.min(quorum?.weight ?? 1, whole);

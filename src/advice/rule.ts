@@ -5,43 +5,43 @@ import type { Path } from '../lab/source.ts';
 import type { Lab } from '../model/lab.ts';
 import type { AdviceId } from '../model/words.ts';
 
-/** What rules look at. */
+/** The input of a lint rule. */
 export interface Subject {
   readonly lab: Lab;
-  /** What the keepalived.conf of the user's own says, of each director that has one. */
+  /** The parsed custom keepalived.conf of each director that has one. */
   readonly confs: ReadonlyMap<string, Director>;
-  /** The words in them that keepalived does not take. */
+  /** Keywords in those files that keepalived would not accept. */
   readonly refused: Notes['refused'];
 }
 
 /** Where a finding is: in the lab file, or on a line of a keepalived.conf. */
 export type At = { readonly path: Path; readonly where: 'key' | 'value' } | { readonly place: Place };
 
-/** Something that a rule has found. */
+/** One violation of a lint rule. */
 export interface Finding {
   readonly at: At;
-  /** What is so in this lab, and what follows from it. */
+  /** Describes the problem in this lab and its consequence. */
   readonly message: string;
 }
 
-/** A piece of advice: something that is valid, but hardly what the author of a lab wants. */
+/** Detects a configuration that is valid but probably unintended. */
 export interface Rule {
   readonly id: AdviceId;
-  /** What it speaks of, as a heading. */
+  /** A short heading. */
   readonly title: string;
-  /** Why it matters, with the source of the fact. */
+  /** Why the problem matters, with a source. */
   readonly why: string;
   /** What to do instead. */
   readonly instead: string;
   find(subject: Subject): readonly Finding[];
 }
 
-/** Returns the place of a key in the lab file. */
+/** Returns the location of a key in the lab file. */
 export function keyAt(...path: Path): At {
   return { path, where: 'key' };
 }
 
-/** Returns the place of a value in the lab file. */
+/** Returns the location of a value in the lab file. */
 export function valueAt(...path: Path): At {
   return { path, where: 'value' };
 }

@@ -31,14 +31,13 @@ export const slowHealth: Rule = {
 };
 
 /**
- * Returns when a service's real servers are checked: as the lab file says, else by the first check of each configuration of the
- * user's own.
+ * Returns a service's health check timers from the lab file, or else from the first check in each custom configuration.
  */
 function checksOf(
   { name, health, vip, port, protocol }: Service,
   confs: Subject['confs'],
 ): readonly { readonly at: At; readonly times: HealthTimes }[] {
-  // What takes no answer for a good one never notices a silent server: see silence-unnoticed.ts.
+  // A UDP check never detects an unresponsive server; see `undetectedFailureRule`.
   if (health?.probe.kind === 'udp') return [];
   if (health) return [{ at: keyAt('services', name, 'health'), times: health }];
   return [...confs.values()].flatMap(({ services }) => {

@@ -1,6 +1,6 @@
 import { keyAt, type Rule } from './rule.ts';
 
-/** Returns whether a command names an address: that, and not only one that begins or ends like it. */
+/** Returns whether a command contains an address as a complete token. */
 function names(command = '', address: string): boolean {
   return command.split(/[^\da-f.:]/i).includes(address);
 }

@@ -6,10 +6,10 @@ import type { Service } from '../model/service.ts';
 import { modes } from '../modes/index.ts';
 import { keyAt, type Rule } from './rule.ts';
 
-/** Bytes that a tunnel adds at least: an IPv6 header. */
+/** The minimum overhead of a tunnel over IPv6. */
 const HEADER = 40;
 
-/** Returns the MTU of the narrowest segment on a way. */
+/** Returns the smallest segment MTU along a path. */
 function narrowest(lab: Lab, hops: Leg['hops']): number {
   return Math.min(...hops.map((h) => segmentMtu(lab, h.segment)));
 }

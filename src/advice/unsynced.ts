@@ -4,13 +4,13 @@ import type { LabNode } from '../model/node.ts';
 import type { Service } from '../model/service.ts';
 import { type Finding, keyAt, type Rule } from './rule.ts';
 
-/** The schedulers by which every director sends a packet of a connection to the same real server. */
+/** Schedulers with which every director picks the same real server for a connection. */
 const ALIKE = ['sh', 'mh'];
 
-/** Returns whether a director carries on connections that it does not know, as far as the lab file says. */
+/** Returns whether a director can forward connections it has no entry for. Assumed true with a custom configuration. */
 function carriesOn(director: LabNode, service: Service): boolean {
   if (director.setup !== undefined || director.keepalived !== undefined || director.manual) return true;
-  // It schedules every datagram that it does not know, but of TCP only packets that open a connection.
+  // IPVS schedules any unknown datagram, but by default only SYN packets for TCP.
   const schedules = service.protocol === 'udp' || turnsOn(director, 'sloppy_tcp');
   return schedules && (ALIKE.includes(service.scheduler) || service.reals.length === 1);
 }

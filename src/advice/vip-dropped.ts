@@ -1,6 +1,6 @@
 import type { Rule } from './rule.ts';
 
-/** The priority of the owner of an address, which accepts packets to it always (RFC 5798 §5.2.4). */
+/** The address owner always accepts packets for its addresses (RFC 5798 §5.2.4). */
 const OWNER = 255;
 
 export const vipDropped: Rule = {

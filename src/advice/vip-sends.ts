@@ -23,9 +23,9 @@ export const vipSends: Rule = {
     ),
 };
 
-/** Returns a real server that has a VIP itself, and that a director checks from there while it is master. */
+/** Finds a real server that has the VIP and that the master would check from that same address. */
 function checkedFrom(lab: Lab, node: LabNode, instance: Instance, { address, dev, sends }: Held): string | undefined {
-  // The device of a virtual MAC address is not the one by which checks leave.
+  // Health checks do not leave through a vmac or IPvlan device.
   if (address.family === 4 || !sends || instance.vmac || instance.ipvlan) return undefined;
   const device = dev ?? instance.device;
   return lab.services

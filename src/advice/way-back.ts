@@ -7,7 +7,7 @@ import { askingAddress, directorsBetween, gatewaysOf } from '../model/way.ts';
 import { routesBack, wireOf } from '../modes/index.ts';
 import { type Finding, keyAt, type Rule, valueAt } from './rule.ts';
 
-/** The way of a reply that a director must translate: from a real server to the address that a client asks from. */
+/** The path from a real server to a client's source address, on which a director must translate replies. */
 interface Reply {
   readonly service: Service;
   readonly real: LabNode;
@@ -15,15 +15,12 @@ interface Reply {
   readonly to: string;
 }
 
-/**
- * Returns the replies that a director must translate, from real servers whose routes the lab alone sets: not those with a
- * setup script, which may set others.
- */
+/** Returns the return paths that need translation. Skips real servers with a setup script, which may add routes. */
 function repliesOf(lab: Lab): readonly Reply[] {
   return lab.services.flatMap(byMode).flatMap((service) => {
     const wire = wireOf(service);
     if (!routesBack(wire)) return [];
-    // A director alone translates its own replies.
+    // A single director translates its own replies.
     const alone = directors(lab).length === 1;
     const servers = service.reals
       .map((r) => nodeOf(lab, r.node))
@@ -35,12 +32,12 @@ function repliesOf(lab: Lab): readonly Reply[] {
   });
 }
 
-/** Returns findings, of each real server the first one. */
+/** Keeps the first finding for each real server. */
 function oncePerNode(found: readonly (Finding & { readonly node: string })[]): readonly Finding[] {
   return found.filter((f, i) => found.findIndex((other) => other.node === f.node) === i);
 }
 
-/** Returns whether a route of its own leads a node to an address on its own subnet: the narrower prefix wins. */
+/** Returns whether a non-default gateway route matches an address, and so may override the connected subnet. */
 function isLedAway(node: LabNode, to: string): boolean {
   const route = routeTo(node, to);
   return route?.via !== undefined && route.to !== 'default' && !route.to.endsWith('/0');
@@ -89,9 +86,9 @@ export const routeAround: Rule = {
       ...repliesOf(lab).flatMap(({ service, real, to }) => {
         const passed = directorsBetween(lab, real, to);
         const members = domainOf(lab, service.name)?.members ?? [];
-        // Routers choose a director for each connection; replies take one at a time, also if VRRP moves their gateway.
+        // Routers pick a director per connection, but all replies go through one director, even with a VRRP gateway.
         const isSpread = members.length > 1 || members.some((name) => !passed.includes(name));
-        // The VIP moves, and the gateway may not.
+        // The VIP may fail over without the gateway.
         const others = (moverOf(lab, service.vip)?.members ?? []).map((m) => m.node).filter((n) => !passed.includes(n));
         if (passed.length === 0 || !(isSpread || (others.length > 0 && real.kind !== 'director'))) return [];
         const rest = isSpread
@@ -108,7 +105,7 @@ export const routeAround: Rule = {
     ]),
 };
 
-/** Sysctls without which a director drops a packet from one of its own addresses that it should pass on (ip-sysctl). */
+/** Sysctls that a director needs to forward a packet whose source is one of its own addresses (ip-sysctl). */
 const PASSING = {
   4: [
     { name: 'net.ipv4.ip_forward', set: /^net\.ipv4\.(ip_forward|conf\..+\.forwarding)$/ },
@@ -117,7 +114,7 @@ const PASSING = {
   6: [{ name: 'net.ipv6.conf.all.forwarding', set: /^net\.ipv6\.conf\..+\.forwarding$/ }],
 } as const;
 
-/** Returns which of them a director has not, as far as the lab says: a script may set them. */
+/** Returns the forwarding sysctls that a director is missing. Assumes that a setup script sets them. */
 function lacking(lab: Lab, director: LabNode, family: 4 | 6): readonly string[] {
   if (director.setup !== undefined || director.manual) return [];
   const sysctls = Object.entries({ ...partOf(lab, director).sysctls, ...director.sysctls })

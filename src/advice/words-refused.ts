@@ -1,7 +1,7 @@
 import type { Refused } from '../import/notes.ts';
 import type { Rule } from './rule.ts';
 
-/** Returns how a rule finds the words that keepalived does not take for one reason. */
+/** Creates a `find` function for the keywords that keepalived rejects for a given reason. */
 function refused(why: Refused): Rule['find'] {
   return (subject) =>
     subject.refused.filter((r) => r.why === why).map(({ place, text }) => ({ at: { place }, message: text }));

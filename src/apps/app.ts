@@ -4,40 +4,43 @@ import type { Service } from '../model/service.ts';
 import type { App as AppWord, Protocol, ServedProtocol } from '../model/words.ts';
 import { type NodePart, nothing } from '../nodes/part.ts';
 
-/** The name of a node's port: an entry of the node's own port list (`443/tls`), or the app of a service. */
+/** What a port serves: a protocol from the node's `serve` list (`443/tls`), or the app of a service. */
 export type PortWord = ServedProtocol | AppWord;
 
-/** A port that a server answers on. */
+/** A port that a server listens on. */
 export interface ServerPort {
   readonly port: number;
   readonly word: PortWord;
-  /** The addresses at which services' packets reach it; none for a port of the node's own list, asked at any address. */
+  /**
+   * The destination addresses of service traffic. Empty for a port from the `serve` list, which accepts any address.
+   */
   readonly at: readonly string[];
 }
 
 /**
- * The limit on a server's ports on one node: a maximum per kind, or a single port, with the message for a node over it.
+ * Limits a server's ports on one node, either to a maximum or (`alone`) to a single port. `label` is used in the error
+ * message.
  */
 export type Bound =
   | { readonly most: number; readonly words: readonly PortWord[]; readonly called: string }
   | { readonly alone: PortWord; readonly called: string };
 
-/** A server that answers on ports of a node: those of services, and those in the node's own list. */
+/** Server software that listens on a node's service ports and the ports in its `serve` list. */
 export interface Server {
-  /** The transports that it listens on; a socket of the first one shows that it listens. */
+  /** The transports it listens on. The first is used for the readiness check. */
   readonly transports: readonly [Protocol, ...Protocol[]];
-  /** Its program on a node, by its name in `svc`; absent where the user's own script runs it. */
+  /** The program name in `svc`. Absent if a user script starts the server. */
   readonly program?: string;
-  /** Returns the image of a node with its program, built on the one that the node would have otherwise; absent if that has it. */
+  /** Adds the server to a node's image. Absent if the image already includes it. */
   image?(on: Image): Image;
-  /** Returns what a node needs to answer on these ports (at least one). */
+  /** Builds the node configuration for serving one or more ports. */
   part(node: LabNode, ports: readonly ServerPort[]): NodePart;
   readonly bounds: readonly Bound[];
-  /** Milliseconds that it may take until it listens, if it starts slowly. */
+  /** Set for servers that are slow to start listening. */
   readonly startMs?: number;
 }
 
-/** How clients query an app: by an HTTP request, by a query of DNS, by a datagram, or not at all, because the app speaks first. */
+/** How the client tools talk to an app: by HTTP request, DNS query or datagram, or by just reading its banner. */
 export interface Asked {
   /** Arguments for `ask` (images/node/src/request/request.c). */
   readonly ask: readonly string[];
@@ -57,37 +60,40 @@ export interface Asked {
     | 'dns-tcp';
 }
 
-/** A server that answers for a service. */
+/** An application behind a service: its server, and how clients use it. */
 export interface App extends Server {
-  /** The server that answers, if it is also that of another app, or of another kind of port. */
+  /** Set if the app shares its server with another app or port kind. */
   readonly by?: Server;
   /** The scheme of its URL (default http). */
   readonly scheme?: string;
-  /** The name of its port on the real servers of a service. */
+  /** The kind of port that it uses on real servers. */
   readonly word: PortWord;
   readonly asked: Asked;
-  /** Milliseconds between two new connections of a client that measures an outage, if it cannot answer 40 in a second. */
+  /** Interval between new connections during an outage measurement, for servers that cannot handle 40 per second. */
   readonly pace?: number;
-  /** Clients get no answer: a request counts as answered when a real server has received it, as the wires show. */
+  /** The server never responds. A request succeeds when the capture shows that a real server received it. */
   readonly oneWay?: true;
-  /** Whether an answer names the real server that sent it. */
+  /** Whether a response identifies the real server that sent it. */
   readonly namesServer: boolean;
   /** Whether its clients close the connection before they have read everything: a reset from the client is expected. */
   readonly cutShort: boolean;
   /**
-   * Returns a command with which a client shows one answer as a user sees it, if `ask` is not that command. The command
-   * retries until it has an answer.
+   * Returns a client command that prints one response as a user would see it, retrying until it succeeds. Defaults to
+   * the `ask` tool.
    */
   show?(service: Service): readonly string[];
-  /** Size of its answer to `/big` in bytes, if it has one: many packets, so that path MTU matters. */
+  /** Size of the `/big` response, if there is one. It spans many packets to exercise the path MTU. */
   readonly big?: number;
   /** Returns how many of `flows` connections can be held open and queried repeatedly. */
   held(flows: number): number;
-  /** Returns a command that holds connections and reports each answer as `probe` does, where `probe` cannot. */
+  /**
+   * Returns a command that keeps connections open and reports responses in `probe` format, for protocols that `probe`
+   * does not support.
+   */
   hold?(service: Service): readonly string[];
 }
 
-/** Returns the part of a node in which a program of the lab's own serves these ports, by a command line. */
+/** Builds the node configuration that runs one of lvslab's built-in servers. */
 export function ownProgram(
   server: Server & { readonly program: string },
   command: readonly string[],
@@ -102,7 +108,7 @@ export function ownProgram(
   };
 }
 
-/** Returns the condition that shows that a server listens on a port (`nodectl await`). */
+/** Returns the `nodectl await` condition for a listening port. */
 export function listening({ transports: [first] }: Server, port: number): string {
   return `${first}:${port}`;
 }

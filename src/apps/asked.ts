@@ -4,8 +4,8 @@ import type { Service } from '../model/service.ts';
 import { appOf, serverOf } from './index.ts';
 
 /**
- * Returns the program on a real server that answers a service's health check in place of the service’s own: its check asks
- * another port. Undefined if its own does, or if the lab does not know who answers there.
+ * Returns the program that responds to a service's health check on a separate port. Returns undefined if that is the
+ * service's own program or is unknown.
  */
 export function otherAsked(lab: Pick<Lab, 'nodes' | 'services'>, service: Service, name: string): string | undefined {
   const real = service.reals.find((r) => r.node === name);

@@ -1,7 +1,7 @@
 import { nothing } from '../nodes/part.ts';
 import type { App } from './app.ts';
 
-/** Any server supplied by the user that speaks first when a connection opens: only its banner is queried. */
+/** Any user-supplied server that sends a banner on connect. Clients only read the banner. */
 export const banner: App = {
   transports: ['tcp'],
   word: 'banner',

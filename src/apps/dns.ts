@@ -22,7 +22,7 @@ const server: Omit<App, 'asked'> = {
     ];
     return {
       ...nothing,
-      // It changes its group even where it stays root.
+      // dnsmasq changes its group even when it runs as root.
       capabilities: ['NET_BIND_SERVICE', 'SETGID'],
       programs: {
         [PROGRAM]: {
@@ -40,10 +40,10 @@ const server: Omit<App, 'asked'> = {
 };
 
 /**
- * The name server, asked over TCP. dnsmasq starts a process for each connection: on a slow machine a queue that has formed
- * would never end at the usual pace.
+ * DNS over TCP. dnsmasq forks for each connection, so at the default probe rate a slow machine would never clear a
+ * backlog.
  */
 export const dns: App = { ...server, asked: { ask: ['-d'], probe: 'dns-tcp' }, pace: 100 };
 
-/** The same name server, asked by datagrams. */
+/** The same server, queried over UDP. */
 export const dnsOverUdp: App = { ...server, by: dns, asked: { ask: ['-u', '-d'], probe: 'dns-udp' } };

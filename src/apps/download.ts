@@ -1,4 +1,4 @@
 import { ownHttp } from './own-http.ts';
 
-/** HTTP whose held connections are downloads without an end, at 100 kB a second. */
+/** HTTP where long-lived connections are endless downloads at 100 kB/s. */
 export const download = ownHttp('download', 'download', 'download');

@@ -4,7 +4,7 @@ const PROGRAM = 'answer';
 /** Maximum number of ports on one node (images/node/src/udp-server/udp-server.c). */
 const MOST_PORTS = 64;
 
-/** Datagrams, answered by the lab's own server with the same facts as nginx over HTTP. */
+/** A built-in UDP server that responds with the same information as the HTTP app. */
 export const echo: App & { readonly program: string } = {
   transports: ['udp'],
   word: 'udp',
@@ -14,6 +14,6 @@ export const echo: App & { readonly program: string } = {
   asked: { ask: ['-u'], probe: 'udp' },
   namesServer: true,
   cutShort: false,
-  // Datagrams are a stream, not connections.
+  // UDP has no connections to keep open.
   held: () => 0,
 };

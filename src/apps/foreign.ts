@@ -1,6 +1,6 @@
 import type { App, Asked } from './app.ts';
 
-/** How programs are asked that may not have the path which the lab's own servers have. */
+/** Probe modes for servers that may not have the URL paths of the built-in ones. */
 const ANY: Readonly<Partial<Record<Asked['probe'], Asked['probe']>>> = {
   http: 'any-http',
   https: 'any-https',
@@ -9,9 +9,9 @@ const ANY: Readonly<Partial<Record<Asked['probe'], Asked['probe']>>> = {
 };
 
 /**
- * Returns an app as programs of the user speak it: they do not name themselves, every answer of HTTP is one, and it may be
- * of any length, so that clients do not read all of it or hold a connection. Only where nobody answers at all, the wires tell
- * which of them got a datagram. Real servers of the lab beside them run what they always do.
+ * Adapts an app for user-supplied servers. They do not identify themselves, any HTTP response counts as a success, and
+ * clients neither read it all nor keep the connection open. For one-way apps, the capture still identifies the
+ * receiver. Built-in real servers of the same service are unchanged.
  */
 export function foreign(ours: App): App {
   const { show: _show, big: _big, hold: _hold, ...app } = ours;

@@ -4,15 +4,15 @@ import { shell } from '../shell.ts';
 import { type App, listening } from './app.ts';
 
 const PROGRAM = 'nginx';
-/** The path of nginx's configuration; a file in the lab file with this path takes its place. */
+/** A lab file can replace the generated configuration by providing a file at this path. */
 const CONF = '/etc/nginx/nginx.conf';
 /** Maximum number of ports: nginx uses two sockets per port, and a program in a guest may open 1024. */
 const MOST_PORTS = 400;
-/** Size of the answer to /big in bytes. */
+/** Size of the /big response. */
 const BIG = 60_000;
 
 /**
- * HTTP by nginx, which reports the client that it sees in the tutorial's format, and the same facts as JSON for checks.
+ * HTTP served by nginx. Responses show the client address, as text in the DPVS tutorial's format or as JSON for checks.
  */
 export const http: App = {
   transports: ['tcp'],
@@ -46,7 +46,7 @@ export const http: App = {
   held: (flows) => flows,
 };
 
-/** The same server in TLS, by its own certificate, which clients do not verify; it speaks HTTP/2, too. */
+/** The same server with TLS and HTTP/2. Clients do not verify its certificate. */
 export const https: App = {
   ...http,
   by: http,

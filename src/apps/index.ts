@@ -14,26 +14,25 @@ import { toa } from './toa.ts';
 import { uoa } from './uoa.ts';
 import { websocket } from './websocket.ts';
 
-/** The app of each name in the lab file... */
+/** Apps by their name in the lab file. */
 const OF_SERVICE: Readonly<Record<AppWord, App>> = {
   ...{ http, https, dns, banner, mysql, toa },
   ...{ websocket, download, syslog },
 };
-/** ...and its counterparts over other transports than TCP, where it has them. */
+/** Variants of the apps for transports other than TCP. */
 const OVER: Readonly<Record<Exclude<Protocol, 'tcp'>, Readonly<Partial<Record<AppWord, App>>>>> = {
   udp: { http: echo, dns: dnsOverUdp, toa: uoa },
   sctp: { http: sctp },
 };
 
-/** The server for each kind of port that a node can list itself. */
+/** The server for each protocol in a node's `serve` list. */
 export const serverOf: Readonly<Record<ServedProtocol, Server>> = { tcp: http, udp: echo, sctp, tls: http, dns };
 
-/** Returns the server that answers for an app. */
+/** Returns the server that implements an app. */
 export function serverBehind(app: App): Server {
   return app.by ?? app;
 }
 
-/** All servers. */
 export const servers: readonly Server[] = [
   ...new Set([
     ...[...Object.values(OF_SERVICE), ...Object.values(OVER).flatMap((apps) => Object.values(apps))].map(serverBehind),
@@ -41,7 +40,7 @@ export const servers: readonly Server[] = [
   ]),
 ];
 
-/** Returns the app that answers for a service. */
+/** Returns the app behind a service. */
 export function appOf({ app, protocol, foreign: theirs }: Pick<Service, 'app' | 'protocol' | 'foreign'>): App {
   const ours = (protocol === 'tcp' ? undefined : OVER[protocol][app]) ?? OF_SERVICE[app];
   return theirs ? foreign(ours) : ours;

@@ -32,7 +32,7 @@ export const mysql: App = {
   asked: { ask: ['-l'], probe: 'banner' },
   namesServer: false,
   cutShort: true,
-  // One session of MariaDB's own client.
+  // A single MariaDB client session.
   held: () => 1,
   hold: ({ vip, port }) => script('hold-mysql', vip, String(port)),
 };

@@ -2,8 +2,8 @@ import { type App, ownProgram } from './app.ts';
 import { ownHttp } from './own-http.ts';
 
 /**
- * HTTP over SCTP (RFC 9260) by the lab's own server. An SCTP server tells its clients every address that it listens on,
- * and a client may go on with each of them, past the director: so it listens on the one at which it is asked.
+ * HTTP over SCTP (RFC 9260), using the built-in server. An SCTP server advertises every address it listens on, which
+ * would let clients bypass the director, so it binds only to the address that receives the service's traffic.
  */
 export const sctp: App & { readonly program: string } = {
   ...ownHttp('sctp', 'SCTP', 'sctp'),

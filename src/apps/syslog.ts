@@ -1,7 +1,7 @@
 import { type App, ownProgram } from './app.ts';
 import { echo } from './echo.ts';
 
-/** Lines of syslog in datagrams (RFC 5424, RFC 5426), which a server receives and never answers. */
+/** Syslog over UDP (RFC 5424, RFC 5426). The server never responds. */
 export const syslog: App & { readonly program: string } = {
   ...echo,
   word: 'syslog',

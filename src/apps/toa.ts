@@ -1,7 +1,7 @@
 import { ownHttp } from './own-http.ts';
 
 /**
- * HTTP by a server that reads the client's own address from TOA without a kernel module, and tells it beside the one that it
- * sees. It answers what `http` answers: where no director writes TOA, only `none` shows that.
+ * An HTTP server that reads the original client address from the TOA option, without a kernel module, and reports it
+ * next to the peer address. Without TOA it reports `none`. Responses otherwise match `httpApp`.
  */
 export const toa = ownHttp('toa', 'TOA', 'http');

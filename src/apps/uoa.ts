@@ -3,7 +3,7 @@ import { echo } from './echo.ts';
 
 const PROGRAM = 'uoa';
 
-/** The counterpart of `toa` for datagrams: the server of `echo`, which reads UOA, too. Its ports count as those of `toa`. */
+/** The UDP counterpart of `toaApp`: the echo server with UOA support. Its ports count towards the TOA limit. */
 export const uoa: App & { readonly program: string } = {
   ...echo,
   word: 'toa',

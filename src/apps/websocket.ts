@@ -1,4 +1,4 @@
 import { ownHttp } from './own-http.ts';
 
-/** HTTP whose held connections are WebSockets (RFC 6455), on which each message is answered. */
+/** HTTP where long-lived connections are WebSockets (RFC 6455). The server responds to every message. */
 export const websocket = ownHttp('websocket', 'WebSocket', 'websocket');

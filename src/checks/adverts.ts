@@ -16,14 +16,14 @@ import { newestAdverts, type Sender, senders, sends } from './sender.ts';
 import { keepalivedStarts } from './starting.ts';
 
 /**
- * Returns the newest adverts among these packets that carry an instance's id and come from none of its members: another cluster
- * has the same id on this segment, and each takes the other's master for its own.
+ * Returns the latest adverts that use an instance's virtual router ID but do not come from its members. This happens
+ * when two clusters on one segment share an ID and join each other's election.
  */
 export function strangers(lab: Lab, vrrp: VrrpInstance, packets: readonly Packet[]): readonly VrrpPacket[] {
   return newestAdverts(vrrp, packets).filter((p) => !vrrp.members.some((m) => sends(vrrp, nodeOf(lab, m.node), p)));
 }
 
-/** How late an advert may be on a busy machine, in milliseconds. */
+/** Allowance for late adverts on a busy machine. */
 export const SCHEDULING_MARGIN_MS = 1000;
 
 /** Returns the longest time from the last advert to the takeover by the slowest member, in milliseconds. */
@@ -32,24 +32,24 @@ function election(vrrp: VrrpInstance): number {
 }
 
 /**
- * Returns how long after a start of the lab there may be no master, or another one, in milliseconds: directors wait before they take
- * part (vrrp_startup_delay), and one that started later than others before it takes over from them (preempt_delay).
+ * Returns how long the expected master can take to emerge after the lab starts. Directors wait before joining the
+ * election (vrrp_startup_delay), and a late starter waits before preempting (preempt_delay).
  */
 function settling(vrrp: VrrpInstance): number {
   return 2 * election(vrrp) + vrrp.startupDelay + vrrp.preemptDelay;
 }
 
-/** Returns how long before now checks of any kind look for adverts, in milliseconds; see `Wire.forget`. */
+/** Returns how much capture history the VRRP checks need. */
 export function lookBack(lab: Lab): number {
   return Math.max(0, ...lab.vrrp.map(election));
 }
 
-/** Returns the senders of an instance's adverts in the last `ms` milliseconds, the newest sender first. */
+/** Returns the members that sent adverts in the last `windowMs`, most recent first. */
 function heardIn(bed: Bed, vrrp: VrrpInstance, ms: number): readonly Sender[] {
   return senders(bed.lab, vrrp, bed.wire.since(bed.wire.newest - ms * 1000));
 }
 
-/** Returns how long a master's last advert counts, in milliseconds: until the next one is due, plus the margin. */
+/** Returns how long a director counts as master after its last advert. */
 function freshness(vrrp: VrrpInstance): number {
   return 1.5 * vrrp.advert + SCHEDULING_MARGIN_MS;
 }
@@ -64,14 +64,14 @@ function heardLately(bed: Bed, vrrp: VrrpInstance): readonly Sender[] {
   return heard.filter((s) => s.newest.at >= (heard[0]?.newest.at ?? 0) - turn);
 }
 
-/** Returns for how many milliseconds the wires have been watched. */
+/** Returns the time span of the captured packets. */
 export function watched(bed: Bed): number {
   return (bed.wire.newest - (bed.wire.since(0)[0]?.at ?? bed.wire.newest)) / 1000;
 }
 
 /**
- * Returns whether these senders are exactly one director, and one that may be master in a healthy lab: the best member,
- * or one as good as it, or any member where preemption is off.
+ * Returns whether there is exactly one sender and it is a valid master: a member with the highest priority, or any
+ * member if preemption is off.
  */
 function isRightAlone(vrrp: VrrpInstance, heard: readonly Sender[]): boolean {
   const may = vrrp.preempt ? bestOf(vrrp) : vrrp.members;
@@ -100,8 +100,8 @@ export function isMasterAlone(bed: Bed, vrrp: VrrpInstance, node: string): boole
 }
 
 /**
- * Waits until exactly one director sends adverts: the named one, or else the right one. Returns without an error when
- * this takes too long after every director has started; `masterCheck` then reports it.
+ * Waits until `node` (by default, the expected master) is the only director sending adverts. Returns silently on
+ * timeout; the `vrrp.master` check reports the problem.
  */
 export async function masterSettles(bed: Bed, vrrp: VrrpInstance, node?: string): Promise<void> {
   const settled = () =>
@@ -116,8 +116,8 @@ export async function masterSettles(bed: Bed, vrrp: VrrpInstance, node?: string)
 }
 
 /**
- * Returns the priority that a director should send, if it sends another one: keepalived may run with an older configuration than
- * its file. Configurations, scripts and commands of the user's own may set other priorities than the lab file.
+ * Returns the configured priority if the director advertises a different one, as it does when keepalived is running a
+ * stale configuration. Skips directors with custom configurations, scripts or commands, which may change the priority.
  */
 function unmeant(lab: Lab, vrrp: VrrpInstance, { node, newest: { priority } }: Sender): number | undefined {
   const meant = memberOf(vrrp, node.name).priority;
@@ -125,10 +125,10 @@ function unmeant(lab: Lab, vrrp: VrrpInstance, { node, newest: { priority } }: S
 }
 
 /**
- * Checks which director is master, from the adverts on the wire. A director that is about to take over sends nothing
- * until its own election, so the result is known only after the slowest member has had time for it. The check covers
- * that whole time: of two masters that reject each other's adverts, one may be silent for seconds, because keepalived
- * restarts its timer with every advert that it receives.
+ * Checks which director is master, based on captured adverts.
+ * A director is silent until it takes over, so the check observes a full election period of the slowest member. Even
+ * with two masters that reject each other's adverts, one can be silent for seconds, because keepalived restarts its
+ * timer on every advert it receives.
  */
 export function masterCheck(vrrp: VrrpInstance): CheckSpec {
   return {
@@ -158,24 +158,23 @@ export function masterCheck(vrrp: VrrpInstance): CheckSpec {
   };
 }
 
-/** Returns the directors of an instance. */
 export function namesIn({ members }: VrrpInstance): readonly string[] {
   return members.map((m) => m.node);
 }
 
-/** Returns what keepalived and the firewalls of directors say of why another one is master, or none. */
+/** Searches the directors' keepalived logs and firewall counters for the cause of a wrong or missing master. */
 export async function whyNotMaster(bed: Bed, nodes: readonly string[]): Promise<string | undefined> {
   const said = nodes.map(async (node) => {
     const log = await bed.logOf(node, { timestamps: false });
     const words = [failingScripts(log), faultyInstances(log), refusedAdvert(log) ?? []].flat();
-    // A firewall that does not know VRRP makes every director master.
+    // A firewall that blocks VRRP makes every director a master.
     return [...words.map((w) => `${node}: ${w}`), ...(await droppedBy(bed, nodeOf(bed.lab, node)))];
   });
   const all = (await Promise.all(said)).flat();
   return all.length === 0 ? undefined : all.join(', ');
 }
 
-/** Checks that all directors use the same virtual router ID; this too is known only after the slowest election. */
+/** Checks that all directors use the configured virtual router ID, over a full election period. */
 export function idCheck(lab: Lab, vrrp: VrrpInstance): CheckSpec {
   const ids = new Set(lab.vrrp.filter((v) => v.segment === vrrp.segment).map((v) => v.id));
   return {
@@ -202,16 +201,16 @@ export function idCheck(lab: Lab, vrrp: VrrpInstance): CheckSpec {
   };
 }
 
-/** Describes how adverts of an instance are sent: backups wait, and take them, by these words. */
+/** Describes the advert settings that master and backups must agree on. */
 function manner(version: number, interval: number, to: string): string {
   return `version ${version}, every ${formatMs(interval)}, to ${to}`;
 }
 
-/** Checks that the master sends its adverts as the lab file says: a configuration of the user's own may say otherwise. */
+/** Checks that the master's adverts match the lab file. A custom configuration may differ from it. */
 export function advertsCheck(vrrp: VrrpInstance): CheckSpec {
   const family = familyOf(vrrp.addresses[0]?.address ?? '');
   const group = family === 6 ? 'ff02::12' : (vrrp.group ?? '224.0.0.18');
-  // Unicast may go to the link-local address of a member, which the lab file does not name.
+  // Unicast adverts may go to a member's link-local address, which is not in the lab file.
   const to = ({ dst }: VrrpPacket) => (notAHost(found(parseAddress(dst), dst)) ? dst : 'each other');
   const right = manner(vrrp.version, vrrp.advert, vrrp.unicast ? 'each other' : group);
   return {
@@ -239,9 +238,7 @@ export function advertsCheck(vrrp: VrrpInstance): CheckSpec {
   };
 }
 
-/**
- * Checks that exactly these directors send adverts of an instance now: one master, or two that do not hear each other.
- */
+/** Observes whether exactly these directors are sending adverts: one master, or two in a split brain. */
 export function mastersCheck(vrrp: VrrpInstance, nodes: readonly string[]): CheckSpec['look'] {
   return async (bed) => {
     const heard = mastersOf(bed, vrrp);
@@ -260,7 +257,7 @@ export interface Reign {
   readonly to: number;
 }
 
-/** Returns when each director was master, from the adverts since a time: periods in the order of their start. */
+/** Returns the intervals in which each director was master, sorted by start time. */
 export function reigns(lab: Lab, vrrp: VrrpInstance, packets: readonly Packet[]): readonly Reign[] {
   const all: Reign[] = [];
   for (const { node: name } of vrrp.members) {
@@ -269,7 +266,7 @@ export function reigns(lab: Lab, vrrp: VrrpInstance, packets: readonly Packet[])
     for (const p of packets) {
       if (p.kind !== 'vrrp' || p.id !== vrrp.id || p.segment !== vrrp.segment || !sends(vrrp, node, p)) continue;
       if (p.priority === 0) continue;
-      // Two adverts further apart than this belong to different periods.
+      // A gap of more than 2.5 advert intervals starts a new master interval.
       if (open && p.at - open.to <= vrrp.advert * 2500) open = { ...open, to: p.at };
       else {
         if (open) all.push(open);

@@ -14,16 +14,19 @@ import { joining } from './routes.ts';
 import { keepalivedStarts } from './starting.ts';
 import { askCommand, url } from './traffic.ts';
 
-/** With more services than this the first one is asked before the others: hundreds that wait for an election hold it up. */
+/**
+ * With more services than this, wait for one service first. Hundreds of polling loops would slow down the VRRP
+ * election.
+ */
 const AT_ONCE = 8;
 
-/** Longest time that a service may take to answer after a director holds its VIP, in milliseconds. */
+/** Time allowed for a service to respond once a director has its VIP. */
 const ANSWER_MS = 2000;
 
 /**
- * Waits until every service of a lab that has just started answers its client, and reports each answer: a VIP is held
- * only after its directors have started, and after its election. A service that does not answer is reported, not thrown:
- * the lab runs, and the user can examine it.
+ * Waits for every service of a newly started lab to respond, and reports each response. A VIP is only up after its
+ * directors have started and elected a master. A timeout is reported rather than thrown, so the lab stays up for
+ * debugging.
  */
 export async function firstAnswers(
   engine: Engine,
@@ -52,7 +55,7 @@ export async function firstAnswers(
     };
     const command = ['nodectl', 'exec', '--tether', '--', ...each];
     await engine.exec(found(running.nodes.get(client), client).id, command, { signal, onLine });
-    for (const service of open) tell(service, 1, ''); // the client has ended
+    for (const service of open) tell(service, 1, ''); // the client exited
   };
   const askAll = async (asked: readonly Service[]) => {
     for (const service of asked)
@@ -66,7 +69,7 @@ export async function firstAnswers(
   await askAll(services.slice(first));
 }
 
-/** Returns for how many seconds a service may not answer after its directors have started. */
+/** Returns how long a service may take to respond after its directors have started. */
 function waitOf(lab: Lab, service: Service): number {
   const vrrp = moverOf(lab, service.vip);
   const election = vrrp ? Math.max(...vrrp.members.map((m) => masterDownInterval(vrrp, m.priority))) : 0;
@@ -75,7 +78,7 @@ function waitOf(lab: Lab, service: Service): number {
   return Math.ceil((election + announced + SCHEDULING_MARGIN_MS + (appOf(service).startMs ?? ANSWER_MS)) / 1000);
 }
 
-/** Returns the command that asks a service until it answers. `timeout` also limits it if this process ends. */
+/** Builds a command that polls a service until it responds. `timeout` stops it even if this process exits. */
 function untilAnswered(lab: Lab, service: Service): readonly string[] {
   const loop =
     appOf(service).show?.(service) ??

@@ -6,14 +6,14 @@ import { CannotObserve } from '../plan/hand.ts';
 import type { Bed } from './bed.ts';
 
 /**
- * How a real server is set aside: removed from the table, where no persistence template leads to it either, or drained
- * with weight 0, so that it gets no new connection.
+ * How a real server is taken out of service. `removed` deletes it from the table, which also invalidates its
+ * persistence templates. `drained` sets its weight to 0, so it gets no new connections.
  */
 export type Aside = 'removed' | 'drained';
 
 /**
- * Sets real servers of a service aside on every director that carries it during `work`, and always restores them with
- * their former weights. Throws CannotObserve if one of them is not in a table.
+ * Runs `work` with real servers excluded on every active director, then restores them with their previous weights.
+ * @throws ObservationError if a server is not in the table.
  */
 export async function without<T>(
   bed: Bed,

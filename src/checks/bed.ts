@@ -30,28 +30,30 @@ import type { Observation } from './observation.ts';
 import { senders } from './sender.ts';
 import { Stalls } from './stalls.ts';
 
-/** For how many milliseconds a table is reused after it was read. */
 const TABLE_FRESH_MS = 250;
 
-/** How many times as long as it took to find something right, that holds for the contracts which follow. */
+/** A passing result is cached for this multiple of the time it took to compute. */
 const HOLDS = 10;
 
-/** A table that is being read, or was. */
+/** A pending or completed read of a director's table. */
 interface ReadTable {
   readonly at: number;
   readonly table: Promise<ServiceTable>;
-  /** How many milliseconds it took; undefined while it is being read. */
+  /** Undefined while the read is pending. */
   took?: number;
 }
 
-/** A running lab under observation: its wires, its nodes, and the folder for evidence. */
+/** A running lab under test: its nodes, its packet capture and its evidence folder. */
 export class Bed extends Hand {
   readonly wire: Wire;
   readonly evidence: Evidence;
   readonly stalls: Stalls;
   readonly #tables = new Map<string, ReadTable>();
   readonly #right = new Map<string, { readonly until: number; readonly seen: Observation }>();
-  /** Since when there were only contracts, which leave everything as it is (by performance.now); Infinity during other steps. */
+  /**
+   * When the current sequence of contract steps began (`performance.now()`). Contracts do not change the lab. Infinity
+   * during any other step.
+   */
   #calm = Number.POSITIVE_INFINITY;
 
   constructor(
@@ -68,8 +70,8 @@ export class Bed extends Hand {
   }
 
   /**
-   * Returns the packets on the wires since a time, after the captures have delivered all of them. Throws CannotObserve
-   * if the captures do not keep up.
+   * Flushes the capture and returns the packets since `sinceUs`.
+   * @throws ObservationError if the capture cannot keep up.
    */
   async packetsSince(at: number): Promise<readonly Packet[]> {
     await this.newestPacket();
@@ -77,8 +79,9 @@ export class Bed extends Hand {
   }
 
   /**
-   * Returns the time of the newest packet (microseconds), after the captures have delivered all of them: packets of
-   * anything earlier cannot be taken for later ones. Throws CannotObserve if the captures do not keep up.
+   * Waits until all captured packets have been delivered, so that earlier traffic cannot be mistaken for later traffic.
+   * Returns the timestamp of the latest packet in microseconds.
+   * @throws ObservationError if the capture cannot keep up.
    */
   async newestPacket(): Promise<number> {
     const trouble = await this.wire.catchUp(this.engine, this.running.fabric.id, this.signal);
@@ -86,21 +89,21 @@ export class Bed extends Hand {
     return this.wire.newest;
   }
 
-  /** Returns the control of a director's load balancer. */
+  /** Returns the admin interface of a director's load balancer. */
   control(director: string): Control {
     const node = nodeOf(this.lab, director);
     return driverOf(node).control((command) => this.run(director, command), node);
   }
 
-  /** Tells that a step begins: a contract, or one that may change the lab. */
+  /** Marks the start of a step. Any step other than a contract may change the lab and so invalidates cached results. */
   begins(isContract: boolean): void {
     if (!isContract) this.#right.clear();
     this.#calm = isContract ? Math.min(this.#calm, performance.now()) : Number.POSITIVE_INFINITY;
   }
 
   /**
-   * Looks at what is the same for each service. Contracts in a row share what was right, for a while: in a lab of hundreds of
-   * services each would spend its time on it.
+   * Makes an observation that is the same for every service. Consecutive contracts briefly share a passing result,
+   * which saves time in labs with hundreds of services.
    */
   async shared(what: string, look: () => Promise<Observation>): Promise<Observation> {
     const known = this.#right.get(what);
@@ -113,8 +116,9 @@ export class Bed extends Hand {
   }
 
   /**
-   * Reads the service table of a director; `shared`: one that an earlier contract has read will do. Writes it to the evidence.
-   * Throws CannotObserve if it cannot be read.
+   * Reads a director's service table and saves it as evidence. With `shared`, a table read by an earlier contract may
+   * be reused.
+   * @throws ObservationError if the table cannot be read.
    */
   async table(director: string, { shared = false }: { readonly shared?: boolean } = {}): Promise<ServiceTable> {
     const known = this.#tables.get(director);
@@ -131,12 +135,11 @@ export class Bed extends Hand {
     return read.table;
   }
 
-  /** Returns what a node has written so far, each line with the engine's time before it if `timestamps` is true. */
+  /** Returns a node's log, optionally with the engine's timestamp on each line. */
   async logOf(node: string, { timestamps }: { readonly timestamps: boolean }): Promise<string> {
     return logText(this.engine, this.containerOf(node), { timestamps });
   }
 
-  /** Returns the lines that a node has written since a time (microseconds). */
   async linesSince(node: string, at: number): Promise<readonly string[]> {
     const lines = (await this.logOf(node, { timestamps: true })).split(/\r?\n/).map((line) => line.split(' '));
     return lines.flatMap(([time = '', ...words]) => (1000 * Date.parse(time) >= at ? [words.join(' ')] : []));
@@ -167,17 +170,16 @@ export class Bed extends Hand {
     );
   }
 
-  /** Returns the sender of an instance's adverts; the member that should send while none does. */
+  /** Returns the director that is sending adverts, or the expected master if none is. */
   masterOf(vrrp: VrrpInstance): LabNode {
-    // Before that time is over, nobody else takes over from one that is silent.
+    // A silent master is not replaced until the master down interval expires.
     const silence = Math.min(...vrrp.members.map((m) => masterDownInterval(vrrp, m.priority)));
     const [newest] = senders(this.lab, vrrp, this.wire.since(this.wire.newest - silence * 1000));
     return newest ? newest.node : nodeOf(this.lab, found(vrrp.members[0], 'member').node);
   }
 
   /**
-   * Returns the directors that carry a service now: the active director, or all directors that announce its VIP by
-   * OSPF.
+   * Returns the directors that currently serve a service: the active director, or all that announce a route to its VIP.
    */
   carriers(service: Service): readonly LabNode[] {
     const domain = domainOf(this.lab, service.name);

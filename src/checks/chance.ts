@@ -1,12 +1,12 @@
 /**
- * The probability with which a check may fail by chance in a healthy lab. Where chance plays a part (hashing,
- * equal-cost paths), checks open enough connections to stay below it: one failure in a million runs, or fewer.
+ * The accepted probability that a check fails in a healthy lab. Checks that depend on randomness (hashing, ECMP) open
+ * enough connections to stay below it.
  */
 export const CHANCE = 1e-6;
 
 /**
- * Returns how many connections are enough to reach every target with these weights, except with probability `chance`:
- * each target is missed with (1 − share)^n, and any of them with at most the sum.
+ * Returns how many connections are needed so that the risk of missing any weighted target is at most `probability`.
+ * Each target is missed with probability (1 − share)^n; the sum is an upper bound for missing any.
  */
 export function enoughFor(weights: readonly number[], chance = CHANCE): number {
   const all = weights.reduce((sum, w) => sum + w, 0);
@@ -16,10 +16,7 @@ export function enoughFor(weights: readonly number[], chance = CHANCE): number {
   return n;
 }
 
-/**
- * Returns the probability that more than `most` of `n` events occur, each with probability `chance`: the upper tail of
- * the binomial distribution.
- */
+/** Returns P(X > max) for X ~ Binomial(n, probability). */
 export function tail(n: number, chance: number, most: number): number {
   let term = (1 - chance) ** n;
   let upTo = 0;
@@ -30,10 +27,7 @@ export function tail(n: number, chance: number, most: number): number {
   return Math.max(0, 1 - upTo);
 }
 
-/**
- * Returns how many of `n` events may occur, each with probability `share`, before the number is no longer explained by
- * chance.
- */
+/** Returns the smallest k for which P(X > k) <= `probability`, where X ~ Binomial(n, share). */
 export function mostOf(n: number, share: number, chance = CHANCE): number {
   let most = 0;
   while (most < n && tail(n, share, most) > chance) most++;

@@ -6,36 +6,31 @@ import type { Bed } from './bed.ts';
 import type { Observation } from './observation.ts';
 import type { Excusable } from './stalls.ts';
 
-/** Returns the subject and the promise of a check. */
 export function promisedBy({ id, subject, promise }: CheckSpec): Promised {
   return { id, subject, expected: promise };
 }
 
-/**
- * A check: what is promised about which subject, and how to look. It looks at once, then repeatedly until the deadline,
- * and once at the deadline.
- */
+/** Defines a check. `observe` is called immediately, then at each interval, and a last time at the deadline. */
 export interface CheckSpec {
   readonly id: string;
   readonly subject: string;
   readonly promise: string;
-  /** Milliseconds until the promise must hold. */
+  /** Time allowed for the expectation to be met. */
   readonly within: number;
-  /** Milliseconds between looks. */
   readonly every: number;
   /**
-   * Each look shows the present state: a failure that lasts for `within` once more is not explained by a stall that was
-   * shorter than that.
+   * Set if each observation shows the current state. A stall shorter than `timeoutMs` then cannot explain a failure
+   * that persists for another `timeoutMs`.
    */
   readonly lasting?: boolean;
-  /** The stalls that may explain a failure, if shorter or earlier ones cannot. */
+  /** Restricts which stalls can explain a failure, by length and start time. */
   readonly excusable?: Excusable;
   look(bed: Bed): Promise<Observation>;
-  /** Returns what a program says of the cause of a failure, in words, if it says something. */
+  /** Looks for the cause of a failure, for example in logs. */
   why?(bed: Bed): Promise<string | undefined>;
 }
 
-/** Runs a check to its verdict. Throws only when aborted, or on an internal error. */
+/** Polls a check until it has a verdict. Throws only on abort or an internal error. */
 export async function runCheck(spec: CheckSpec, bed: Bed, step: string): Promise<CheckResult> {
   const began = performance.now();
   const result = (verdict: CheckResult['verdict'], o: Omit<Observation, 'ok'>): CheckResult => ({
@@ -57,7 +52,8 @@ export async function runCheck(spec: CheckSpec, bed: Bed, step: string): Promise
     let last: Observation | undefined;
     let trouble = new CannotObserve('');
     try {
-      // A busy machine may run the timer before it reads packets that came in time: the deciding look waits for them.
+      // On a busy machine the timer can fire before packets that arrived in time are read, so flush before the last
+      // poll.
       if (spec.within > 0 && looked >= spec.within) await bed.newestPacket();
       last = await spec.look(bed);
       if (last.ok) return result('passed', last);
@@ -65,7 +61,7 @@ export async function runCheck(spec: CheckSpec, bed: Bed, step: string): Promise
       if (!(error instanceof CannotObserve)) throw error;
       trouble = error;
     }
-    // A look takes time: only a look that began at or after the deadline shows that the promise does not hold then.
+    // Observing takes time, so only a poll that started at or after the deadline proves a failure.
     if (last?.stall !== undefined) return result('inconclusive', { ...last, seen: `${last.seen}; ${last.stall}` });
     if (last && (looked >= spec.within || last.final)) {
       const why = await spec.why?.(bed);

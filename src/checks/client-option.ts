@@ -10,7 +10,7 @@ import { framesOf } from './frames.ts';
 import { judged, pcap } from './path.ts';
 import { arrivals, REQUESTS, type Segment, type Traffic } from './traffic.ts';
 
-/** What a kind of option is called, where it stands, and what carries it. */
+/** Message fragments for each option. */
 const WORDS: Readonly<Record<ClientOption, { name: string; whose: string; where: string }>> = {
   toa: { name: 'TOA', whose: 'connection', where: 'on the ACK of its handshake or on its first data' },
   uoa: { name: 'UOA', whose: 'exchange of datagrams', where: 'on its first datagram' },
@@ -22,23 +22,23 @@ export function clientOptionOf(lab: Lab, service: Service): ClientOption | undef
   return others.length === 0 ? first : undefined;
 }
 
-/** A connection, or an exchange of datagrams, that arrived at a real server. */
+/** A TCP connection or UDP flow that reached a real server. */
 interface Arrived {
   readonly from: string;
   readonly to: string;
   readonly node: string;
-  /** The clients that its options name. */
+  /** The client endpoints found in its options. */
   readonly named: readonly string[];
-  /** The packet that carries the option, or must. */
+  /** The packet that carries the option, or should have. */
   readonly packet: Segment;
 }
 
-/** Returns what tells a connection from others on the wire: both ends, and a TCP connection's first number. */
+/** Identifies a connection by its endpoints and, for TCP, its initial sequence number. */
 function keyOf(p: Segment): string {
   return `${endpoint(p.src, p.srcPort)} ${endpoint(p.dst, p.dstPort)} ${p.kind === 'tcp' ? p.seq : ''}`;
 }
 
-/** Returns everything that arrived at real servers for a service, with what its option says where it must stand. */
+/** Returns the connections that reached the real servers, with the client option each one carried. */
 function arrived(lab: Lab, service: Service, t: Traffic): readonly Arrived[] {
   const inOrder = [...t.packets].sort((a, b) => a.at - b.at);
   const opening = new Map<string, Segment>();
@@ -61,7 +61,10 @@ function arrived(lab: Lab, service: Service, t: Traffic): readonly Arrived[] {
   });
 }
 
-/** Returns whether a packet is the ACK of a connection's handshake, or its first data: their number follows the SYN's. */
+/**
+ * Returns whether a packet's sequence number directly follows the SYN's: it is the handshake ACK or the first data
+ * segment.
+ */
 function follows(syn: TcpPacket, p: Packet): boolean {
   return (
     p.kind === 'tcp' &&
@@ -74,10 +77,9 @@ function follows(syn: TcpPacket, p: Packet): boolean {
 }
 
 /**
- * Checks that a director which hides its clients tells each of them to the real server: everything that arrives there
- * carries the option, with the client's own address and port. A connection is a certain client's where the real server
- * names it in its answer; otherwise any client's, but no other connection names the same one. Where real servers read the
- * option, they must have read this client, too.
+ * Checks that a director that rewrites the source address passes the client's address and port in TOA or UOA.
+ * If the response identifies the connection, the option must match that client. Otherwise it may match any client that
+ * no other connection claims. Real servers that decode the option must report the same client.
  */
 export function clientOptionCheck(
   lab: Lab,
@@ -128,7 +130,7 @@ export function clientOptionCheck(
   );
 }
 
-/** Returns a list of what is wrong, if anything is: the first of it by name, the rest by number. */
+/** Lists the first few items under a label and counts the rest. Returns nothing for an empty list. */
 function listed<T>(what: string, all: readonly T[], words: (one: T) => string): readonly string[] {
   if (all.length === 0) return [];
   const more = all.length > REQUESTS ? ` and ${all.length - REQUESTS} more` : '';

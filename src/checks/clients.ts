@@ -8,14 +8,13 @@ import { tally } from './path.ts';
 import { answersOf, type Request } from './requests.ts';
 import { askCommand, servers } from './traffic.ts';
 
-/** Milliseconds in which each client is answered. */
 const ANSWERED_MS = 2000;
-/** Maximum number of requests of each client: enough that round-robin schedulers give each real server of a small service one. */
+/** Enough for a round-robin scheduler to reach every real server of a small service. */
 const MOST_REQUESTS = 8;
 
 /**
- * Returns how many requests were answered, and by which real servers, as far as these name themselves. After three failures the
- * rest is not sent.
+ * Describes how many requests succeeded and which real servers handled them, if known. The client gives up after three
+ * failures.
  */
 export function answeredWords(requests: readonly Request[], what: string): string {
   const by = servers(requests);
@@ -24,8 +23,8 @@ export function answeredWords(requests: readonly Request[], what: string): strin
 }
 
 /**
- * Returns the check that a service answers each of its clients: all other traffic of a contract comes from the first one.
- * Clients that reach no VIP at all are among them.
+ * Checks that a service responds to its other clients, including any that cannot reach a VIP. The rest of the contract
+ * only uses the first client.
  */
 export function clientsChecks(lab: Lab, service: Service): readonly CheckSpec[] {
   const [first, ...more] = clientsOf(lab, service);

@@ -6,13 +6,13 @@ import { namedByLab } from '../plan/own-names.ts';
 import type { Bed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
 
-/** Milliseconds in which keepalived tells all of its complaints, after its node is ready. */
+/** Time allowed for keepalived to log its startup warnings once its node is ready. */
 const TOLD_MS = 2000;
 
 /**
- * Checks that keepalived took the user's own configurations as they are written: an unknown word, a script that may not
- * run or an interface that is not there has no other trace than a line of its log, and every check after this one may
- * fail because of it. No check where the lab writes the configurations.
+ * Checks that keepalived loaded custom configurations without warnings. An unknown keyword, a script that is not
+ * allowed to run or a missing interface shows up only in the log, yet can break every later check. Generated
+ * configurations are not checked.
  */
 export function configurationChecks(lab: Lab, subject: string): readonly CheckSpec[] {
   const nodes = directors(lab).filter((d) => d.keepalived !== undefined);
@@ -42,7 +42,7 @@ export function configurationChecks(lab: Lab, subject: string): readonly CheckSp
   ];
 }
 
-/** Returns the complaints of a director's keepalived, each with the director's name. */
+/** Returns keepalived's startup warnings, each prefixed with the director's name. */
 async function wordsOf(bed: Bed, node: LabNode): Promise<{ complaints: readonly string[]; started: boolean }> {
   const log = await bed.logOf(node.name, { timestamps: false });
   const { complaints, started } = startWords(namedByLab(node, log));

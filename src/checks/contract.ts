@@ -19,7 +19,7 @@ import { schedulerChecks, schedulerTrials } from './scheduler.ts';
 import { tableChecks } from './table.ts';
 import type { Traffic } from './traffic.ts';
 
-/** Returns the checks that need no traffic: configurations were taken as they are, tables match the lab. */
+/** Builds the checks that need no traffic, such as those of configurations and tables. */
 export function standingChecks(lab: Lab, service: Service): readonly CheckSpec[] {
   const domain = domainOf(lab, service.name);
   return [
@@ -36,27 +36,24 @@ export function standingChecks(lab: Lab, service: Service): readonly CheckSpec[]
   ];
 }
 
-/**
- * Returns the checks of which node answers for which address. They clear neighbour caches, so no traffic may run beside
- * them.
- */
+/** Builds the ARP and NDP checks. They flush neighbour caches, so they must not run concurrently with traffic. */
 export function neighbourChecks(lab: Lab, service: Service): readonly CheckSpec[] {
   return [...modeHeldChecks(lab, service), ...(canAskForVip(lab, service) ? [vipCheck(lab, service)] : [])];
 }
 
-/** Functions that send stretches of requests to a service. */
+/** Sends batches of requests to a service. */
 export interface Send {
-  /** Sends a stretch that reaches every real server. */
+  /** Sends a batch that reaches every real server. */
   readonly toEvery: () => Promise<Traffic>;
-  /** Sends another plain stretch. */
+  /** Sends another default batch. */
   readonly again: () => Promise<Traffic>;
   /** Sends `count` more requests. */
   readonly more: (count: number) => Promise<Traffic>;
-  /** The time of the newest packet before anything asked the service, in microseconds. */
+  /** Timestamp of the last packet captured before the first request. */
   readonly from: number;
 }
 
-/** Returns the checks of traffic, by mode and scheduler, and of what else is on the wires during it. */
+/** Builds the checks that share one batch of requests and the packets captured during it. */
 export function trafficChecks(lab: Lab, service: Service, send: Send): readonly CheckSpec[] {
   let driven: Promise<Traffic> | undefined;
   const traffic = () => {
@@ -75,7 +72,10 @@ export function trafficChecks(lab: Lab, service: Service, send: Send): readonly 
   ];
 }
 
-/** Returns the checks that need their own traffic: each runs alone, because other requests would be counted too. */
+/**
+ * Builds the checks that send their own traffic. They run one at a time so that they do not count each other's
+ * requests.
+ */
 export function trials(lab: Lab, service: Service): readonly CheckSpec[] {
   return [
     ...entryTrials(lab, service),

@@ -3,17 +3,15 @@ import type { LabNode } from '../model/node.ts';
 import { CannotObserve } from '../plan/hand.ts';
 import type { Bed } from './bed.ts';
 
-/** The programs that print the rules of a firewall, for each family. */
 const SAVERS = ['iptables-save', 'ip6tables-save'];
 
 /**
- * Returns why a node has dropped packets, in words: by reverse path filtering (ip-sysctl, rp_filter), by the rules of a firewall
- * that the user has made, or because it takes the client's address for one of its own, as an address on lo has the prefix of a
- * whole network. The kernel counts from the node's start on.
+ * Describes why a node has dropped packets since it started: reverse path filtering (rp_filter in ip-sysctl), custom
+ * firewall rules, or a network prefix on lo that makes the client's address local.
  */
 export async function droppedBy(bed: Bed, node: LabNode, client?: string): Promise<readonly string[]> {
   const forged = forgedCount(await read(bed, node, ['cat', '/proc/net/netstat']));
-  // A node whose addresses the lab alone has set takes no other for its own.
+  // Only a customized node can have unexpected local addresses.
   const free = !isAsMade(node, bed.lab.scenario);
   const way =
     free && client !== undefined && node.kind !== 'client' ? await read(bed, node, ['ip', 'route', 'get', client]) : '';
@@ -31,7 +29,7 @@ export async function droppedBy(bed: Bed, node: LabNode, client?: string): Promi
   ];
 }
 
-/** Returns the output of a command in a node; nothing if it fails, or if the node is gone. */
+/** Returns a command's output, or an empty string if it fails or the node is not running. */
 async function read(bed: Bed, node: LabNode, command: readonly string[]): Promise<string> {
   try {
     const { code, stdout } = await bed.tryRun(node.name, command);
@@ -51,7 +49,7 @@ function forgedCount(netstat: string): number {
   return Number(values[names.indexOf('IPReversePathFilter')] ?? 0);
 }
 
-/** A rule of a firewall that has dropped packets, or the policy of a chain. */
+/** A firewall rule or chain policy that has dropped packets. */
 interface Dropping {
   readonly packets: number;
   readonly rule: string;

@@ -14,17 +14,16 @@ import { tally } from './path.ts';
 import type { Request } from './requests.ts';
 import { ask, askedWords, servers } from './traffic.ts';
 
-/** Returns whether a director is set up by the lab alone: the user supplies no script or configuration. */
+/** Returns whether a director has no custom script or configuration. */
 function isOurs(node: LabNode): boolean {
   return !node.manual && node.setup === undefined && node.keepalived === undefined;
 }
 
-/** Number of connections that are counted. */
 const COUNTED = 4;
 
 /**
- * Returns the checks of the entry that takes a service's connections, where it need not be the service's own: in a
- * configuration of the user's, or with entries for several ports.
+ * Builds the checks for services whose table entry is not obvious: those with a custom configuration or a multi-port
+ * entry.
  */
 export function entryTrials(lab: Lab, service: Service): readonly CheckSpec[] {
   const balancers = directors(lab);
@@ -40,8 +39,8 @@ function load({ services }: ServiceTable): ReadonlyMap<string, number> {
 }
 
 /**
- * Checks which entry takes a service's connections, by their number in the tables: a mark that no packet has, or an
- * entry that another one goes before, would otherwise be seen only as a service that does not answer.
+ * Uses connection counters to check which table entry matches a service's traffic. Without this, an unset firewall mark
+ * or a shadowed entry would only show up as an unresponsive service.
  */
 function entryCheck(service: Service): CheckSpec {
   const own = entryWords(entryName(service));
@@ -77,14 +76,14 @@ function entryCheck(service: Service): CheckSpec {
 }
 
 /**
- * Returns the entry of these candidates that took most of the connections, of all that the tables have: a client that gets no answer
- * gives up before the last one.
+ * Returns the candidate entry that matched most of the connections. A majority is enough, because a client that gets no
+ * response gives up early.
  */
 export function takerAmong(candidates: ReadonlySet<string>, taken: ReadonlyMap<string, number>): string | undefined {
   return [...taken].find(([entry, n]) => candidates.has(entry) && n > COUNTED / 2)?.[0];
 }
 
-/** Opens connections to a service, or sends datagrams, and does something while the director knows them. */
+/** Opens connections (or sends datagrams) and runs `whileOpen` while the director is tracking them. */
 async function opened(bed: Bed, service: Service, meanwhile: () => Promise<void>): Promise<void> {
   const asking = { count: COUNTED, timeout: 500 };
   if (service.protocol !== 'udp' && appOf(service).held(COUNTED) >= COUNTED)
@@ -95,7 +94,7 @@ async function opened(bed: Bed, service: Service, meanwhile: () => Promise<void>
   }
 }
 
-/** Says what an entry takes beside the service, if the lab does not. */
+/** Notes when an entry matches more traffic than the lab file declares. */
 function note({ vip, port, entry }: Service, taker: string): string {
   if (entry !== undefined) return '';
   if (taker.startsWith('fwm')) return `; it takes whatever has this mark`;
@@ -104,7 +103,7 @@ function note({ vip, port, entry }: Service, taker: string): string {
     : '';
 }
 
-/** Says what to look at if no entry of the service takes its connections. */
+/** Explains why none of a service's entries matched its connections. */
 function why({ lab }: Bed, { entry }: Service, candidates: ReadonlySet<string>): string {
   if (candidates.size === 0) return '; the tables have no entry for it';
   const mark = [...candidates].some((c) => c.startsWith('fwm'));
@@ -139,7 +138,7 @@ function togetherChecks(lab: Lab, service: Service): readonly CheckSpec[] {
   ];
 }
 
-/** Returns each port that an entry holds together, with the service by which it is asked. */
+/** Returns the ports that share a table entry, each with the service used to send requests to it. */
 function targetsOf(lab: Lab, service: Service): readonly { readonly service: Service; readonly port: number }[] {
   const { entry, ...plain } = service;
   if (entry?.kind === 'ports') return entry.asked.map((port) => ({ service: plain, port }));

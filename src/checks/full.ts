@@ -19,16 +19,19 @@ import type { Observation } from './observation.ts';
 import { tally } from './path.ts';
 import { servers } from './traffic.ts';
 
-/** What becomes of clients when a real server takes no more connections: it has its limit, or weight 0. */
+/** Checks what happens when a real server accepts no more connections, because it is at its limit or has weight 0. */
 
-/** How many connections more than its limit a server would get if it had none: a tie may give one to another server. */
+/** How far to overshoot a server's limit. A scheduler tie can send a connection to another server. */
 const MARGIN = 4;
-/** Milliseconds for which closed connections may count, or later checks would wait too long for room. */
+/**
+ * Skip the limit check if closed connections count for longer than this, since later checks would have to wait for
+ * them.
+ */
 const SOON_MS = 10_000;
-/** Milliseconds in which the client has closed all connections that it held. */
+/** Time allowed for the client to close its open connections. */
 const FORGETS_MS = 5000;
 
-/** Schedulers that share connections in the same way for every client, and whether weights count. */
+/** How the schedulers that ignore the client's address distribute connections. */
 const SHARING: Partial<Record<Scheduler, 'equally' | 'by weight'>> = {
   rr: 'equally',
   lc: 'equally',
@@ -46,8 +49,8 @@ function limited(service: Service): readonly Limited[] {
 }
 
 /**
- * Returns how many connections are held: enough for all servers together if each has a limit, else so many that the server with
- * the lowest limit would get more without it.
+ * Returns how many connections to open: more than the total capacity if every server has a limit, otherwise enough to
+ * exceed the first limit reached.
  */
 function overLimit(service: Service): number {
   const own = limited(service);
@@ -58,7 +61,7 @@ function overLimit(service: Service): number {
   return Math.min(...own.map((r) => Math.ceil((r.limit.upper + MARGIN) / turn(r)) * round));
 }
 
-/** Waits until the directors have forgotten all connections of a service: closed ones count towards a limit until then. */
+/** Waits until a service's connection entries have expired. Closed connections count towards a limit until then. */
 async function forgotten(bed: Bed, service: Service): Promise<void> {
   const lingers = lingersIn(bed.lab, service);
   const late = Math.max(...driversOf(bed.lab).map((d) => d.forgetsLate(lingers)));
@@ -72,8 +75,8 @@ async function forgotten(bed: Bed, service: Service): Promise<void> {
 }
 
 /**
- * Returns the check that no real server gets more connections than its limit; none if too many would have to be held, if
- * closed ones count for long, or if several directors count for themselves.
+ * Checks that no real server exceeds its connection limit. Skipped if that needs too many connections, if closed
+ * connections linger too long, or if several directors count independently.
  */
 function limitTrials(lab: Lab, service: Service): readonly CheckSpec[] {
   const own = limited(service);
@@ -105,7 +108,7 @@ function limitTrials(lab: Lab, service: Service): readonly CheckSpec[] {
   ];
 }
 
-/** Asks from many clients while the real server of most of them is drained. */
+/** Sends requests from many clients before and after draining the busiest real server. */
 async function drained(bed: Bed, service: Service, clients: number): Promise<Observation> {
   const first = await askFrom(bed, service, clients, 1);
   const before = bySource(first);
@@ -125,8 +128,8 @@ async function drained(bed: Bed, service: Service, clients: number): Promise<Obs
 }
 
 /**
- * Returns the check that clients of a drained server go to another one under sh. Under mh they do so anyway: its table has no
- * entries of a server with weight 0.
+ * Checks that sh moves the clients of a drained server to another one. mh always does, because its lookup table omits
+ * servers with weight 0.
  */
 function fallbackTrials(lab: Lab, service: Service): readonly CheckSpec[] {
   const { scheduler, fallsBack, hashesPort, persistence } = service;
@@ -144,7 +147,7 @@ function fallbackTrials(lab: Lab, service: Service): readonly CheckSpec[] {
   ];
 }
 
-/** Returns the checks of what becomes of clients whose real server takes no more connections. */
+/** Builds the connection limit and scheduler fallback checks. */
 export function fullTrials(lab: Lab, service: Service): readonly CheckSpec[] {
   if (!appOf(service).namesServer || service.protocol !== 'tcp') return [];
   return [...limitTrials(lab, service), ...fallbackTrials(lab, service)];

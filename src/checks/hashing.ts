@@ -12,9 +12,9 @@ import { ask, REQUESTS, servers } from './traffic.ts';
 import type { Trial } from './trial.ts';
 
 /**
- * The probability that mh moves a client of a server that stays when another is removed (Maglev hashing is not
- * minimal): in simulations of tables with 4093 entries and three to ten servers it was 1 % on average and 6.3 % at
- * worst. With `MH_CLIENTS` clients, few enough move to be distinguished from a hash that starts anew.
+ * The probability that removing one server makes mh remap a client of another server (Maglev disruption is not
+ * minimal). Simulations with 4093 entries and 3 to 10 servers gave 1% on average and 6.3% at worst. `MH_CLIENTS`
+ * clients are enough to distinguish this from a full rehash.
  */
 export const MH_MOVES = 0.07;
 export const MH_CLIENTS = 128;
@@ -31,13 +31,13 @@ function sharesOf(service: Service): readonly number[] {
   return service.scheduler === 'sh' ? leastShares(service) : fairShares(service);
 }
 
-/** Returns after how many connections, or clients, a hash has reached all of a service's real servers (`enoughFor`). */
+/** Returns how many connections or clients a hash scheduler needs to reach every real server. */
 export function hashesTo(service: Service): number {
   const enough = enoughFor(sharesOf(service).filter((s) => s >= 1 / MOST_HASHED));
   return Math.min(MOST_HASHED, Math.max(REQUESTS, enough));
 }
 
-/** Returns the real servers that get at least one of `n` clients, except with a probability below CHANCE. */
+/** Returns the real servers that are practically certain to get at least one of `n` clients. */
 function reached(service: Service, n: number): readonly Real[] {
   const shares = sharesOf(service);
   return service.reals.filter((r, i) => r.weight > 0 && (1 - (shares[i] ?? 0)) ** n <= CHANCE);
@@ -47,10 +47,7 @@ function namesOf(reals: readonly Real[]): string {
   return reals.map(realName).join(', ');
 }
 
-/**
- * A scheduler that also hashes the client's port: every connection differs, so one client's connections spread over all
- * servers.
- */
+/** For schedulers that also hash the source port: one client's connections spread over all servers. */
 export const byConnection: Trial = {
   promise: (s) =>
     `the client's port is hashed too: of ${hashesTo(s)} connections of one client each of ${namesOf(reached(s, hashesTo(s)))} gets some`,
@@ -64,7 +61,7 @@ export const byConnection: Trial = {
   },
 };
 
-/** Returns how many clients are hashed: no more than the client's subnet has room for. */
+/** Returns how many clients to use, limited by the free addresses in the client's subnet. */
 function hashed(lab: Lab, service: Service): number {
   return clientsOf(lab, service, hashesTo(service));
 }
@@ -99,13 +96,13 @@ export const byDestination: Trial = {
   },
 };
 
-/** Returns the real server that is removed to see where its clients go: one with the highest weight, if another stays. */
+/** Picks the real server with the highest weight, unless it is the only one. */
 function removable(service: Service): Real | undefined {
   const all = takers(service);
   return all.length > 1 ? [...all].sort((a, b) => a.weight - b.weight).at(-1) : undefined;
 }
 
-/** Maglev hashing: a client stays with its server, also when another server is removed. */
+/** Maglev hashing: a client keeps its server even when another server is removed. */
 export const maglev: Trial = {
   promise: (s, lab) => {
     const gone = removable(s);

@@ -5,26 +5,26 @@ import { DNS_TYPE_CODES } from '../model/words.ts';
 import { endpoint } from '../net/cidr.ts';
 import type { Packet, TcpPacket } from '../net/packet.ts';
 
-/** What a kind of health check sends to a real server. */
+/** How to recognize a type of health check in a capture. */
 export interface Sent {
-  /** What directors do, in words, with what they send it to: `connect to 10.0.0.2:80`. */
+  /** Describes the action and its targets, such as `connect to 10.0.0.2:80`. */
   readonly words: (reals: readonly Real[]) => string;
-  /** The filter by which Wireshark shows it. */
+  /** Wireshark display filter. */
   readonly filter: string;
-  /** For each thing that is asked, whether a packet asks it of this real server. */
+  /** One matcher for each request that the health check makes. */
   readonly asks: readonly ((p: Packet, real: Real) => boolean)[];
-  /** The checker is content without an answer. */
+  /** The health check passes without a response. */
   readonly silent?: true;
-  /** Returns what such a packet asks for, in words; undefined if that does not matter. */
+  /** Describes the request in a packet. Omitted if the content is irrelevant. */
   readonly said?: (p: Packet) => string;
 }
 
-/** Returns whether a packet asks a real server anything that its health check asks. */
+/** Returns whether a packet is one of the health check's requests to a real server. */
 export function asksAny({ asks }: Sent, p: Packet, real: Real): boolean {
   return asks.some((ask) => ask(p, real));
 }
 
-/** Returns what the checker of a health check sends; undefined if that is not known: a script, or the user's own checks. */
+/** Returns undefined for scripts and custom checks, whose traffic is unknown. */
 export function sentBy(health: HealthCheck): Sent | undefined {
   const { probe } = health;
   const port = (real: Real) => checkedPort(health, real);
@@ -71,7 +71,7 @@ function requestWords({ path, host }: Page): string {
   return host === undefined ? path : `${path} of ${host}`;
 }
 
-/** Returns the path and the Host of the request with which a packet begins; undefined if it begins with none. */
+/** Returns the path and Host header if the payload starts with an HTTP request. */
 function requestIn({ payload }: TcpPacket): { path: string; host: string } | undefined {
   const text = payload.toString('latin1');
   const [, path] = /^[A-Z]+ (\S+) HTTP\/1\.[01]\r\n/.exec(text) ?? [];
@@ -84,7 +84,7 @@ function shownRequest(p: TcpPacket): string {
   return request ? `${request.path} of ${request.host || 'no host'}` : '';
 }
 
-/** Returns whether a request is the one that a health check makes; a port may follow the name of the host (RFC 9110 §7.2). */
+/** Returns whether a packet requests the page. The Host header may include a port (RFC 9110 §7.2). */
 function isRequest(page: Page, p: TcpPacket): boolean {
   const { path, host = '' } = requestIn(p) ?? {};
   const named = page.host === undefined || plainHost(host) === plainHost(page.host);
@@ -99,10 +99,10 @@ function questionWords({ name, type }: HealthProbe & { kind: 'dns' }): string {
   return `${name.toLowerCase().replace(/(?<=.)\.$/, '')} ${type}`;
 }
 
-/** Bytes before the question of a query (RFC 1035 §4.1.1). */
+/** See RFC 1035 §4.1.1. */
 const DNS_HEADER = 12;
 
-/** Returns the name and the type that a query of DNS asks for (RFC 1035 §4.1.2); undefined if a packet is none. */
+/** Returns the name and type of a DNS query (RFC 1035 §4.1.2), or undefined for any other packet. */
 export function questionIn(p: Packet): string | undefined {
   if (p.kind !== 'udp' || p.payload.length < DNS_HEADER || ((p.payload[2] ?? 0) & 0x80) !== 0) return undefined;
   const labels: string[] = [];

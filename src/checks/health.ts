@@ -14,19 +14,16 @@ import type { CheckSpec } from './check.ts';
 import { asksAny, type Sent, sentBy } from './health-packets.ts';
 import { tally } from './path.ts';
 
-/**
- * Returns how many pages a health check requests: in as many intervals, one after the other. The user's own checks may be
- * such ones.
- */
+/** Returns how many pages a health check (including a custom one) requests. Each page takes one interval. */
 function pagesAsked({ probe }: HealthCheck): number {
   if (probe.kind === 'custom') return probe.pages;
   return probe.kind === 'http' || probe.kind === 'ssl' ? probe.pages.length : 0;
 }
 
 /**
- * Returns how long a started program may stay out of the table. HTTP_GET and SSL_GET ask the page that failed once more, after
- * `pause` if that is longer than an interval, and then all pages, each in an interval of its own (epilog in
- * check/check_http.c of keepalived).
+ * Returns how long a restarted server can stay out of the table. HTTP_GET and SSL_GET retry the failed page (after the
+ * retry delay, if that exceeds the interval) and then request all pages, one per interval. See epilog in keepalived's
+ * check/check_http.c.
  */
 export function returning(health: HealthCheck): Budget {
   const { every, pause } = health;
@@ -39,38 +36,35 @@ export function returning(health: HealthCheck): Budget {
   };
 }
 
-/** Returns the longest time that a started program can stay out of the table, in milliseconds. */
+/** Returns how long a restarted server can stay out of the table. */
 export function returnBudget(health: HealthCheck): number {
   return returning(health).ms;
 }
 
 /**
- * Returns the longest time that servers stay out of the table of a director that could not reach them for a while, in
- * milliseconds: the rest of the check in progress when the wire returns, then that of a started program.
+ * Returns how long servers can stay out of the table after connectivity is restored: the rest of the health check in
+ * progress, plus the normal recovery time.
  */
 export function reunionBudget(health: HealthCheck): number {
   return health.timeout + health.pause + returnBudget(health);
 }
 
 /**
- * Returns how much longer than an interval the first check of a director that has just started may wait, in milliseconds
- * (register_checkers_thread in check/check_api.c of keepalived).
+ * Returns how far beyond one interval a director can delay its first health check (register_checkers_thread in
+ * keepalived's check/check_api.c).
  */
 export function warmingUp({ every, warmup = every }: Pick<HealthCheck, 'every' | 'warmup'>): number {
   return Math.max(0, warmup - every);
 }
 
-/**
- * Returns the longest time until a table shows what a check found, in milliseconds: of one that began just before, or the
- * first one after a start.
- */
+/** Returns how long a table can take to reflect the servers' health, including after a director starts. */
 export function settleBudget(health: HealthCheck): number {
   return warmingUp(health) + Math.max(removalBudget(health), reunionBudget(health));
 }
 
 /**
- * Returns the directors whose tables show a service's real servers as they are now: all of them, unless a director checks
- * them, or has the service at all, only while it has the VIP.
+ * Returns the directors whose tables track the health of a service's real servers: all of them, or only the master if
+ * backups suspend the service or its health checks.
  */
 export function checkersOf(bed: Bed, service: Service): readonly LabNode[] {
   const vrrp = service.suspends && moverOf(bed.lab, service.vip);
@@ -80,15 +74,15 @@ export function checkersOf(bed: Bed, service: Service): readonly LabNode[] {
 }
 
 /**
- * Checks that every director asks every real server what its health check says, from its own address, and gets an answer: a
- * server that never gives one leaves the table only after all retries. Where checks are suspended, the master alone asks. The
- * traffic of a check script is not judged.
+ * Checks that each director sends the configured health check to each real server from its own address, and gets a
+ * response. The table alone would not show this, since a silent server is removed only after all retries. If backups
+ * suspend their checks, only the master may send them. Check scripts are not evaluated.
  */
 export function healthTrafficChecks(lab: Lab, service: Service): readonly CheckSpec[] {
   const { health } = service;
   const sent = health && sentBy(health);
   if (!health || !sent) return [];
-  // A director's check of itself is on no wire.
+  // A director's health check of itself never appears in the capture.
   const pairs = directors(lab).flatMap((director) =>
     service.reals.filter((real) => real.node !== director.name).map((real) => ({ director, real })),
   );
@@ -112,7 +106,7 @@ export function healthTrafficChecks(lab: Lab, service: Service): readonly CheckS
         const lately = bed.wire.newest - health.every * 1000;
         const each = pairs.map(({ director, real }) => {
           const addresses = linkOut(director, real.address).addresses.map((a) => a.address);
-          // What a tunnel carries leaves by the card below it.
+          // Tunnelled packets leave through the underlying interface.
           const macs = macsOf(director);
           const asked = seen.filter(
             (p) =>
@@ -141,7 +135,7 @@ export function healthTrafficChecks(lab: Lab, service: Service): readonly CheckS
         const asked = askedWords(bed, service, seen, sent, othersChecked(bed.lab, service));
         return {
           ok: missing.length === 0 && checkers.length > 0 && (!moves || watched(bed) >= health.every),
-          // Its checks may go to another service's port, as if for that one; a ping has no port.
+          // If nothing was found, the checks may be going to another service's port. Pings have no port.
           seen: [
             tally(
               asked.length > 0 || health.probe.kind === 'ping'
@@ -157,7 +151,7 @@ export function healthTrafficChecks(lab: Lab, service: Service): readonly CheckS
   ];
 }
 
-/** Returns whether a packet answers another one: it comes back from where that one went, and refuses nothing. */
+/** Returns whether `reply` is a response to `request`. A TCP reset does not count. */
 function isAnswer(reply: Packet, asked: Packet): boolean {
   if (!('dst' in reply) || !('dst' in asked) || reply.at < asked.at) return false;
   if (reply.src !== asked.dst || reply.dst !== asked.src || reply.kind !== asked.kind) return false;
@@ -165,7 +159,7 @@ function isAnswer(reply: Packet, asked: Packet): boolean {
   return reply.srcPort === asked.dstPort && reply.dstPort === asked.srcPort && !(reply.kind === 'tcp' && reply.rst);
 }
 
-/** Returns where the health checks of other services ask. */
+/** Returns the endpoints that the health checks of other services target. */
 function othersChecked({ services }: Lab, service: Service): ReadonlySet<string> {
   return new Set(
     services
@@ -175,8 +169,8 @@ function othersChecked({ services }: Lab, service: Service): ReadonlySet<string>
 }
 
 /**
- * Returns what directors asked real servers from their own addresses, or from a VIP that they hold, in words: also what no
- * health check should ask, but not what they asked at `others`.
+ * Describes the requests that directors sent to real servers from their own addresses or a VIP. Includes unexpected
+ * requests, except those to `ignoredTargets`.
  */
 function askedWords(
   bed: Bed,

@@ -6,14 +6,14 @@ import type { Bed } from './bed.ts';
 import { answersOf, type Request } from './requests.ts';
 import { type Asking, askCommand } from './traffic.ts';
 
-/** Maximum number of connections that are held to fill a server, and of a weighted turn that is observed. */
+/** Caps the connections opened to saturate a server or to observe a weighted scheduling cycle. */
 export const MOST_HELD = 500;
-/** Milliseconds in which all connections must be open. */
 const OPEN_MS = 15_000;
 
 /**
- * Opens connections to a service one after the other, keeps each open until all are, and returns the answer of each;
- * fewer than requested if three of them failed. `meanwhile` runs while they are open. Throws CannotObserve if this does not end.
+ * Opens connections one by one, keeps them open while `whileOpen` runs, and returns their results. Stops early after
+ * three failures.
+ * @throws ObservationError if opening the connections times out.
  */
 export async function hold(
   bed: Bed,

@@ -5,15 +5,14 @@ import { CannotObserve } from '../plan/hand.ts';
 import type { Bed } from './bed.ts';
 
 /**
- * A node is short of processor time if programs waited for a processor in this percentage of the last minute. Where a keepalived
- * is late for a reason of its own, none waits.
+ * CPU pressure at which a node counts as starved. If keepalived is late for an internal reason, there is no pressure.
  */
 const SHORT = 20;
 
 /**
- * Returns in words which director had too little processor time for its keepalived since a time (microseconds): programs wait for
- * a processor there, and keepalived was late by at least `ms`, as it tells itself. A guest whose processor is emulated
- * may run its pulse in time (stalls.ts), and hold up keepalived for seconds beside the scripts that it starts.
+ * Describes the first director that is under CPU pressure and whose keepalived logged a delay of at least `minDelayMs`.
+ * An emulated guest can keep its heartbeat on time (see stalls.ts) while keepalived's scripts delay keepalived by
+ * seconds.
  */
 export async function lateKeepalived(bed: Bed, since: number, ms: number): Promise<string | undefined> {
   for (const { name } of directors(bed.lab)) {
@@ -24,7 +23,7 @@ export async function lateKeepalived(bed: Bed, since: number, ms: number): Promi
   return undefined;
 }
 
-/** Returns in which percentage of the last minute programs of a node waited for a processor (PSI); 0 if its kernel does not tell. */
+/** Returns a node's CPU pressure (PSI) over the last minute, or 0 if its kernel does not report it. */
 async function waiting(bed: Bed, node: string): Promise<number> {
   try {
     const { stdout } = await bed.tryRun(node, ['cat', '/proc/pressure/cpu']);

@@ -7,9 +7,8 @@ import { clientEnd, kept } from './served.ts';
 import { asks, hidden, type Segment, sentByDirector } from './traffic.ts';
 
 /**
- * Checks services of which directors are real servers themselves: a connection is balanced once. What the active director
- * gives to itself stays on it, with no packet in between; what it gives to another director, that one answers, and does
- * not balance again: it would send some of it back, for ever.
+ * Checks that each connection is balanced only once when directors are also real servers. A director that receives a
+ * forwarded connection must serve it. Balancing it again could send it back and create a loop.
  */
 export function localChecks(lab: Lab, service: Service, traffic: GetTraffic): readonly CheckSpec[] {
   const own = directors(lab).filter((d) => service.reals.some((r) => r.node === d.name));
@@ -39,7 +38,7 @@ export function localChecks(lab: Lab, service: Service, traffic: GetTraffic): re
           ways.some((way) => !active.includes(way.split(' ')[0] ?? '') || way !== ways[0]),
         );
         const stay = kept(lab, service, t);
-        // The server itself tells that it answered, although the packet went elsewhere.
+        // The response came from the director even though it forwarded the request.
         const strayed = t.requests.filter(
           (r) => r.status === 200 && active.includes(r.server) && by.has(clientEndOf(r)) && active.length === 1,
         );
@@ -69,7 +68,6 @@ function clientEndOf({ source, port }: { readonly source: string; readonly port:
   return clientEnd({ src: source, srcPort: port });
 }
 
-/** How many hops of a connection are shown. */
 const TOLD = 3;
 
 function wayWords(ways: readonly string[]): string {

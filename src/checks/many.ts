@@ -9,14 +9,10 @@ import type { Bed } from './bed.ts';
 import type { Request } from './requests.ts';
 import { ask, REQUEST_TIMEOUT_MS, servers } from './traffic.ts';
 
-/** Shell programs: add addresses to a device, and remove those that it has. */
 const ADD = 'prefix=$1 device=$2 flag=$3; shift 3; for a; do ip addr add $a/$prefix dev $device $flag; done';
 const REMOVE = 'prefix=$1 device=$2; shift 3; for a; do ip addr del $a/$prefix dev $device 2> /dev/null || true; done';
 
-/**
- * Adds `n` more addresses to the client during `work`, beside the address from which it reaches a service, and always
- * removes them again.
- */
+/** Runs `work` with `count` extra addresses on the client's interface towards the service, then removes them. */
 export async function withAddresses<T>(
   bed: Bed,
   service: Service,
@@ -39,15 +35,12 @@ export async function withAddresses<T>(
   );
 }
 
-/**
- * Returns how many clients can ask a service, at most `wanted`: one for each address that the client's subnet has room for,
- * else the client itself.
- */
+/** Returns how many clients can be simulated, up to `wanted`: one per free address in the subnet, and at least one. */
 export function clientsOf(lab: Lab, service: Service, wanted: number): number {
   return Math.max(1, moreClients(lab, service, wanted) ?? 0);
 }
 
-/** Opens connections from `clients` clients, `times` from each. `order` sets the order of their addresses. */
+/** Sends requests from several client addresses. `order` sets the order in which they are used. */
 export async function askFrom(
   bed: Bed,
   service: Service,
@@ -61,8 +54,8 @@ export async function askFrom(
 }
 
 /**
- * Does the same, and returns which servers answered each address. Throws CannotObserve if not all are answered; Outpaced if
- * a stalled node may be the cause.
+ * Like `sendFromClients`, but returns the servers that responded to each address.
+ * @throws ObservationError if any request fails, marked as a stall if one could be the cause.
  */
 export async function fromMany(...asked: Parameters<typeof askFrom>): Promise<ReadonlyMap<string, readonly string[]>> {
   const [bed, , clients, times] = asked;
@@ -77,13 +70,12 @@ export async function fromMany(...asked: Parameters<typeof askFrom>): Promise<Re
   return bySource(answered);
 }
 
-/** Returns which servers answered each client address. */
+/** Returns the servers that responded to each client address. */
 export function bySource(requests: readonly Request[]): ReadonlyMap<string, readonly string[]> {
   const sources = new Set(requests.map((r) => r.source));
   return new Map([...sources].map((s) => [s, servers(requests.filter((r) => r.source === s))]));
 }
 
-/** Returns the subject of a promise about clients. */
 export function eachOf(clients: number): string {
   return clients === 1 ? 'the client' : `each of ${clients} clients`;
 }

@@ -21,8 +21,8 @@ import { bypassChecks, replyCheck, returnCheck } from './way-back.ts';
 import { wholeCheck } from './whole.ts';
 
 /**
- * Returns the checks of what each mode of a service promises of one stretch of traffic: of all of it, or of the
- * connections to the real servers that have this mode.
+ * Builds the forwarding checks for one batch of traffic. If a service mixes modes, each mode is checked against the
+ * connections to its own real servers.
  */
 export function modeChecks(lab: Lab, service: Service, traffic: () => Promise<Traffic>): readonly CheckSpec[] {
   const parts = byMode(service);
@@ -40,7 +40,7 @@ export function modeChecks(lab: Lab, service: Service, traffic: () => Promise<Tr
   ];
 }
 
-/** Returns the checks that a mode's description of the wire makes of traffic to its real servers. */
+/** Builds the checks that traffic follows a mode's forwarding path. */
 function wireChecks(lab: Lab, service: Service, traffic: () => Promise<Traffic>): readonly CheckSpec[] {
   const wire = wireOf(service);
   const ends: Readonly<Record<Wire['source'], (t: Traffic) => readonly string[]>> = {
@@ -63,7 +63,7 @@ function wireChecks(lab: Lab, service: Service, traffic: () => Promise<Traffic>)
   ];
 }
 
-/** Returns the checks of the way that replies take; `to`: where real servers send them. */
+/** Builds the checks of the return path. `to` returns the addresses that real servers should reply to. */
 function wayBackChecks(
   lab: Lab,
   service: Service,
@@ -80,10 +80,9 @@ function wayBackChecks(
   ];
 }
 
-/** The name of the addresses that real servers see. */
+/** Labels for the source address that real servers see. */
 const CALLED: Readonly<Record<Wire['source'], string>> = { client: 'client', lip: 'LIP', director: 'addresses' };
 
-/** The address to which a real server replies, in words. */
 const BACK: Readonly<Record<Wire['back'], string>> = {
   client: 'to the client',
   lip: 'back to that LIP',
@@ -102,7 +101,7 @@ function arrivalWords({ vip, lips, tunnel }: Service, { source, target, outer }:
   return source === 'lip' ? whose : `${whose}, at their own address, in plain packets from the director`;
 }
 
-/** Returns the checks of which node must answer for which address, in addition to the VIP. */
+/** Builds the ARP and NDP checks for the addresses that a mode needs besides the VIP. */
 export function modeHeldChecks(lab: Lab, service: Service): readonly CheckSpec[] {
   return byMode(service).flatMap((part) => (modes[part.mode].needsLips ? [lipHeldCheck(lab, part)] : []));
 }
@@ -112,13 +111,13 @@ export function modeTrials(lab: Lab, service: Service): readonly CheckSpec[] {
   return byMode(service).flatMap((part) => {
     const { wire, needsLips } = modes[part.mode];
     const large = appOf(part).big !== undefined;
-    // What a director gives to itself is in no tunnel, whatever its size.
+    // Locally served connections bypass the tunnel, so its MTU does not apply.
     const local = part.reals.some((r) => nodeOf(lab, r.node).kind === 'director');
     const trials = [
       ...(needsLips ? [freePorts(part)] : []),
       ...(large && !local && wire.outer !== 'none' ? [mtuCheck(lab, part)] : []),
       ...(large && hasMtus(lab) ? [pathMtuCheck(lab, part)] : []),
-      // Last: by then, every sender knows which size fits.
+      // Runs last, when every sender has learned the path MTU.
       ...(large ? [wholeCheck(lab, part)] : []),
     ];
     const others = service.reals.filter((r) => !part.reals.includes(r) && r.weight > 0);

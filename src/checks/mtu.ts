@@ -13,10 +13,10 @@ import { tally } from './path.ts';
 import { departures, heard, type Segment } from './traffic.ts';
 import { exchangeLarge, isWhole, type Part } from './whole.ts';
 
-/** Bytes of headers by which a full packet may be smaller than its wire allows: options of TCP vary. */
+/** How far below the MTU a full-size packet may be, since TCP options vary in length. */
 const ALMOST = 100;
 
-/** A packet that tells a sender which size fits: "fragmentation needed" (RFC 1191), "packet too big" (RFC 8201). */
+/** ICMP "fragmentation needed" (RFC 1191) or ICMPv6 "packet too big" (RFC 8201). */
 type TooBig = IcmpPacket & { readonly mtu: number };
 
 export function isTooBig(p: Packet): p is TooBig {
@@ -24,9 +24,8 @@ export function isTooBig(p: Packet): p is TooBig {
 }
 
 /**
- * Checks path MTU discovery of a service in a lab whose wires have MTUs of their own: large requests and answers arrive
- * whole, packets fill the narrowest wire and none is larger than its wire, and where a router tells the VIP which size
- * fits, the director passes this on to the real server that sent the packet: nobody else can make it send smaller ones.
+ * Checks path MTU discovery in a lab with custom MTUs. When a router sends "too big" to the VIP, the director must
+ * forward it to the real server that sent the packet, or that server never reduces its packet size.
  */
 export function pathMtuCheck(lab: Lab, service: Service): CheckSpec {
   const big = appOf(service).big ?? 0;
@@ -55,8 +54,8 @@ export function pathMtuCheck(lab: Lab, service: Service): CheckSpec {
 }
 
 /**
- * Judges the largest packet that the client receives: it fills the narrowest of the wires that answers crossed, and of
- * the sizes that routers told. A user's script may make a card smaller without a word: then only the size is reported.
+ * Checks that the largest packet to the client is close to the path MTU. A custom script may lower an MTU without
+ * declaring it, so in such labs the size is only reported.
  */
 function fill(bed: Bed, service: Service, packets: readonly Packet[]): Part {
   const { lab } = bed;
@@ -70,7 +69,7 @@ function fill(bed: Bed, service: Service, packets: readonly Packet[]): Part {
     ...packets.filter((p): p is TooBig => isTooBig(p) && servers.includes(p.dst)).map((p) => p.mtu),
   ];
   const narrowest = Math.min(...sizes);
-  // Once a client is told that a tunnel to the real servers carries less, it asks for segments of that size, too.
+  // After learning the smaller MTU of a tunnel to the real servers, the client also advertises a smaller MSS.
   const wrapped = packets.flatMap((p) =>
     'outer' in p && p.outer ? [segmentMtu(lab, p.segment) - (p.outer.length - p.length)] : [],
   );
@@ -82,7 +81,7 @@ function fill(bed: Bed, service: Service, packets: readonly Packet[]): Part {
   };
 }
 
-/** Returns packets that are larger than their wire, in words. */
+/** Describes the packets that exceed their segment's MTU. */
 function tooLarge(lab: Lab, packets: readonly Packet[]): readonly string[] {
   const wrong = packets.flatMap((p) => {
     const size = 'length' in p ? (p.outer?.length ?? p.length) : 0;
@@ -91,7 +90,7 @@ function tooLarge(lab: Lab, packets: readonly Packet[]): readonly string[] {
   return wrong.length === 0 ? [] : [`too large: ${tally(wrong)}`];
 }
 
-/** Judges whether each size that a director was told for the VIP went on to the real server that sent the packet. */
+/** Checks that each ICMP "too big" for the VIP was forwarded to the real server that sent the packet. */
 function passing(bed: Bed, service: Service, packets: readonly Packet[]): Part {
   const { lab } = bed;
   const balancers = new Set(directors(lab).flatMap((d) => macsOf(d, lab)));
@@ -99,7 +98,7 @@ function passing(bed: Bed, service: Service, packets: readonly Packet[]): Part {
   const tooBig = packets.filter(isTooBig).filter((p) => p.dst === service.vip && balancers.has(p.dstMac));
   const words = tooBig.map((p) => {
     const { about } = p;
-    // In modes that translate, the real server's packet had other addresses: any real server that is told counts.
+    // In NAT modes the original packet had different addresses, so accept any real server.
     const sender =
       about && modes[service.mode].wire.target === 'vip'
         ? sent.find((s) => s.dst === about.dst && s.dstPort === about.dstPort)?.srcMac

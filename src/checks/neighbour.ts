@@ -21,19 +21,16 @@ import { framesOf } from './frames.ts';
 
 const NOBODY: Answers = { macs: [], frames: [] };
 
-/** How often an address is requested by broadcast, so that a second holder is heard too. */
+/** Several broadcasts are sent so that a second owner of the address is detected too. */
 const ASKS = 3;
 
-/** The MAC addresses that answered for an address, and the frames of their answers. */
+/** The MAC addresses that replied for an IP address, and their reply frames. */
 interface Answers {
   readonly macs: readonly string[];
   readonly frames: readonly { readonly segment: string; readonly at: number; readonly mac: string }[];
 }
 
-/**
- * Asks from a node, by ARP or neighbour discovery, which nodes have addresses, and returns who answered for each, as
- * seen on the wire.
- */
+/** Resolves addresses from a node using ARP or NDP, and returns the captured replies for each. */
 export async function askNeighbours(
   bed: Bed,
   from: LabNode,
@@ -62,7 +59,6 @@ export async function askNeighbours(
   return answers;
 }
 
-/** Returns the name of the protocol that resolves an address. */
 function protocolOf(address: string): string {
   return familyOf(address) === 4 ? 'ARP' : 'neighbour discovery';
 }
@@ -71,10 +67,7 @@ function evidenceOf(segments: readonly string[], address: string): readonly stri
   return segments.map((s) => `${s}.pcap (${familyOf(address) === 4 ? 'arp' : 'icmpv6.type == 136'})`);
 }
 
-/**
- * Checks that every director answers for its own LIPs when a real server that needs them asks: otherwise replies cannot
- * return.
- */
+/** Checks that real servers can resolve each LIP to its director. Otherwise their replies cannot be delivered. */
 export function lipHeldCheck(lab: Lab, service: Service): CheckSpec {
   const reals = service.reals.map((r) => nodeOf(lab, r.node));
   const expected = directors(lab).flatMap((d) =>
@@ -123,8 +116,8 @@ function asker(lab: Lab, service: Service): LabNode | undefined {
 }
 
 /**
- * Returns the MAC addresses under which the active director may answer for a VIP: its card's own, or the virtual one of
- * the instance. Which one, the lab file says, if the configuration is not the user's own.
+ * Returns the MAC addresses that the VIP may resolve to: the interface's or the VRRP virtual MAC. The lab file
+ * determines which, but a custom configuration may use either.
  */
 function vipMacs(bed: Bed, service: Service, director: LabNode): readonly string[] {
   const card = bed.vipLink(director, service).mac;
@@ -132,12 +125,12 @@ function vipMacs(bed: Bed, service: Service, director: LabNode): readonly string
   const member = vrrp?.members.find((m) => m.node === director.name);
   if (!vrrp || !member) return [card];
   const virtual = virtualMacs(vrrp)[familyOf(service.vip) === 4 ? 0 : 1] ?? card;
-  // An address of another segment than the instance's own is on that card, not on the device with the virtual MAC address.
+  // A VIP outside the instance's segment is on that segment's interface, not on the virtual MAC device.
   if (vrrp.vmac !== undefined && holdingDevice(director, member, service.vip) === member.device) return [virtual];
   return director.keepalived || director.setup || director.manual ? [card, virtual] : [card];
 }
 
-/** Checks that only the active director answers for the VIP. */
+/** Checks that only the active director replies to ARP or NDP for the VIP. */
 export function vipCheck(lab: Lab, service: Service): CheckSpec {
   const from = asker(lab, service);
   return {
@@ -165,7 +158,7 @@ export function vipCheck(lab: Lab, service: Service): CheckSpec {
   };
 }
 
-/** Returns whether any node can ask for the VIP: in a routed lab, no node shares its segment. */
+/** Returns whether any node can send ARP or NDP requests for the VIP. In a routed lab, none is on its segment. */
 export function canAskForVip(lab: Lab, service: Service): boolean {
   return asker(lab, service) !== undefined;
 }

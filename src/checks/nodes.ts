@@ -13,7 +13,7 @@ import { script } from '../shell.ts';
 import type { Bed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
 
-/** Milliseconds for which an address or process may be in transit from one director to another. */
+/** Time allowed for an address or process to move between directors. */
 const SETTLES_MS = 2000;
 
 /** Separates the parts of a node's output. */
@@ -37,10 +37,9 @@ export function stepsBefore(lab: Lab, subject: string): readonly Step[] {
 }
 
 /**
- * Checks that every node still matches the lab file: its links are up and have their addresses, its routes and sysctls
- * are set, its programs run with unchanged configurations, and it holds no address of another node. Traffic shows much of
- * this only later: the return path of a client that has just been heard, a real server's answer when it resolves a
- * neighbour, a priority or a backup without keepalived at the next failover.
+ * Checks that every node still matches the lab file: links, addresses, routes, sysctls, programs and configuration
+ * files. Traffic alone would reveal much of this only later. For example, a wrong priority or a backup without
+ * keepalived goes unnoticed until the next failover.
  */
 export function nodesCheck(lab: Lab, subject: string): CheckSpec {
   const before = stepsBefore(lab, subject);
@@ -60,7 +59,7 @@ export function nodesCheck(lab: Lab, subject: string): CheckSpec {
   };
 }
 
-/** Returns the differences between a node's kernel and the lab file, in words. */
+/** Describes how a node's state differs from the lab file. */
 async function differences(bed: Bed, node: LabNode): Promise<readonly string[]> {
   const kernelHas = stackOf(bed.lab, node);
   const sysctls = Object.entries(sysctlsOf(bed.lab, node));
@@ -106,15 +105,15 @@ async function differences(bed: Bed, node: LabNode): Promise<readonly string[]> 
   return words.map((w) => `${node.name}: ${w}`);
 }
 
-/** Returns the line that sha256sum(1) prints for a file as it was installed. */
+/** Returns the SHA-256 digest of a file's original content, as sha256sum(1) prints it. */
 function digestOf(file: NodeFile): string {
   const bytes = typeof file === 'string' ? file : Buffer.from(file.base64, 'base64');
   return createHash('sha256').update(bytes).digest('hex');
 }
 
 /**
- * Returns the lab addresses that a node holds although they belong to another node: a real server that holds a VIP does
- * not answer the director.
+ * Describes addresses on a node that belong to another node. For example, a real server that wrongly has a VIP does not
+ * respond to the director.
  */
 function unexpectedOn(lab: Lab, node: LabNode, states: readonly LinkState[]): readonly string[] {
   const own = addressesMeant(lab, node);
@@ -160,7 +159,7 @@ function programWords(line: string): readonly string[] {
 function cardWords(node: LabNode, card: Interface, states: readonly LinkState[]): readonly string[] {
   const state = stateOf(states, card.name);
   if (!state) return [`no ${card.name}`];
-  // A bond gives its own MAC address to the cards under it.
+  // A bond overwrites the MAC addresses of its member interfaces.
   const under = node.devices.some((d) => 'over' in d && d.over.includes(card.name));
   return [
     ...(state.flags.includes('UP') ? [] : [`${card.name} is down`]),

@@ -1,18 +1,15 @@
 import type { FrameRef } from '../events.ts';
 
-/** The result of a look: whether the promise holds, what was seen, and where the evidence is. */
+/** The outcome of one poll of a check. */
 export interface Observation {
   readonly ok: boolean;
   readonly seen: string;
   readonly evidence?: readonly string[];
   readonly figures?: Readonly<Record<string, number>>;
-  /** The frames that decide it: see `framesOf`. */
+  /** The frames that determined the outcome; see `selectEvidenceFrames`. */
   readonly frames?: readonly FrameRef[];
-  /** No later look can change the result: do not wait for the deadline. */
+  /** Set if polling again cannot change the outcome, so there is no need to wait for the timeout. */
   readonly final?: boolean;
-  /**
-   * The node that was stalled during the look, in words, if the stall alone may explain a failure: the check is then
-   * inconclusive.
-   */
+  /** Describes a node stall that could explain the failure. If set, the check is inconclusive. */
   readonly stall?: string | undefined;
 }

@@ -5,12 +5,11 @@ import type { CheckSpec } from './check.ts';
 import { tally } from './path.ts';
 import { ask, REQUESTS, servers } from './traffic.ts';
 
-/** Schedulers that give every server with a weight its turn, whatever the client. */
 const IN_TURN: readonly Service['scheduler'][] = ['rr', 'wrr'];
 
 /**
- * Returns the check of one-packet scheduling: without it, all datagrams of one client port are one connection, and go to
- * one real server. Only schedulers that take turns show it.
+ * Checks one-packet scheduling. Without it, all datagrams from one client port form one connection and go to one real
+ * server. Only round-robin schedulers make the difference visible.
  */
 export function opsTrials(service: Service): readonly CheckSpec[] {
   const { reals, scheduler, ops, persistence } = service;

@@ -14,7 +14,7 @@ import { arrivals, askedWords, REQUESTS, type Segment, type Traffic } from './tr
 
 export type GetTraffic = () => Promise<Traffic>;
 
-/** Returns checks that judge one stretch of traffic: it is complete, and another look would not change the result. */
+/** Defines a check that evaluates a completed batch of traffic once, without polling. */
 export function judged(
   id: string,
   service: Service,
@@ -39,10 +39,9 @@ export function tally(values: readonly string[]): string {
   return [...counts].map(([v, n]) => `${v} ×${n}`).join(', ') || 'nothing';
 }
 
-/** What stands for no address. */
 const UNSPECIFIED: readonly string[] = ['0.0.0.0', '::'];
 
-/** Checks that a real server of the service answers every request. */
+/** Checks that every request gets a response from one of the service's real servers. */
 export function answersCheck(service: Service, traffic: GetTraffic): CheckSpec {
   const names = service.reals.map(realName);
   const { namesServer, oneWay } = appOf(service);
@@ -63,10 +62,10 @@ export function answersCheck(service: Service, traffic: GetTraffic): CheckSpec {
   return { ...check, why: async (bed) => lostWords(bed, service, await traffic()) };
 }
 
-/** Returns why requests have no answer, in words, as far as the nodes tell. */
+/** Inspects the nodes to explain why requests got no response. */
 async function lostWords(bed: Bed, { vip }: Service, t: Traffic): Promise<string | undefined> {
   if (t.requests.every((r) => r.status !== 0)) return undefined;
-  // The kernel gives a source to what it can send.
+  // The kernel only assigns a source address if it has a route.
   const [client] = t.sources.filter((s) => !UNSPECIFIED.includes(s));
   const isLost = t.sources.length > 0 && client === undefined;
   const dropped = await Promise.all(bed.lab.nodes.map((node) => droppedBy(bed, node, client)));
@@ -81,25 +80,25 @@ export function pcap(packets: readonly Segment[], lab: Lab, service: Service): s
   return segments.map((s) => `${s}.pcap (${portFilter(service)})`);
 }
 
-/** Returns the filter of a service's packets by their ports, in Wireshark's words. */
+/** Builds a Wireshark display filter for a service's ports. */
 function portFilter(service: Service): string {
   const ports = askedPorts(service);
   return `${service.protocol}.port ${ports.length === 1 ? `== ${ports[0]}` : `in {${ports.join(', ')}}`}`;
 }
 
-/** What must arrive at a real server. */
+/** What packets must look like when they reach a real server. */
 export interface SourceRule {
   readonly promise: string;
-  /** The addresses that it may come from. */
+  /** The allowed source addresses. */
   readonly sources: (t: Traffic) => readonly string[];
-  /** The name of those addresses. */
+  /** What to call those addresses in messages. */
   readonly called: string;
   /** Whether its destination is the real server or still the VIP. */
   readonly target: Wire['target'];
   readonly outer: Wire['outer'];
 }
 
-/** Checks what real servers see of a balanced connection, on the wire and in their answers. */
+/** Checks the addresses that real servers see, both in the capture and as reported in their responses. */
 export function sourceCheck(lab: Lab, service: Service, traffic: GetTraffic, rule: SourceRule): CheckSpec {
   return judged(`${service.mode}.source`, service, rule.promise, traffic, (bed, t) => {
     const sources = rule.sources(t);
@@ -119,7 +118,7 @@ export function sourceCheck(lab: Lab, service: Service, traffic: GetTraffic, rul
       (p) => !sources.includes(p.src) || !targets(p) || !wrapped(p) || !fromOneOf(t.directors, p),
     );
     const own = kept(lab, service, t);
-    // Nothing translates what a director gives to itself.
+    // Connections that a director serves locally are not translated.
     const strangers = own.filter(({ opening }) => !t.sources.includes(opening.src));
     const untranslated = new Set(own.map(({ opening }) => clientEnd(opening)));
     const words = [
@@ -165,8 +164,8 @@ export function mute(
 }
 
 /**
- * Returns whether a frame came from one of these nodes if any but its receiver is on its segment, or else from the router of that
- * segment.
+ * Returns whether one of these nodes sent a frame. Also true if none of them (other than the receiver) is on the
+ * segment, since the frame then came through a router.
  */
 export function fromOneOf(nodes: readonly LabNode[], p: Segment): boolean {
   const near = nodes.filter((n) => isOn(n, p.segment) && !macsOf(n).includes(p.dstMac));
@@ -174,8 +173,8 @@ export function fromOneOf(nodes: readonly LabNode[], p: Segment): boolean {
 }
 
 /**
- * Returns whether a frame goes to one of these nodes, if any is on its segment: at its own MAC address, or a virtual one
- * of its VRRP instances.
+ * Returns whether a frame is addressed to the physical or VRRP virtual MAC of one of these nodes. Also true if none of
+ * them is on the segment.
  */
 export function toOneOf(lab: Lab, nodes: readonly LabNode[], p: Segment): boolean {
   const near = nodes.filter((n) => isOn(n, p.segment));

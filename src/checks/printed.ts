@@ -1,8 +1,8 @@
 import { counted } from '../counted.ts';
 
 /**
- * What differs between two runs of the same program, by the programs that print it: versions and counters, and the
- * addresses that follow from MAC addresses. Each expression matches a line whose words one space separates.
+ * Strips output that varies between runs, such as versions and counters. The patterns match lines with whitespace
+ * collapsed.
  */
 const VARIES: readonly (readonly [printed: RegExp, kept: string])[] = [
   // ipvsadm -ln: the version and the size of its hash table; open and closed connections of a real server
@@ -15,15 +15,13 @@ const VARIES: readonly (readonly [printed: RegExp, kept: string])[] = [
 ];
 /** An address or a route of the link-local network (RFC 4291 §2.5.6), as ip and dpip print it. */
 const LINK_LOCAL = /^inet6 fe[89ab][0-9a-f]:/;
-/** Separates a line from the one that it belongs to. */
+/** Separates an indented line from its parent line. */
 const BELOW = ' | ';
-/** Number of lines that the words of a difference show. */
 const SHOWN = 3;
 
 /**
- * Reads what a program printed as lines that can be compared. A line that is indented belongs to the last one that is
- * indented less, and starts with it: a real server with its service. Spacing, blank lines, counters and link-local
- * addresses do not count.
+ * Normalizes a program's output for comparison. Each indented line is prefixed with its parent, so a real server stays
+ * tied to its service. Ignores spacing, blank lines, counters and link-local addresses.
  */
 export function printedLines(output: string): readonly string[] {
   const above: { indent: number; line: string; counts: boolean }[] = [];
@@ -42,12 +40,12 @@ export function printedLines(output: string): readonly string[] {
   });
 }
 
-/** Returns whether the second line belongs to the first: it was indented below it. */
+/** Returns whether `other` was nested under `line`. */
 export function isAbove(line: string, other: string): boolean {
   return other.startsWith(`${line}${BELOW}`);
 }
 
-/** Replaces names by those that the lab has for the same things; all at once, so that two names can be exchanged. */
+/** Replaces names with their lab equivalents in a single pass, so two names can be swapped. */
 export function renamed(text: string, names: Readonly<Record<string, string>>): string {
   const longest = Object.keys(names).sort((a, b) => b.length - a.length);
   if (longest.length === 0) return text;
@@ -55,7 +53,7 @@ export function renamed(text: string, names: Readonly<Record<string, string>>): 
   return text.replace(new RegExp(`(?<![\\w.-])(?:${any})(?![\\w.-])`, 'g'), (name) => names[name] ?? name);
 }
 
-/** Returns the lines of the first list that the second does not have, each as often as it is missing. */
+/** Returns the multiset difference `lines` − `others`. */
 export function missingFrom(lines: readonly string[], others: readonly string[]): readonly string[] {
   const left = new Map<string, number>();
   for (const line of others) left.set(line, (left.get(line) ?? 0) + 1);
@@ -66,11 +64,11 @@ export function missingFrom(lines: readonly string[], others: readonly string[])
   });
 }
 
-/** How two outputs differ, in any order of their lines. */
+/** The difference between two outputs, ignoring line order. */
 export interface Difference {
   readonly same: boolean;
   readonly words: string;
-  /** All lines: `-` only expected, `+` only printed. */
+  /** All lines, with `-` for missing and `+` for unexpected ones. */
   readonly diff: string;
 }
 
@@ -90,7 +88,7 @@ export function differenceOf(expected: readonly string[], printed: readonly stri
   };
 }
 
-/** Shows the first lines, without those that belong to another one that differs. */
+/** Lists the first few lines, omitting those whose parent is also listed. */
 function some(lines: readonly string[]): string {
   const all = new Set(lines);
   const own = lines.filter((l) => !all.has(l.slice(0, Math.max(0, l.lastIndexOf(BELOW)))));

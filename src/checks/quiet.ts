@@ -15,18 +15,18 @@ import type { Request } from './requests.ts';
 import { connects, type Segment } from './traffic.ts';
 
 /**
- * How many milliseconds a node may be stalled before a sender retransmits: half of its shortest retransmission timeout,
- * which is 200 ms for TCP (RFC 6298, Linux) and 1 s for SCTP (RFC 9260 §16).
+ * The shortest stall that can cause a retransmission: half the minimum RTO, which is 200 ms for TCP (RFC 6298, Linux)
+ * and 1 s for SCTP (RFC 9260 §16).
  */
 const RETRANSMITS_MS = { tcp: 100, sctp: 500 };
 
 /**
- * Number of stretches, of which one must carry no packet twice. A guest kernel occasionally receives a packet late
- * without being stalled: on an overloaded machine this was seen in one stretch in fifty. Four in a row happen by this
- * cause less than once in a million times; a loss of one packet in twenty or more shows in every stretch, a rarer one may not.
+ * One of this many batches must be free of retransmissions. A guest kernel occasionally receives a packet late without
+ * stalling (1 batch in 50 on an overloaded machine), so four in a row has odds below one in a million. Packet loss of
+ * 5% or more shows in every batch; lower rates may be missed.
  */
 const STRETCHES = 4;
-/** Number of stretches after which it ends if stalls explain what happened in some of them, which then do not count. */
+/** Upper limit including batches that are discarded because a stall explains their retransmissions. */
 const MOST_STRETCHES = 8;
 
 /** Errors and redirects of ICMP (RFC 792) and ICMPv6 (RFC 4443, RFC 4861), by type. */
@@ -35,29 +35,31 @@ const TROUBLE: Readonly<Record<4 | 6, Readonly<Record<number, string>>>> = {
   6: { 1: 'unreachable', 2: 'packet too big', 3: 'time exceeded', 4: 'parameter problem', 137: 'redirect' },
 };
 
-/** A stretch of traffic: the packets captured during it, and how each request ended. */
+/** The captured packets and request results of one batch. */
 interface Captured {
   readonly packets: readonly Packet[];
   readonly requests: readonly Pick<Request, 'status'>[];
 }
 
-/** The traffic that is looked at. */
+/** Supplies the traffic to check. */
 interface Stretches {
   readonly traffic: () => Promise<Captured>;
-  /** Sends another stretch. */
+  /** Sends another batch. */
   readonly again: () => Promise<Captured>;
   /**
-   * Redirects count since this time (microseconds), and not only during the stretch: Linux sends a host one after 20 ms, 40 ms, 80 ms and
-   * so on, and none after nine, so that earlier requests may have had them all (net/ipv4/route.c, ip_rt_send_redirect).
+   * Redirects are counted from this time rather than from the start of the batch. Linux backs off (20 ms, 40 ms, 80 ms,
+   * ...) and stops after nine, so earlier requests may have used them all up (ip_rt_send_redirect in net/ipv4/route.c).
    */
   readonly from?: number;
 }
 
 /**
- * Checks that nothing went wrong on the way, even if every request was answered: no error, no redirect, no reset, and
- * no packet sent twice. Four kinds are expected: resets that end a director's own health check (over SCTP the
- * server sends them, too), resets from a client that has read enough of a banner, the sizes that path MTU discovery tells, and IPv6 redirects, which Linux
- * cannot be told not to send and which hosts in a lab do not follow.
+ * Checks the capture for ICMP errors, redirects, resets and retransmissions, which can occur even if every request
+ * succeeds. These are allowed:
+ * - resets that end a health check (with SCTP, also from the server)
+ * - resets from a client that has read enough of a banner
+ * - path MTU discovery messages
+ * - IPv6 redirects, which Linux always sends and lab hosts ignore
  */
 export function quietChecks(
   lab: Lab,
@@ -100,7 +102,7 @@ export function quietChecks(
         let counted = 0;
         let stalled: string | undefined;
         for (let stretch = 1; ; stretch++) {
-          const from = bed.wire.newest; // not later than the first request: a stall at the start counts
+          const from = bed.wire.newest; // taken before the first request, so that a stall at the start counts
           const { packets, requests } = await (stretch === 1 ? traffic() : again());
           const twice = repeated(packets.filter((p) => !isOwn(lab, p)));
           const words = twice.map(
@@ -112,7 +114,7 @@ export function quietChecks(
           const excused = stall !== undefined && twice.every((t) => isExplained(bed, t, least));
           if (excused) stalled = stall;
           else counted++;
-          // A sender without an answer retransmits: more stretches would then show nothing new.
+          // Requests that get no response are always retransmitted, so more batches would add nothing.
           const last = requests.some((r) => r.status === 0);
           if (!ok && !last && counted < STRETCHES && stretch < MOST_STRETCHES) continue;
           return {
@@ -131,25 +133,24 @@ export function quietChecks(
   ];
 }
 
-/** Returns the redirects that are not in a stretch itself. */
+/** Returns the redirects captured outside the batch. */
 function redirectsIn(all: readonly Packet[], stretch: readonly Packet[]): readonly Packet[] {
   return all.filter((p) => p.kind === 'icmp' && TROUBLE[p.family][p.type] === 'redirect' && !stretch.includes(p));
 }
 
-/** A packet that tells of trouble, in words. */
 interface WrongPacket {
   readonly packet: Packet;
   readonly words: readonly string[];
 }
 
 /**
- * Returns errors, redirects and resets, in words. A reset after both sides have closed is not one of them: a
- * round-robin bond delivers acknowledgements too late.
+ * Finds ICMP errors, redirects and resets. Ignores resets after both sides have closed, because a round-robin bond can
+ * deliver ACKs late.
  */
 function errorsIn(bed: Bed, subject: string, packets: readonly Packet[]): readonly WrongPacket[] {
   const { lab } = bed;
   const ended = new Map<string, Set<string>>();
-  // A round-robin bond spreads one connection over its wires.
+  // A round-robin bond spreads one connection over several links.
   const inOrder = [...packets].sort((a, b) => a.at - b.at);
   return inOrder.flatMap((p) => {
     const wrong = (words: readonly string[]) => (words.length > 0 ? [{ packet: p, words }] : []);
@@ -165,15 +166,14 @@ function errorsIn(bed: Bed, subject: string, packets: readonly Packet[]): readon
 }
 
 /**
- * Returns whether a packet belongs to a connection of a director itself, its health checks: keepalived serves them all,
- * and its scripts, in one process, so that a busy one acknowledges a server's answer after the server sent it again.
+ * Returns whether a packet belongs to a director's own connections, that is, its health checks. keepalived handles all
+ * checks and scripts in one process, so under load it can acknowledge late enough to cause a retransmission.
  */
 function isOwn(lab: Lab, p: Packet): boolean {
   const own = directors(lab).flatMap(addressesOf);
   return (p.kind === 'tcp' || p.kind === 'sctp') && (own.includes(p.src) || own.includes(p.dst));
 }
 
-/** Returns the connections that were opened in this time. */
 function openedIn(packets: readonly Packet[]): ReadonlySet<string> {
   return new Set(packets.flatMap((p) => ('srcPort' in p && connects(p) ? [connectionOf(p)] : [])));
 }
@@ -184,9 +184,9 @@ function connectionOf(p: Segment): string {
 }
 
 /**
- * Returns whether an ICMP error is path MTU discovery at work: it tells the size of a link of its sender in this lab, or
- * one that a script of the user may have set there, about a packet that was larger. A director that passes it on to a
- * real server keeps the sender's address.
+ * Returns whether an ICMP error is legitimate path MTU discovery: the original packet exceeded the reported MTU, and
+ * the sender has a link with that MTU (or a custom script that may have set one). A director keeps the sender's address
+ * when it forwards the message.
  */
 function isPathMtu(lab: Lab, subject: string, p: IcmpPacket): boolean {
   if (!isTooBig(p) || (p.about && p.about.length <= p.mtu)) return false;
@@ -207,7 +207,7 @@ function icmpWords(bed: Bed, p: IcmpPacket): readonly string[] {
 
 function resetWords(bed: Bed, lab: Lab, p: Segment): readonly string[] {
   const own = directors(lab).flatMap(addressesOf);
-  // A server aborts an association whose client has left before it read everything.
+  // An SCTP server aborts the association if the client closes it with data unread.
   const checks = own.includes(p.src) || (p.kind === 'sctp' && own.includes(p.dst));
   const looks = lab.services.some((s) => appOf(s).cutShort && p.dstPort === s.port) && p.srcPort !== p.dstPort;
   return checks || looks ? [] : [`reset from ${bed.nameOfMac(p.srcMac)}: ${packetWords(p)}`];
@@ -217,31 +217,30 @@ function packetWords(p: Segment): string {
   return `${endpoint(p.src, p.srcPort)} to ${endpoint(p.dst, p.dstPort)}`;
 }
 
-/** Returns the place of a packet in its connection; undefined if it has none, or may come again. */
+/** Identifies a packet's position in its connection. Undefined for packets that may legitimately repeat. */
 function placeOf(p: Segment): string | undefined {
   if (p.kind === 'sctp') return p.chunk === 'data' || p.chunk === 'init' ? p.payload.toString('base64') : undefined;
   if (p.kind !== 'tcp' || p.rst || !(p.syn || p.fin || p.payload.length > 0)) return undefined;
   return [p.seq, p.syn, p.fin, p.payload.length].join(' ');
 }
 
-/** A packet that was sent before, and when that was, in microseconds. */
+/** A retransmitted packet and the time of its previous transmission. */
 interface Repeated {
   readonly packet: Segment;
   readonly before: number;
 }
 
 /**
- * Returns whether stalls explain a retransmission: they are long enough, or, for one that did not wait for its timeout
- * (RFC 8985, tail loss probe), half of the time that it waited.
+ * Returns whether stalls explain a retransmission. They must total `minStallMs`, or half the gap for an early
+ * retransmission (tail loss probe, RFC 8985).
  */
 function isExplained(bed: Bed, { packet, before }: Repeated, least: number): boolean {
   return bed.stalls.during(before, packet.at) >= Math.min(1000 * least, (packet.at - before) / 2);
 }
 
 /**
- * Returns packets that a wire carried before with the same sender, receiver and place in their connection (a forwarded
- * packet has another MAC address, or is inside another packet). Only connections that were opened in this time count:
- * leftovers of earlier ones do not belong to this stretch.
+ * Finds packets that appear twice on a segment with the same addresses and sequence position. Forwarded copies differ
+ * in MAC address or encapsulation. Connections opened before the batch are ignored.
  */
 function repeated(packets: readonly Packet[]): readonly Repeated[] {
   const opened = openedIn(packets);

@@ -16,7 +16,7 @@ import { drive, type Stretch, servers, type Traffic, together } from './traffic.
 /** Number of connections to a real server that is alone in the table. */
 const ALONE = 4;
 
-/** Number of connections to each further port of a service that takes every port. */
+/** Number of connections to each additional port of a wildcard-port service. */
 const ELSEWHERE = 6;
 
 function allAnswered(t: Traffic): boolean {
@@ -31,8 +31,8 @@ export function clientDecides(service: Service): boolean {
 }
 
 /**
- * Returns how many clients are enough for each server to get some: a multiple of whole rounds for round-robin
- * schedulers, so that the next server in turn stays the same.
+ * Returns how many clients are needed to reach every server. For round-robin schedulers this is a full cycle, which
+ * leaves the scheduler's position unchanged.
  */
 export function clients(service: Service): number {
   const turns = { rr: takers(service).length, wrr: roundOf(service) };
@@ -40,10 +40,9 @@ export function clients(service: Service): number {
 }
 
 /**
- * Sends traffic to every real server of a service. Schedulers and persistence may keep one client at one server, so if
- * the client's own requests missed some servers, more client addresses send requests too and are removed afterwards. If
- * a server is still not reached, it is briefly made the only one in the table on every director that carries the
- * service.
+ * Sends traffic to every real server of a service. Hashing or persistence can pin a client to one server, so temporary
+ * client addresses are added if any server was missed. A server that is still not reached is briefly made the only one
+ * in the table.
  */
 export async function toEveryServer(bed: Bed, service: Service, name: string): Promise<Traffic> {
   const first = await drive(bed, service, name);
@@ -52,7 +51,7 @@ export async function toEveryServer(bed: Bed, service: Service, name: string): P
     more.push(await drive(bed, service, `${name}-port-${to}`, { to, count: ELSEWHERE }, `on port ${to}`));
   const missing = () => {
     const all = together(first, more);
-    return allAnswered(all) ? unreached(bed.lab, service, all) : []; // else there is a failure to report already
+    return allAnswered(all) ? unreached(bed.lab, service, all) : []; // otherwise there is already a failure to report
   };
   if (missing().length > 0 && clientDecides(service))
     await withAddresses(bed, service, clients(service), async (sources) => {
@@ -84,10 +83,7 @@ async function alone(bed: Bed, service: Service, real: Real, name: string): Prom
   );
 }
 
-/**
- * Checks that every real server with a weight gets connections, and that they are answered; the promise names the
- * servers that get none, and why.
- */
+/** Checks that every real server with a non-zero weight serves connections, and that those with weight 0 get none. */
 export function reachCheck(lab: Lab, service: Service, traffic: () => Promise<Traffic>): CheckSpec {
   const names = takers(service).map(realName);
   const idle = service.reals.filter((r) => r.weight === 0);
@@ -119,7 +115,7 @@ export function reachCheck(lab: Lab, service: Service, traffic: () => Promise<Tr
   };
 }
 
-/** Describes which servers answered; a server that only sends a banner does not identify itself. */
+/** Describes which servers responded. A server that only sends a banner does not identify itself. */
 function stretchWords(service: Service, { requests }: Stretch): string {
   const answered = servers(requests);
   return `${appOf(service).namesServer ? tally(answered) : `${answered.length} answered`} of ${requests.length}`;

@@ -4,26 +4,26 @@ import { readSaid } from '../said.ts';
 
 /** One request of a client, as reported by the client and the real server (images/node/src/request/request.c). */
 export interface Request {
-  /** HTTP status; 200 for the answer to a datagram; 0 if there was no answer. */
+  /** The HTTP status, 200 for a datagram reply, or 0 if there was no response. */
   readonly status: number;
   /** The client's port and address. */
   readonly port: number;
   readonly source: string;
   readonly ms: number;
-  /** Size of the answer in bytes. */
+  /** Response size. */
   readonly bytes: number;
   /** Number of bytes of the request that were never acknowledged. */
   readonly unsent: number;
-  /** Whether packets of the request or its answer were lost on the way; only known of HTTP over TCP. */
+  /** Whether any request or response packets were lost. Only known for HTTP over TCP. */
   readonly lost: boolean;
-  /** The real server that answered, as named in its answer; empty if the answer does not name it. */
+  /** The real server named in the response, or an empty string. */
   readonly server: string;
-  /** The client that the real server saw, and the address at which it was reached. */
+  /** The remote and local endpoints of the connection, as the real server saw them. */
   readonly seenClient: string;
   readonly asked: string;
   /**
-   * The client that TOA or UOA told the real server, if that reads them: `none` if neither was there. Empty if it does
-   * not read them.
+   * The client endpoint that the real server read from TOA or UOA: `none` if the option was absent, empty if the server
+   * does not read it.
    */
   readonly namedClient: string;
 }
@@ -43,7 +43,7 @@ const SAID = z
   .object({ server: z.string(), client: z.string(), asked: z.string(), toa: z.string(), uoa: z.string() })
   .partial();
 
-/** Returns the requests of a client with the names of the real servers that answered. */
+/** Parses a client's output and resolves the names of the real servers that responded. */
 export function answersOf(service: Service, output: string): readonly Request[] {
   return parseRequests(output).map((r) => ({
     ...r,
@@ -51,7 +51,7 @@ export function answersOf(service: Service, output: string): readonly Request[] 
   }));
 }
 
-/** Returns the name of the real server that a node is at a port. */
+/** Returns the name of the real server at a node and port. */
 export function nameAt({ reals }: Service, node: string, port: number): string {
   return reals.find((r) => r.node === node && r.port === port)?.name ?? node;
 }
@@ -62,7 +62,7 @@ export function parseRequests(output: string): Request[] {
     const parsed = readSaid(REQUEST, line);
     if (!parsed) return [];
     const { answer, ...rest } = parsed;
-    // The real server's own fields, if its answer is the lab's JSON: they may hold anything.
+    // The body is untrusted and may not be the built-in server's JSON.
     const { server = '', client = '', asked = '', toa = '', uoa = toa } = readSaid(SAID, answer) ?? {};
     return [{ ...rest, server, seenClient: client, asked, namedClient: uoa }];
   });

@@ -31,14 +31,17 @@ const BFD_PEERS = z.array(
   }),
 );
 
-/** Reads a router program's output as a list of a shape. Throws CannotObserve if it is not one. */
+/**
+ * Parses a JSON list printed by a router.
+ * @throws ObservationError if it does not match the schema.
+ */
 function read<T>(shape: z.ZodType<T[]>, router: string, text: string): T[] {
   const list = text.trim() === '' ? [] : readSaid(shape, text);
   if (!list) throw new CannotObserve(`${router} lists its routes in a form that is not understood`);
   return list;
 }
 
-/** Returns the directors to which a router's kernel sends a VIP, by its routing table (ip-route(8)). */
+/** Returns the directors that are next hops for a VIP in a router's kernel routing table (ip-route(8)). */
 export async function nextHops(bed: Bed, router: string, vip: string): Promise<readonly string[]> {
   const routes = read(
     ROUTES,
@@ -55,19 +58,15 @@ async function bfdSessions(bed: Bed, router: string, { family }: Domain): Promis
   return peers.filter(({ peer }) => familyOf(peer) === family);
 }
 
-/**
- * Returns the time between two packets that a router expects of a director, in milliseconds: what the director wants to send,
- * but not more often than the router wants to receive (RFC 5880 §6.8.4).
- */
+/** Returns the interval at which a router expects BFD packets from a director (RFC 5880 §6.8.4). */
 function heardEvery(session: z.infer<typeof BFD_PEERS>[number]): number {
   return Math.max(session['receive-interval'], session['remote-transmit-interval']);
 }
 
 /**
- * Returns the directors whose BFD sessions for a domain are up on a router; `every`: only those
- * that have agreed on this interval, in milliseconds. A session comes up with one second, and its timers take effect a
- * moment later (RFC 5880 §6.8.3): until then a dead director goes unnoticed for three seconds. Another domain may have a
- * session with the same director, over the other family.
+ * Returns the directors whose BFD session with a router is up, with an interval of at most `maxIntervalMs`. A session
+ * starts at 1 s and applies its timers shortly afterwards (RFC 5880 §6.8.3); until then, detection takes 3 s. Sessions
+ * in the other address family are ignored.
  */
 async function bfdUp(
   bed: Bed,
@@ -83,11 +82,10 @@ async function bfdUp(
 const BGP_START_MS = 1000;
 
 /**
- * Returns the longest time until two neighbours that hear each other know each other's routes, in milliseconds. OSPF:
- * two hellos, and two retransmissions, until they have exchanged their databases (RFC 2328 §10, RxmtInterval); on a shared
- * segment first the dead interval, in which they wait for a designated router (§9.1, WaitTimer). BGP: its
- * start and an attempt to connect, both twice, because the first may meet the neighbour's own (RFC 4271 §6.8): then bgpd closes
- * both connections, and starts anew.
+ * Returns how long two connected neighbours can take to exchange routes.
+ * OSPF: two hellos and two retransmissions (RFC 2328 §10, RxmtInterval), plus the dead interval on a shared segment for
+ * the designated router election (§9.1, WaitTimer).
+ * BGP: two start and connect attempts, because bgpd closes both connections after a collision (RFC 4271 §6.8).
  */
 export function joining(domain: Domain): Budget {
   if (isBgp(domain)) {
@@ -106,9 +104,8 @@ export function joining(domain: Domain): Budget {
 }
 
 /**
- * Returns how long a change may take from one neighbour to the routes of the other. OSPF: announcements and route
- * calculations each happen at most once per interval (FRR: five seconds each). BGP has no interval of its own
- * (`advertisement-interval 0`).
+ * Returns how long a change can take to reach a neighbour's routing table. OSPF throttles both LSAs and SPF runs (5 s
+ * each by default in FRR). BGP runs with `advertisement-interval 0`.
  */
 export function spreading(domain: Domain): Budget {
   return isBgp(domain)
@@ -116,7 +113,7 @@ export function spreading(domain: Domain): Budget {
     : { ms: 2 * domain.throttle, words: `LSA and SPF throttle 2 × ${formatMs(domain.throttle)}` };
 }
 
-/** Returns the name of a domain's protocol, as IDs of checks begin. */
+/** Returns the protocol name that prefixes check IDs. */
 export function protocolOf(domain: Domain): 'ospf' | 'bgp' {
   return isBgp(domain) ? 'bgp' : 'ospf';
 }
@@ -129,18 +126,14 @@ export function silence(domain: Domain): Budget {
 }
 
 /**
- * Returns how long BFD may take to watch a director again to which routes lead already, in milliseconds: a new session sends
- * once a second until both ends have agreed on more (RFC 5880 §6.8.3), and an end that has answered the other's old session
- * first waits until that has timed out.
+ * Returns how long BFD can take to recover after routes are restored. A new session sends once a second until timers
+ * are negotiated (RFC 5880 §6.8.3), and a peer that responded to the old session first waits for it to time out.
  */
 function watchedAgain({ misses }: Bfd): number {
   return (misses + 3) * 1000;
 }
 
-/**
- * Checks that every router of a domain sends each of its VIPs to exactly these directors, and that BFD watches them
- * where it should.
- */
+/** Checks that every router has exactly these directors as next hops for each VIP, with BFD up if configured. */
 export function nextHopsCheck(
   id: string,
   lab: Lab,
@@ -178,7 +171,7 @@ export function nextHopsCheck(
   };
 }
 
-/** Returns those of these nodes whose FRR has the lab file's timers: neither the user's own files nor scripts may set others. */
+/** Returns the nodes whose FRR timers cannot have been changed by custom files or scripts. */
 function timedByLab(lab: Lab, names: readonly string[]): readonly string[] {
   return names.filter((name) => {
     const node = nodeOf(lab, name);
@@ -189,8 +182,8 @@ function timedByLab(lab: Lab, names: readonly string[]): readonly string[] {
 const BGP_NEIGHBOURS = z.record(z.string(), z.object({ minBtwnAdvertisementRunsTimerMsecs: z.number() }));
 
 /**
- * Returns how long the routing daemon of a node may hold back a change, in milliseconds: BGP, until it tells a neighbour; OSPF,
- * until it announces or calculates again. It is read from the running daemon.
+ * Reads how long a node's routing daemon may delay a change: the BGP advertisement interval, or the OSPF LSA and SPF
+ * throttles.
  */
 async function holdsBack(bed: Bed, node: string, domain: Domain): Promise<number> {
   const shown = async (of: string) => await bed.run(node, ['vtysh', '-c', `show ${of}`]);
@@ -209,8 +202,7 @@ async function holdsBack(bed: Bed, node: string, domain: Domain): Promise<number
 }
 
 /**
- * Checks that changes spread as fast as the lab file says: budgets of a failover count on it. None for nodes whose timers the
- * user's own files or scripts may set.
+ * Checks that route update timers match the lab file, since failover budgets depend on them. Skips customized nodes.
  */
 export function paceChecks(lab: Lab, domain: Domain): readonly CheckSpec[] {
   const nodes = timedByLab(lab, [...domain.members, ...domain.routers]);
@@ -234,10 +226,7 @@ export function paceChecks(lab: Lab, domain: Domain): readonly CheckSpec[] {
   ];
 }
 
-/**
- * Checks that the directors of a domain are watched with the timers of the lab file: with slower ones a dead director costs more.
- * None without BFD, or for directors whose timers the user's own files or scripts may set.
- */
+/** Checks that BFD timers match the lab file, since slower ones lengthen an outage. Skips customized directors. */
 export function bfdChecks(lab: Lab, domain: Domain): readonly CheckSpec[] {
   const { bfd, routers } = domain;
   const members = timedByLab(lab, domain.members);
@@ -267,8 +256,8 @@ export function bfdChecks(lab: Lab, domain: Domain): readonly CheckSpec[] {
 }
 
 /**
- * Waits until every router sends each VIP of a domain to all its directors, and watches them by BFD as configured.
- * Returns without an error when this takes too long; `nextHopsCheck` then reports it.
+ * Waits until every router has routes to all directors, with BFD up if configured. Returns silently on timeout; the
+ * next hops check reports the problem.
  */
 export async function routesSettle(bed: Bed, domain: Domain): Promise<void> {
   const within = 2 * (joining(domain).ms + spreading(domain).ms) + SCHEDULING_MARGIN_MS;
@@ -291,9 +280,8 @@ export async function routesSettle(bed: Bed, domain: Domain): Promise<void> {
 }
 
 /**
- * Checks that every director which announces a VIP gets some of its connections. A hash of addresses and ports chooses
- * among equal-cost paths: if the first connections miss a director, enough more are opened that chance alone does not
- * explain a miss (`enoughFor`).
+ * Checks that every director announcing a VIP gets connections. ECMP picks a path by hash, so if the first batch misses
+ * a director, enough extra connections are opened to rule out chance.
  */
 export function spreadCheck(
   lab: Lab,
@@ -317,7 +305,7 @@ export function spreadCheck(
           ...kept(lab, own, t).map(({ node }) => node),
         ]);
       const all = () => domain.members.every((m) => by().includes(nodeOf(lab, m).name));
-      // A stalled director may have left for a moment since the routes were checked.
+      // A stalled director may have briefly lost its route since the routes were checked.
       if (!all()) await routesSettle(bed, domain);
       if (!all()) parts.push(await more(enoughFor(domain.members.map(() => 1))));
       return { ok: all(), seen: tally(by()), evidence: parts.flatMap((t) => t.evidence) };

@@ -15,31 +15,28 @@ import type { Request } from './requests.ts';
 import { arrivals, ask, REQUESTS, servers, type Traffic } from './traffic.ts';
 import type { Trial } from './trial.ts';
 
-/** Number of connections that may break a turn: another client's connection in between takes one. */
+/** Number of connections allowed out of order, since another client's connection can advance the scheduler. */
 const TOLERANCE = 1;
 
 /**
- * Returns how many connections a server may get more or less than its share. Each of several workers of a director schedules
- * by itself, and its turn may be unfinished.
+ * Returns how far a server's connection count may deviate from its share. Each worker of a director schedules
+ * independently and may be mid-cycle.
  */
 function slackOf(lab: Lab): number {
   const workers = Math.max(1, ...lab.nodes.map((n) => n.workers ?? 1));
   return workers > 1 ? workers + TOLERANCE : TOLERANCE;
 }
 
-/** Number of rounds of a weighted turn that are observed. */
+/** Number of weighted scheduling cycles to observe. */
 const ROUNDS = 4;
 
-/**
- * Returns the checks of what each scheduler promises (ipvsadm(8), -s). Checks of schedulers that count connections hold
- * them open, one after the other from an empty table, so that each choice can be predicted exactly.
- */
+/** Checks the rr scheduler (ipvsadm(8), -s) against the shared traffic batch. */
 export function schedulerChecks(lab: Lab, service: Service, traffic: () => Promise<Traffic>): readonly CheckSpec[] {
   const { namesServer, oneWay } = appOf(service);
   if (service.scheduler !== 'rr' || service.persistence || !namesServer) return [];
   const names = takers(service).map(realName).join(', ');
   const slack = slackOf(lab);
-  // Which worker had a connection is not seen on a wire.
+  // The capture does not show which worker handled a connection.
   const counts = oneWay || slack > TOLERANCE;
   return [
     judged(
@@ -52,9 +49,9 @@ export function schedulerChecks(lab: Lab, service: Service, traffic: () => Promi
       (bed, t) => {
         const order = servers(t.stretches[0].requests);
         const all = takers(service).every((r) => order.includes(realName(r)));
-        // Nobody waits between datagrams without an answer, and one may overtake another on its way to the director.
+        // One-way datagrams are sent back to back and can be reordered before they reach the director.
         const off = counts ? unequal : outOfTurn;
-        // Each director takes turns independently.
+        // Each director has its own rotation.
         const worst = Math.max(...byDirector(bed, service, t).map((own) => off(own, takers(service).length)));
         return {
           ok: all && worst <= slack,
@@ -66,30 +63,27 @@ export function schedulerChecks(lab: Lab, service: Service, traffic: () => Promi
   ];
 }
 
-/**
- * Returns the servers that answered, by the director that chose them: with several directors, the one whose card
- * delivered the connection.
- */
+/** Groups the responding servers by the director that forwarded each connection. */
 function byDirector(bed: Bed, service: Service, t: Traffic): readonly (readonly string[])[] {
   const { requests } = t.stretches[0];
   if (t.directors.length === 1) return [servers(requests)];
   const by = new Map(
     arrivals(bed.lab, service, t.packets).map((p) => [endpoint(p.src, p.srcPort), bed.nameOfMac(p.srcMac)]),
   );
-  // A name server does not say which client it saw.
+  // A DNS server does not report the client's address.
   const from = (r: Request) => r.seenClient || endpoint(r.source, r.port);
   return t.directors.map((d) => servers(requests.filter((r) => by.get(from(r)) === d.name)));
 }
 
-/** Returns how many more went to one of n servers than to another. */
+/** Returns the difference in connections between the most and least used of `n` servers. */
 function unequal(order: readonly string[], n: number): number {
   const each = [...new Set(order)].map((server) => count(order, server));
   return Math.max(0, ...each) - (each.length < n ? 0 : Math.min(...each));
 }
 
 /**
- * Returns how often servers do not take turns: a connection goes to one of the servers of the last n-1 connections. Another
- * client's connection in between shifts the turn, which shows in as many connections.
+ * Counts how often a server repeats within `n` consecutive connections. One foreign connection shifts the rotation and
+ * causes n − 1 repeats, which count as a single break.
  */
 export function outOfTurn(order: readonly string[], n: number): number {
   let times = 0;
@@ -102,7 +96,8 @@ export function outOfTurn(order: readonly string[], n: number): number {
 }
 
 /**
- * Returns the checks of schedulers that need their own traffic: they run one after the other, without other traffic.
+ * Builds the scheduler checks that need their own traffic. For schedulers that count connections, they are opened one
+ * by one and held, so that each choice is predictable.
  */
 export function schedulerTrials(lab: Lab, service: Service): readonly CheckSpec[] {
   const trial = service.hashesPort ? byConnection : TRIALS[service.scheduler];
@@ -114,9 +109,9 @@ export function schedulerTrials(lab: Lab, service: Service): readonly CheckSpec[
     service.reals.length < 2
   )
     return [];
-  // Weights such as 10000 and 9999: a round takes longer than anyone waits.
+  // With weights such as 10000 and 9999, a cycle would take too long.
   if (trial === weighted && roundOf(service) > MOST_HELD) return [];
-  // If no server can be filled, this shows nothing.
+  // The check is meaningless unless a server can be overloaded.
   if (trial === replicated && takers(service).every((r) => r.weight + 1 >= overfull(service))) return [];
   return [
     {
@@ -142,8 +137,7 @@ async function held(bed: Bed, service: Service, n: number): Promise<string[]> {
 }
 
 /**
- * Predicts where each of n connections goes if the server with the least cost is chosen each time, the first one of
- * equals.
+ * Predicts the distribution of `n` connections if each goes to the lowest-cost server, with ties going to the first.
  */
 function foretell(service: Service, n: number, cost: (active: number, weight: number) => number): Map<string, number> {
   const active = new Map(service.reals.map((r) => [realName(r), 0]));
@@ -158,10 +152,7 @@ function foretell(service: Service, n: number, cost: (active: number, weight: nu
   return active;
 }
 
-/**
- * A scheduler that counts: held connections are distributed as predicted, except one that a tie may give to another
- * server.
- */
+/** Checks that open connections are distributed as a cost function predicts, allowing for ties. */
 function counting(what: string, cost: (active: number, weight: number) => number): Trial {
   const amount = (service: Service) =>
     ROUNDS * service.reals.reduce((sum, r) => sum + Math.max(1, Math.min(r.weight, 8)), 0);
@@ -180,14 +171,14 @@ function counting(what: string, cost: (active: number, weight: number) => number
   };
 }
 
-/** Returns how many connections are held to show what happens to a full server: twice what the heaviest one takes. */
+/** Returns twice the capacity of the server with the highest weight. */
 function overfull(service: Service): number {
   return 2 * (Math.min(most(service), MOST_HELD) + 1);
 }
 
 /**
- * Returns how many of these connections went to a server that had more than its weight, while another one was idle: less
- * than half full (is_overloaded in the kernel's ip_vs_lblc.c).
+ * Counts connections sent to a server that was over its weight while another was under half of its own (is_overloaded
+ * in the kernel's ip_vs_lblc.c).
  */
 function overloaded({ reals }: Service, seen: readonly string[]): number {
   const active = (at: number, real: Real) => count(seen.slice(0, at), realName(real));
@@ -214,7 +205,9 @@ const locality: Trial = {
   },
 };
 
-/** Locality with replication: the kernel may know several servers of a destination already, and keeps them for a day. */
+/**
+ * Locality with replication: the kernel may already have several servers for a destination, and caches them for a day.
+ */
 const replicated: Trial = {
   promise: (s) => `a server of ${s.vip} that holds more than its weight gets no connection while another one is idle`,
   look: async (bed, service) => {
@@ -225,15 +218,15 @@ const replicated: Trial = {
 };
 
 /**
- * Returns the real servers of the highest weight, none if that is 0. Of equal ones the kernel takes the first of its table,
- * whose order follows when each was added.
+ * Returns the real servers with the highest non-zero weight. The kernel breaks ties by table order, which depends on
+ * when each was added.
  */
 function heaviest(reals: readonly Real[]): readonly string[] {
   const most = Math.max(1, ...reals.map((r) => r.weight));
   return reals.filter((r) => r.weight === most).map(realName);
 }
 
-/** Returns the real servers of which one gets connections first, and those of which one gets the next. */
+/** Returns the candidates for the scheduler's first and second choice. */
 function inTurn({ reals }: Service): readonly [readonly string[], readonly string[]] {
   const first = heaviest(reals);
   return [first, first.length > 1 ? first : heaviest(reals.filter((r) => !first.includes(realName(r))))];

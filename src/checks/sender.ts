@@ -6,7 +6,8 @@ import { linkLocalOf } from '../net/cidr.ts';
 import type { Packet, VrrpPacket } from '../net/packet.ts';
 
 /**
- * Returns whether a packet is an advert of an instance, or its resignation: an IPv4 and an IPv6 instance may have the same id.
+ * Returns whether a packet is an advert for an instance, including priority 0. Compares the family because IPv4 and
+ * IPv6 instances can share an ID.
  */
 export function isAdvertOf(vrrp: VrrpInstance, p: Packet): p is VrrpPacket {
   if (p.kind !== 'vrrp' || p.id !== vrrp.id || p.segment !== vrrp.segment) return false;
@@ -14,8 +15,8 @@ export function isAdvertOf(vrrp: VrrpInstance, p: Packet): p is VrrpPacket {
 }
 
 /**
- * Returns whether a director sent an advert. Behind a virtual MAC address, which every master of the instance has, the
- * source address of the advert tells: it is one of the director's own, in IPv6 the link-local one of its card.
+ * Returns whether a director sent an advert. All masters share the virtual MAC, so in that case the source IP address
+ * (link-local for IPv6) identifies the sender.
  */
 export function sends(vrrp: VrrpInstance, node: LabNode, p: VrrpPacket): boolean {
   if (macsOf(node).includes(p.srcMac)) return true;
@@ -26,8 +27,8 @@ export function sends(vrrp: VrrpInstance, node: LabNode, p: VrrpPacket): boolean
 }
 
 /**
- * Returns whether a frame is from a director, under its own MAC address, or under the virtual one of an instance while it
- * is the instance's master: then the advert before it is the director's, or, if there is none, the first one after it.
+ * Returns whether a director sent a frame. A frame from the virtual MAC is attributed to the sender of the previous
+ * advert, or of the next one if there is none.
  */
 export function isFrom(vrrp: VrrpInstance, node: LabNode, p: Packet, packets: readonly Packet[]): boolean {
   if (macsOf(node).includes(p.srcMac)) return true;
@@ -43,9 +44,7 @@ export interface Sender {
   readonly newest: VrrpPacket;
 }
 
-/**
- * Returns the members that sent adverts (not resignations) of an instance among these packets, the newest sender first.
- */
+/** Returns the members that sent adverts for an instance, most recent first. Ignores priority 0 (resignation). */
 export function senders(lab: Lab, vrrp: VrrpInstance, packets: readonly Packet[]): readonly Sender[] {
   const newest = newestAdverts(vrrp, packets);
   return vrrp.members
@@ -57,7 +56,9 @@ export function senders(lab: Lab, vrrp: VrrpInstance, packets: readonly Packet[]
     .sort((a, b) => b.newest.at - a.newest.at);
 }
 
-/** Returns the newest advert of each sender: masters with a virtual MAC address differ only in its source address. */
+/**
+ * Returns the latest advert from each sender. The key includes the IP address because masters can share a virtual MAC.
+ */
 export function newestAdverts(vrrp: VrrpInstance, packets: readonly Packet[]): readonly VrrpPacket[] {
   const newest = new Map<string, VrrpPacket>();
   for (const p of packets) if (isAdvertOf(vrrp, p) && p.priority > 0) newest.set(`${p.srcMac} ${p.src}`, p);

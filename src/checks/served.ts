@@ -4,7 +4,7 @@ import type { Real, Service } from '../model/service.ts';
 import { endpoint } from '../net/cidr.ts';
 import { arrivals, departures, mark, opens, type Segment, sentByDirector, type Traffic } from './traffic.ts';
 
-/** The packets of a stretch, and the directors that were active in it. */
+/** The packets of a batch and the directors that were active during it. */
 type Seen = Pick<Traffic, 'packets' | 'directors'>;
 
 /** Returns a key for a client's connection to a service, from a packet that the client sent. */
@@ -12,20 +12,19 @@ export function clientEnd(p: Pick<Segment, 'src' | 'srcPort'>): string {
   return endpoint(p.src, p.srcPort);
 }
 
-/** A connection that a director gave to itself, as one of its service's real servers. */
+/** A connection that a director served itself, as one of the real servers. */
 export interface Kept {
-  /** The packet with which the client opened it. */
   readonly opening: Segment;
   readonly node: string;
 }
 
 /**
- * Returns what directors that are real servers of a service kept for themselves: what a client opened with them, and
- * they sent on to no other node. No packet on a wire tells more of it.
+ * Finds the connections that directors served locally. The only sign in the capture is that they arrived and were not
+ * forwarded.
  */
 export function kept(lab: Lab, service: Service, { packets, directors }: Seen): readonly Kept[] {
   const own = directors.filter((d) => service.reals.some((r) => r.node === d.name));
-  // What a director masquerades leaves it from another address and port.
+  // Masquerading changes the source address and port.
   const connection = service.masquerades ? mark : clientEnd;
   return own.flatMap((d) => {
     const [to, from] = [macsOf(d, lab), macsOf(d)];
@@ -45,7 +44,7 @@ export function kept(lab: Lab, service: Service, { packets, directors }: Seen): 
   });
 }
 
-/** Returns the real server that each connection of a service reached, by the client's end of the connection. */
+/** Maps each connection's client endpoint to the real server it reached. */
 export function reachedBy(lab: Lab, service: Service, seen: Seen): ReadonlyMap<string, string> {
   const nodes = service.reals.map((r) => nodeOf(lab, r.node));
   return new Map([
@@ -57,7 +56,7 @@ export function reachedBy(lab: Lab, service: Service, seen: Seen): ReadonlyMap<s
   ]);
 }
 
-/** Returns whether a connection of a service arrived at a real server, or a director kept it as that server. */
+/** Returns whether a real server got any connection, either forwarded or served locally on a director. */
 export function isReached(lab: Lab, service: Service, seen: Seen, real: Real): boolean {
   const macs = macsOf(nodeOf(lab, real.node));
   const here = (p: Segment) => real.name === undefined || p.dstPort === real.port;
@@ -73,8 +72,8 @@ export function unreached(lab: Lab, service: Service, seen: Seen): readonly Real
 }
 
 /**
- * Returns what real servers send to clients for a service. A director that is one of them sends the replies of the
- * connections that it has as a real server, and passes on those of others.
+ * Returns the replies that real servers sent. For a director that is also a real server, excludes replies it only
+ * forwarded.
  */
 export function replies(lab: Lab, service: Service, seen: Seen): readonly Segment[] {
   const all = departures(lab, service, seen.packets);
@@ -88,8 +87,8 @@ export function replies(lab: Lab, service: Service, seen: Seen): readonly Segmen
 }
 
 /**
- * Returns the part of traffic that belongs to connections which reached some of a service's real servers. A service with
- * several modes leaves the client's own address and port in its packets.
+ * Keeps only the connections that reached these real servers. Relies on mixed-mode services preserving the client's
+ * address and port.
  */
 export function trafficTo(lab: Lab, service: Service, t: Traffic, nodes: readonly string[]): Traffic {
   const reached = [...reachedBy(lab, service, t)].filter(([, node]) => nodes.includes(node));

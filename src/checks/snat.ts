@@ -13,18 +13,14 @@ import type { Observation } from './observation.ts';
 import { tally } from './path.ts';
 import { parseRequests, type Request } from './requests.ts';
 
-/** Number of connections, datagrams and pings of one exchange. */
 const EACH = 5;
 
-/** Milliseconds that a ping is given. */
 const PING_MS = 1000;
 
-/** The answers from outside to an inside host, by protocol, with the packets on the wires during the exchange. */
+/** The results of requests from the inside host to the outside host, with the packets captured meanwhile. */
 export interface Exchange {
-  /** The time before it, in microseconds. */
   readonly since: number;
   readonly answers: Readonly<Partial<Record<SnatProtocol, readonly Request[]>>>;
-  /** Number of pings that were answered. */
   readonly pings: number;
   readonly packets: readonly Packet[];
   readonly inside: LabNode;
@@ -55,7 +51,7 @@ export async function exchange(bed: Bed, rule: SnatRule, name: string): Promise<
   for (const protocol of rule.protocols) {
     const command =
       protocol === 'icmp'
-        ? // one by one: of several, ping waits for the last answers only two round trips after the last question
+        ? // Ping one at a time: with a higher count, ping waits only two round trips for the last reply.
           shell(
             `for i in $(seq ${EACH}); do ping -c 1 -W ${PING_MS / 1000} -I $1 $2; done || true`,
             insideAddress,
@@ -98,8 +94,7 @@ function isWithin(address: string, network: string | undefined): boolean {
 type Look = Pick<Observation, 'ok' | 'seen' | 'frames' | 'stall'>;
 
 /**
- * Returns the checks of what an SNAT rule promises, over one exchange: for each protocol, that it is answered, and
- * which address the outside host sees.
+ * Builds the checks for an SNAT rule: each protocol gets responses, and the outside host sees the translated address.
  */
 export function snatChecks(lab: Lab, rule: SnatRule, get: () => Promise<Exchange>): readonly CheckSpec[] {
   const once = (id: string, promise: string, look: (e: Exchange, bed: Bed) => Look | Promise<Look>): CheckSpec => ({
@@ -185,10 +180,9 @@ export function snatChecks(lab: Lab, rule: SnatRule, get: () => Promise<Exchange
 
 type Question = TcpPacket | UdpPacket | IcmpPacket;
 
-/** Types of echo requests in ICMP and ICMPv6. */
 const ECHO = { 4: 8, 6: 128 } as const;
 
-/** Returns whether a packet is a request to the outside: not what routers send on their own. */
+/** Returns whether a packet is one of the test requests, as opposed to a router's own traffic. */
 function isQuestion(p: Packet, rule: SnatRule): p is Question {
   if (p.kind === 'icmp') return p.type === ECHO[p.family] && p.outer === undefined;
   return (p.kind === 'tcp' || p.kind === 'udp') && p.dstPort === rule.ports[p.kind] && p.outer === undefined;

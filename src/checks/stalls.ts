@@ -5,28 +5,25 @@ import { formatMs } from '../net/duration.ts';
 import { CannotObserve, type Hand } from '../plan/hand.ts';
 import type { Evidence } from '../report/evidence.ts';
 
-/** Milliseconds between two beats of a pulse, and how late a beat must be to be reported. */
+/** How often the heartbeat process wakes up, and how late a wake-up must be to be reported. */
 const EVERY_MS = 50;
 const LATE_MS = 100;
-/** Total milliseconds of a stall beyond which a missed time limit proves nothing about the node. */
+/** Total stall time beyond which a missed time limit is inconclusive. */
 export const STALL_MS = 250;
-/**
- * Milliseconds between two lines of a pulse that confirm that everything before was reported, and the longest that one
- * may take.
- */
+/** How often the heartbeat process confirms that it has reported all stalls so far, and how long to wait for that. */
 const BEAT_MS = 500;
 const LONGEST_MS = 10_000;
 const FILE = 'stalls.ndjson';
 
-/** The stalls that are asked for. */
+/** How long a node must have stalled to be reported. */
 export interface StallsAsked {
-  /** Milliseconds of a node's stalls in all. */
+  /** Minimum sum of a node's stalls. */
   readonly least?: number;
-  /** Milliseconds of the node's longest one. */
+  /** Minimum length of its longest stall. */
   readonly atOnce?: number;
 }
 
-/** Stalls that may explain a failure: since a time (microseconds), if that is given, and at least so long. */
+/** Selects the stalls that can explain a failure. */
 export interface Excusable extends StallsAsked {
   readonly from?: number;
 }
@@ -34,12 +31,11 @@ export interface Excusable extends StallsAsked {
 /** A period in which a node did not run, in microseconds of the engine's wall clock. */
 interface Stall {
   readonly node: string;
-  /** When the node ran again. */
   readonly at: number;
   readonly late: number;
 }
 
-/** A running pulse, and the time up to which it has reported everything, in microseconds of the engine's wall clock. */
+/** A running heartbeat process and the engine time up to which it has reported all stalls. */
 interface Pulse {
   readonly run: ExecStream;
   reported: number;
@@ -55,7 +51,7 @@ export class Stalls {
   readonly #pulses = new Map<string, Pulse>();
   readonly #seen: Stall[] = [];
 
-  /** `longest`: milliseconds to wait for a stalled node before it is reported as still stalled. */
+  /** @param timeoutMs How long to wait for a stalled node to resume. */
   constructor(hand: Hand, evidence: Evidence, longest = LONGEST_MS) {
     this.#hand = hand;
     this.#evidence = evidence;
@@ -68,16 +64,15 @@ export class Stalls {
     await Promise.all(unwatched.map((node) => this.#start(node)));
   }
 
-  /** Stops watching a node: its stall is intended. */
+  /** Stops watching a node that is about to be stopped or paused on purpose. */
   leave(node: string): void {
     this.#pulses.get(node)?.run.stdin.end();
     this.#pulses.delete(node);
   }
 
   /**
-   * Returns the node with the longest total stall since a time (microseconds), in words; undefined if none was stalled
-   * for as long as asked. Waits for a node that is stalled now: its pulse reports only after it runs again; otherwise
-   * it is reported as still stalled.
+   * Describes the node that stalled longest since `sinceUs`, or returns undefined if none meets the thresholds. A stall
+   * is only reported once it ends, so this waits for stalled nodes, and reports them as still stalled on timeout.
    */
   async since(at: number, { least = STALL_MS, atOnce = 0 }: StallsAsked = {}): Promise<string | undefined> {
     const now = await this.#hand.now().catch((error: unknown) => {
@@ -100,8 +95,8 @@ export class Stalls {
   }
 
   /**
-   * Returns for how many microseconds nodes were stalled between two times (microseconds), the sum over all nodes, as far as
-   * `since` has waited for the pulses to report it.
+   * Sums the stall time of all nodes within a time range. Call `describeWorstSince` first so that all stalls have been
+   * reported.
    */
   during(from: number, to: number): number {
     return this.#seen.reduce((sum, s) => sum + Math.max(0, Math.min(to, s.at) - Math.max(from, s.at - s.late)), 0);
@@ -111,14 +106,11 @@ export class Stalls {
     for (const node of [...this.#pulses.keys()]) this.leave(node);
   }
 
-  /**
-   * Starts a node's pulse; returns when it beats, when it has ended (the node may go at any time), or when neither
-   * happens for long.
-   */
+  /** Starts a node's heartbeat and waits until it reports, exits (the node can stop at any time) or times out. */
   async #start(node: string): Promise<void> {
     const command = ['heartbeat', ...[EVERY_MS, LATE_MS, BEAT_MS].map(String)];
     const run = await this.#hand.spawn(node, command).catch(() => undefined);
-    if (!run) return; // the checks report a node that is missing
+    if (!run) return; // the checks report missing nodes
     const pulse: Pulse = { run, reported: 0 };
     this.#pulses.set(node, pulse);
     run.stderr.resume();
@@ -132,14 +124,14 @@ export class Stalls {
 
   #read(node: string, pulse: Pulse, line: string): void {
     const beat = /^\{"at":(\d+),"late":(\d+)\}$/.exec(line);
-    if (!beat) return; // here the engine reports why a command does not start
+    if (!beat) return; // the engine also writes exec errors to this stream
     const [at, late] = [Number(beat[1]), Number(beat[2])];
     if (late === 0) pulse.reported = at;
     // A stall that ends after the node is no longer watched was intended.
     if (late === 0 || this.#pulses.get(node) !== pulse) return;
     const record = `${JSON.stringify({ node, at, late })}\n`;
     if (this.#seen.length > 0) this.#evidence.append(FILE, record);
-    else this.#evidence.write(FILE, record); // a report's folder may have been used before
+    else this.#evidence.write(FILE, record); // overwrite any file from an earlier run
     this.#seen.push({ node, at, late });
   }
 }

@@ -3,13 +3,12 @@ import { logText } from '../engine/streams.ts';
 import { eventually } from '../eventually.ts';
 import type { Hand } from '../plan/hand.ts';
 
-/** How long keepalived may take to start, in milliseconds: as long as a node gives its programs (START_DEADLINE_MS in init.c). */
+/** Matches START_DEADLINE_MS in init.c. */
 const START_MS = 60_000;
 
 /**
- * Waits for each of these directors whose keepalived is starting. It runs before it takes part in VRRP: it makes its devices
- * first, which takes seconds on an emulated processor. Returns when the last one took part, in microseconds of the engine's
- * wall clock; undefined if none was starting.
+ * Waits for any keepalived that is still starting. It creates its devices before joining VRRP, which takes seconds on
+ * an emulated CPU. Returns when the last one joined (engine time in microseconds), or undefined if none was starting.
  */
 export async function keepalivedStarts(hand: Hand, directors: readonly string[]): Promise<number | undefined> {
   const times = await Promise.all(directors.map((name) => startOf(hand, name)));
@@ -19,7 +18,7 @@ export async function keepalivedStarts(hand: Hand, directors: readonly string[])
 
 async function startOf({ engine, running, signal }: Hand, director: string): Promise<number | undefined> {
   const container = running.nodes.get(director)?.id;
-  if (container === undefined) return undefined; // the checks report a node that is missing
+  if (container === undefined) return undefined; // the checks report missing nodes
   let starting = false;
   const look = async () => {
     const text = await logText(engine, container, { timestamps: true });

@@ -15,22 +15,18 @@ import type { CheckSpec } from './check.ts';
 import { checkersOf } from './health.ts';
 import type { Observation } from './observation.ts';
 
-/** How many entries of a table are shown in place of one that it lacks. */
+/** How many existing entries to list when the expected one is missing. */
 const SHOWN = 5;
 
 /**
- * Returns a service's entry in a director's table, with its real servers' own ports where the entry leaves the port to
- * the packets.
+ * Returns a service's table entry, filling in the real servers' ports where the entry preserves the destination port.
  */
 function entryOf(table: ServiceTable, service: Service): TableService | undefined {
   const found = findEntry(table, service);
   return found && { ...found.entry, reals: rowsAsAnswered(found) };
 }
 
-/**
- * Returns the weight that each running director, or each of these that runs, gives a real server of a service; no weight if
- * the server is not in the table.
- */
+/** Reads a real server's weight on each running director. The weight is `none` if the server is not in the table. */
 export async function weightsOf(
   bed: Bed,
   service: Service,
@@ -49,18 +45,17 @@ export async function weightsOf(
   );
 }
 
-/** A property of a service in a director's table, in the same words as the expected value. */
+/** A property of a service in a director's table. Expected and actual values are compared as strings. */
 interface Aspect {
   readonly id: string;
   readonly what: string;
-  /** Whether the value is a list: a table with more or fewer entries is recognised by them. */
+  /** The value is a list, so extra and missing items are reported individually. */
   readonly listed?: boolean;
-  /** Returns the expected value on a director. */
   readonly wanted: (director: LabNode) => string;
   readonly of: (entry: TableService, table: ServiceTable) => string;
-  /** Returns the directors whose tables are judged, if not all are. */
+  /** Selects the directors to check. Defaults to all. */
   readonly judged?: (bed: Bed) => readonly LabNode[];
-  /** Returns what else is to be said of a director's table. */
+  /** Returns extra details to include in the result. */
   readonly notes?: (table: ServiceTable, director: string) => readonly string[];
 }
 
@@ -69,7 +64,7 @@ function aspects(lab: Lab, service: Service): readonly Aspect[] {
   const wanted = (words: (r: Real) => string) => () => sorted(service.reals.map((r) => words(r)));
   const of = (words: (r: TableReal) => string) => (entry: TableService) => sorted(entry.reals.map((r) => words(r)));
   const at = (r: { address: string; port: number }) => endpoint(r.address, r.port);
-  // A director without the VIP has the real servers of earlier, and with alpha none.
+  // A director without the VIP has a stale list of real servers, or an empty one with `alpha`.
   const suspended = service.suspends ? { judged: (bed: Bed) => checkersOf(bed, service) } : {};
   const all: readonly Aspect[] = [
     { id: 'table.servers', what: 'real servers', listed: true, wanted: wanted(at), of: of(at), ...suspended },
@@ -128,10 +123,9 @@ function timeoutAspect(lab: Lab): Aspect {
   };
 }
 
-/** What a table shows of a service that it does not have. */
 const ABSENT = 'no such service';
 
-/** Returns what a director's list has more than it should, and what it lacks, in words. */
+/** Describes the extra and missing items in a director's list. */
 function moreWords(director: LabNode, wanted: string, seen: string): readonly string[] {
   if (seen.startsWith(ABSENT)) return [];
   const [right, has] = [wanted, seen].map((list) => list.split(', ').filter((entry) => entry !== ''));
@@ -173,7 +167,7 @@ function timeoutWords({ tcp, fin, udp }: TableTimeouts): string {
   return `tcp ${tcp} s, after a FIN ${fin} s, udp ${udp} s`;
 }
 
-/** Says that a table has no entry for a service, and what it has instead. */
+/** Reports a missing entry and lists what the table has instead. */
 function absentWords({ services }: ServiceTable): string {
   const some = services.slice(0, SHOWN).map(entryWords).join(', ');
   const more = services.length > SHOWN ? ` and ${services.length - SHOWN} more` : '';
@@ -226,8 +220,8 @@ function saysCheck(
 }
 
 /**
- * Returns checks that each director's table matches the lab's definition of a service, one check per property, and
- * holds no service that is not in the lab; none for what directors answer themselves.
+ * Builds one check per table property of a service, plus one for unexpected services. Skips unbalanced services, which
+ * directors serve directly.
  */
 export function tableChecks(lab: Lab, service: Service, within: number): readonly CheckSpec[] {
   if (service.unbalanced) return [];
@@ -243,8 +237,8 @@ export function tableChecks(lab: Lab, service: Service, within: number): readonl
 }
 
 /**
- * Returns the services that a command of the user's adds to the table only after the contract of another one: their own first
- * contract comes after a command in a director with a configuration of the user's.
+ * Returns the services that may not be in the table yet during the contract of `subject`, because a command runs on a
+ * director with a custom configuration before their own first contract.
  */
 export function laterServices(lab: Lab, subject: string): readonly Service[] {
   const first = (name: string) => lab.scenario.findIndex((s) => s.kind === 'contract' && s.service === name);
@@ -259,7 +253,7 @@ export function laterServices(lab: Lab, subject: string): readonly Service[] {
 /** Returns the check that the tables of these directors hold the lab's services and SNAT rules, and nothing else. */
 function servicesCheck(lab: Lab, subject: string, nodes: readonly LabNode[], within: number): CheckSpec {
   const moving = lab.services.filter((s) => s.suspends === 'table');
-  // The other checks of a service that only masters have find it there.
+  // Services that exist only on the master are covered by their own table checks.
   const later = [...laterServices(lab, subject), ...moving];
   const { untested = [] } = lab;
   const beside = [
@@ -273,7 +267,7 @@ function servicesCheck(lab: Lab, subject: string, nodes: readonly LabNode[], wit
       ...named(lab.services.filter((s) => !later.includes(s))),
       ...new Set(lab.snat.filter((rule) => rule.director === d.name).flatMap((rule) => shownOf(d, rule))),
     ]);
-  // A configuration of the user's may take a service by every port of its VIP, or by a firewall mark.
+  // A custom configuration may match a service with a wildcard-port or firewall mark entry.
   const takenBy = (table: ServiceTable) => {
     const takers = lab.services.map((own) => ({ own, entry: findEntry(table, own)?.entry }));
     return (entry: TableService) => named(takers.filter((t) => t.entry === entry).map((t) => t.own));
@@ -295,7 +289,7 @@ function servicesCheck(lab: Lab, subject: string, nodes: readonly LabNode[], wit
   return { ...check, look: (bed) => bed.shared(`${check.id} ${check.promise}`, () => check.look(bed)) };
 }
 
-/** Returns the descriptions of packets by which a director's table shows a rule. */
+/** Returns the match expressions that represent an SNAT rule in a director's table. */
 function shownOf(director: LabNode, rule: SnatRule): readonly string[] {
   return driverOf(director)
     .showsSnat(director, rule)
@@ -303,8 +297,8 @@ function shownOf(director: LabNode, rule: SnatRule): readonly string[] {
 }
 
 /**
- * Returns the checks that the table of a rule's director shows the rule, with its address, and nothing that is not in the
- * lab; none if its driver does not show SNAT.
+ * Checks that the director's table contains an SNAT rule and no unexpected entries. Skipped if the driver does not list
+ * SNAT rules.
  */
 export function snatTableChecks(lab: Lab, rule: SnatRule, within: number): readonly CheckSpec[] {
   const director = nodeOf(lab, rule.director);

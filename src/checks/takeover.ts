@@ -14,24 +14,23 @@ import type { CheckSpec } from './check.ts';
 import { framesOf } from './frames.ts';
 import { isAdvertOf, isFrom, senders, sends } from './sender.ts';
 
-/** How long two masters may overlap, in microseconds: the time in which an advert is heard. */
+/** How long two masters may overlap while an advert is in transit. */
 const OVERLAP_MICROS = 100_000;
 
-/** How long a fault may take to have effect before a report tells of it, in microseconds. */
+/** A fault that takes longer than this to take effect is mentioned in the result. */
 const TOLD_MICROS = 250_000;
 
-/** Which director becomes master, or one of which directors, and which others must be silent then. */
+/** The candidates for new master, and the directors that must then be silent. */
 type Taking = Pick<Move, 'vrrp' | 'to' | 'from'> & {
   readonly or?: readonly LabNode[];
   readonly also?: readonly LabNode[];
 };
 
 /**
- * Checks that one director sends adverts after a change, and that the others, if they still send, stop within the margin
- * and stay silent for one and a half intervals; all from the wire. `silences`: the change silences the other director, so
- * that it has had no effect before that director's last advert, or resignation. If it remains unknown whether the change
- * took effect late, or the director was late, the check is inconclusive. `notBefore`: how long the director must wait after the
- * change (preempt_delay).
+ * Checks that a new master starts sending adverts after a change, and that the others stop within the margin and stay
+ * silent for 1.5 intervals. Inconclusive if a late takeover could be due to the change itself being slow.
+ * `silencesOldMaster`: the change cannot have taken effect before the old master's last advert or resignation.
+ * `minDelayMs`: how long the new master must wait (preempt_delay).
  */
 export function takeoverCheck(
   id: string,
@@ -93,15 +92,13 @@ export function takeoverCheck(
   };
 }
 
-/** Describes one of several directors. */
 function namesOf(nodes: readonly LabNode[]): string {
   return nodes.map((n) => n.name).join(' or ');
 }
 
 /**
- * Checks that a director that took an instance over keeps it when the one from which it took it is back: that one sends no
- * advert for as long as it would take to become master, from when its programs are ready. One that is still master in its
- * own eyes may send them until it has heard the other.
+ * Checks that the new master stays master after the old one recovers. Once ready, the old master must stay silent for a
+ * full election period. If it still considers itself master, it may send adverts until it receives one.
  */
 export function keepsCheck(id: string, move: Move, { at, done }: Span): CheckSpec {
   const { vrrp, from } = move;
@@ -114,7 +111,7 @@ export function keepsCheck(id: string, move: Move, { at, done }: Span): CheckSpe
     promise: `${namesOf(successors)} stays master when ${from.name} is back (${tieWords(vrrp)}), for ${formatMs(watch)}`,
     within: watch + SCHEDULING_MARGIN_MS,
     every: 50,
-    // An advert is due after one interval, and missed after more than three.
+    // An advert is due after one interval and times out after three, so it takes a stall of at least two.
     excusable: { from: at, least: 2 * vrrp.advert },
     look: async (bed) => {
       const adverts = bed.wire.since(at + 1).filter((p): p is VrrpPacket => isAdvertOf(vrrp, p) && p.priority > 0);
@@ -140,7 +137,7 @@ export function keepsCheck(id: string, move: Move, { at, done }: Span): CheckSpe
   };
 }
 
-/** The announcement of an address, with its time in microseconds. */
+/** A gratuitous ARP or unsolicited neighbour advertisement. The timestamp is in microseconds. */
 interface Announcement {
   readonly at: number;
   readonly segment: string;
@@ -148,15 +145,15 @@ interface Announcement {
 }
 
 /**
- * Returns a node's unsolicited announcements of an instance's addresses under its own MAC address, or as master under the
- * virtual one: by gratuitous ARP, or an unsolicited neighbour advertisement.
+ * Returns a node's announcements of an instance's addresses, sent from its own MAC or, while it is master, the virtual
+ * MAC.
  */
 export function announcements(vrrp: VrrpInstance, node: LabNode, packets: readonly Packet[]): readonly Announcement[] {
-  // Instances may move one link-local address on each of their segments.
+  // Instances on different segments can use the same link-local address.
   const isOwn = ({ segment, target }: Packet & { kind: 'arp' | 'neighbour' }) =>
     vrrp.addresses.some((a) => a.address === target) && (segment === vrrp.segment || !target.startsWith('fe80:'));
   const announced: Announcement[] = [];
-  // Checks look at all packets of a step again and again.
+  // Hot path: every poll scans all packets of the step.
   for (const p of packets) {
     if (p.kind !== 'arp' && p.kind !== 'neighbour') continue;
     const announces = p.kind === 'arp' ? p.sender === p.target : p.op === 'advertisement';
@@ -167,9 +164,8 @@ export function announcements(vrrp: VrrpInstance, node: LabNode, packets: readon
 }
 
 /**
- * Returns whether a director that yields had the last word on an address: it announced the address after the better
- * director had begun to, and the better one did not announce it again within the margin. Clients believe the last
- * announcement that they heard.
+ * Returns whether the yielding director announced an address after the preferred one did, with no correction within the
+ * margin. Clients use the last announcement they receive.
  */
 export function crossed(vrrp: VrrpInstance, yielding: LabNode, better: LabNode, packets: readonly Packet[]): boolean {
   const announced = announcements(vrrp, better, packets);
@@ -181,8 +177,8 @@ export function crossed(vrrp: VrrpInstance, yielding: LabNode, better: LabNode, 
 }
 
 /**
- * Returns in words who still sends packets for an instance's addresses to a director that is not its master any more: a node that took
- * no announcement, or has an entry of its own. Undefined if the newest packet goes to the master, or there is none.
+ * Describes a node that still sends VIP traffic to the old master, because it missed the announcement or has a static
+ * entry. Undefined if the latest packet went to the current master, or there is none.
  */
 export function misled(lab: Lab, vrrp: VrrpInstance, packets: readonly Packet[]): string | undefined {
   const [master] = senders(lab, vrrp, packets);
@@ -196,15 +192,15 @@ export function misled(lab: Lab, vrrp: VrrpInstance, packets: readonly Packet[])
   return `${nameOfMac(lab, newest.srcMac)} still sends to ${to.name}`;
 }
 
-/** Which announcements count, and from when their time counts; both in microseconds. */
+/** Announcements after `sinceUs` count, and their delay is measured from `originUs`. */
 export interface Counted {
   readonly since: number;
   readonly from?: number;
 }
 
 /**
- * Checks that the new master, one of these directors, announced every address of an instance under its own MAC address, unsolicited: by
- * gratuitous ARP, or an unsolicited neighbour advertisement (RFC 5798 §6.4).
+ * Checks that the new master announces every address of an instance by gratuitous ARP or unsolicited neighbour
+ * advertisement (RFC 5798 §6.4).
  */
 export function announceCheck(
   id: string,

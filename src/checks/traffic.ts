@@ -9,16 +9,16 @@ import type { Packet, SctpPacket, TcpPacket, UdpPacket } from '../net/packet.ts'
 import type { Bed } from './bed.ts';
 import { answersOf, nameAt, type Request } from './requests.ts';
 
-/** Requests sent one after the other under the same conditions. */
+/** Requests sent sequentially under the same conditions. */
 export interface Stretch {
-  /** Those conditions, in words. */
+  /** Describes the conditions. */
   readonly words: string;
   readonly requests: readonly Request[];
 }
 
-/** Stretches of requests to a service, with the packets on the wires during them. */
+/** One or more request batches and the packets captured during them. */
 export interface Traffic {
-  /** All requests, and the same by stretches: the first stretch is the client's own, with unchanged tables. */
+  /** The requests of all batches. The first batch uses the client's own address and unmodified tables. */
   readonly requests: readonly Request[];
   readonly stretches: readonly [Stretch, ...Stretch[]];
   readonly packets: readonly Packet[];
@@ -30,34 +30,32 @@ export interface Traffic {
   readonly evidence: readonly string[];
 }
 
-/** A packet with ports. */
 export type Segment = TcpPacket | UdpPacket | SctpPacket;
 
-/** Number of requests in one stretch: even, and enough to distinguish alternation from chance. */
+/** An even number, large enough to tell round-robin from chance. */
 export const REQUESTS = 20;
-/** Milliseconds for one request; three failures end the stretch. */
+/** Per-request timeout. A batch stops after three failures. */
 export const REQUEST_TIMEOUT_MS = 2000;
 
-/** Options of a stretch that differ from a plain one. */
+/** Overrides for the defaults of a request batch. */
 export interface Asking {
   readonly count?: number;
-  /** Client addresses that are used in turn. */
+  /** Source addresses to rotate through. */
   readonly sources?: readonly string[];
-  /** The port to ask, if not the service's. */
+  /** Destination port. Defaults to the service's port. */
   readonly to?: number;
   /** Path of an HTTP request. */
   readonly path?: string;
-  /** Number of bytes to post. */
   readonly post?: number;
   /** Keep every connection open until stdin ends. */
   readonly hold?: boolean;
-  /** Send all datagrams from one port; else each from a new one. */
+  /** Send all datagrams from one source port instead of a new port each time. */
   readonly onePort?: boolean;
-  /** Milliseconds for one request. */
+  /** Per-request timeout. */
   readonly timeout?: number;
 }
 
-/** Returns the command line of `ask` for a service. */
+/** Builds the command line for the test client (images/node/src/ask.c). */
 export function askCommand(service: Service, asking: Asking): readonly string[] {
   return [
     'request',
@@ -74,8 +72,8 @@ export function askCommand(service: Service, asking: Asking): readonly string[] 
 }
 
 /**
- * Sends requests to a service from the client and returns the answers, each with the real server that gave it: the wires
- * show it where the answer does not.
+ * Sends requests from the client and returns the results. If responses do not name their real server, it is identified
+ * from the capture.
  */
 export async function ask(bed: Bed, service: Service, asking: Asking): Promise<readonly Request[]> {
   const { oneWay, namesServer } = appOf(service);
@@ -86,10 +84,7 @@ export async function ask(bed: Bed, service: Service, asking: Asking): Promise<r
   return oneWay ? requests : namedByWire(bed.lab, service, requests, packets);
 }
 
-/**
- * Sends requests to a service from the client; returns what the client prints, and the packets since the first request, at
- * its time (microseconds). What nobody answers has time to arrive.
- */
+/** Sends requests and returns the client's output and the captured packets. Waits for one-way datagrams to arrive. */
 async function exchange(
   bed: Bed,
   service: Service,
@@ -107,10 +102,7 @@ async function exchange(
   return { from, output, packets };
 }
 
-/**
- * Sends requests to the service from the client, one connection after the other, and collects the packets on the wires.
- * `words` describes the conditions.
- */
+/** Sends a batch of sequential requests, captures its packets and saves the results as evidence. */
 export async function drive(
   bed: Bed,
   service: Service,
@@ -126,8 +118,8 @@ export async function drive(
 }
 
 /**
- * What is known of a stretch besides its requests and its packets: its words, the first and last microsecond of its
- * packets, and the active directors. With the captures, it is enough to judge the stretch again (test/unit/replay.test.ts).
+ * Saved as `traffic-NAME.json`: a batch's description, time range (microseconds) and active directors. Together with
+ * the captures, this is enough to re-evaluate the batch offline.
  */
 export interface KnownStretch {
   readonly words: string;
@@ -137,9 +129,8 @@ export interface KnownStretch {
 }
 
 /**
- * Returns packets without those of connections that were opened before, which a fault may have left open: packets
- * whose ports no connection of this time was opened from. A packet that a fault of the lab gave other addresses keeps
- * its ports, and stays.
+ * Drops packets of connections opened before the batch, which a fault may have left open. Matches by port only, so that
+ * packets with wrongly translated addresses are retained.
  */
 function withoutLeftovers(packets: readonly Packet[]): readonly Packet[] {
   const opened = new Set(packets.flatMap((p) => ('srcPort' in p && connects(p) ? [`${p.kind} ${p.srcPort}`] : [])));
@@ -147,7 +138,7 @@ function withoutLeftovers(packets: readonly Packet[]): readonly Packet[] {
   return packets.filter((p) => (p.kind !== 'tcp' && p.kind !== 'sctp') || isOf(p));
 }
 
-/** Returns the traffic of a stretch, from the output of `ask` and the packets of its time. */
+/** Builds `Traffic` from the client's output and the captured packets. */
 export function trafficOf(
   lab: Lab,
   service: Service,
@@ -165,7 +156,6 @@ export function trafficOf(
   };
 }
 
-/** Returns traffic of several stretches, the first of which is the client's own. */
 export function together(first: Traffic, more: readonly Traffic[]): Traffic {
   const all = [first, ...more];
   return {
@@ -178,12 +168,11 @@ export function together(first: Traffic, more: readonly Traffic[]): Traffic {
   };
 }
 
-/** Returns the servers that answered, in the order of the requests. */
+/** Returns the server of each successful request, in order. */
 export function servers(requests: readonly Request[]): string[] {
   return requests.filter((r) => r.status === 200).map((r) => r.server);
 }
 
-/** Returns the packets of a service's protocol. */
 function ofProtocol(service: Service, packets: readonly Packet[]): readonly Segment[] {
   return packets.filter((p): p is Segment => p.kind === service.protocol);
 }
@@ -192,19 +181,22 @@ function portsOf(service: Service): readonly number[] {
   return [...askedPorts(service), ...service.reals.flatMap((r) => servedPorts(service, r))];
 }
 
-/** Returns the addresses from which directors send their own traffic, for health checks. */
+/** Returns the directors' own addresses, from which they send health checks. */
 function ownOfDirectors(lab: Lab): ReadonlySet<string> {
   return new Set(directors(lab).flatMap(addressesOf));
 }
 
-/** Returns what a translation of addresses leaves as it is in a packet that opens a connection. */
+/**
+ * Matches a connection across NAT by its initial TCP sequence number, or else by its payload. Does not work across a
+ * proxy.
+ */
 export function mark(p: Segment): string {
   return p.kind === 'tcp' ? String(p.seq) : p.payload.toString('base64');
 }
 
 /**
- * Returns the addresses and ports behind which directors that masquerade hide the clients of a service: the sources of
- * packets that carry on what a client sent to the VIP. A health check carries on nothing.
+ * Returns the director endpoints that masquerade a service's clients. Unlike health checks, their packets correlate
+ * with one that a client sent to the VIP.
  */
 export function hidden(lab: Lab, service: Service, packets: readonly Packet[]): ReadonlySet<string> {
   if (!service.masquerades) return new Set();
@@ -220,14 +212,14 @@ export function hidden(lab: Lab, service: Service, packets: readonly Packet[]): 
   );
 }
 
-/** Returns the real server whose card has a MAC address, if the packet is on one of its segments. */
+/** Returns the real server with this MAC address on the packet's segment. */
 function realAt(lab: Lab, service: Service, p: Packet, mac: string): LabNode | undefined {
   return service.reals
     .map((r) => nodeOf(lab, r.node))
     .find((n) => macsOf(n).includes(mac) && n.interfaces.some((i) => i.segment === p.segment));
 }
 
-/** Returns whether a packet opens a connection, or is a datagram, of a service's protocol. */
+/** Returns whether a packet uses the service's protocol and either opens a connection or is a datagram. */
 export function opens(service: Service, p: Packet): p is Segment {
   return p.kind === service.protocol && (p.kind === 'udp' || connects(p));
 }
@@ -241,27 +233,24 @@ export function asks(service: Service, p: Packet): p is Segment {
   );
 }
 
-/** Returns whether a packet opens a connection. */
 export function connects(p: Packet): boolean {
   return (p.kind === 'tcp' && p.syn && !p.ack) || (p.kind === 'sctp' && p.chunk === 'init');
 }
 
-/** Returns whether a director, another one than this node, sent a packet. */
+/** Returns whether a director other than `except` sent a packet. */
 export function sentByDirector(lab: Lab, p: Segment, than?: LabNode): boolean {
   return directors(lab).some((d) => d.name !== than?.name && macsOf(d).includes(p.srcMac));
 }
 
 /**
- * Returns whether a packet at a real server came there by its director. What reaches a real server that is a director
- * itself may still have to be balanced by it: then it is addressed to the VIP, and no director sent it.
+ * Returns whether a packet at a real server has already been balanced. A real server that is also a director receives
+ * packets for the VIP straight from clients too.
  */
 function isGiven(lab: Lab, service: Service, p: Segment, to: LabNode): boolean {
   return to.kind !== 'director' || p.outer !== undefined || p.dst !== service.vip || sentByDirector(lab, p, to);
 }
 
-/**
- * Returns what arrives at real servers for a service: only opening packets, without the directors' own health checks.
- */
+/** Returns the opening packets that reached a service's real servers, excluding health checks. */
 export function arrivals(lab: Lab, service: Service, packets: readonly Packet[]): readonly Segment[] {
   const own = ownOfDirectors(lab);
   const masked = hidden(lab, service, packets);
@@ -273,7 +262,7 @@ export function arrivals(lab: Lab, service: Service, packets: readonly Packet[])
   });
 }
 
-/** Returns what real servers send for a service, except to a director that checks them. */
+/** Returns the packets that a service's real servers sent, excluding health check responses. */
 export function departures(lab: Lab, service: Service, packets: readonly Packet[]): readonly Segment[] {
   const own = ownOfDirectors(lab);
   const masked = hidden(lab, service, packets);
@@ -300,31 +289,27 @@ export function heard(service: Service, client: LabNode, packets: readonly Packe
   );
 }
 
-/** Names the address and the ports on which clients ask a service: `10.0.0.100:80 and 10.0.0.100:8080`. */
+/** For example, `10.0.0.100:80 and 10.0.0.100:8080`. */
 export function askedWords(service: Service): string {
   return askedPorts(service)
     .map((port) => endpoint(service.vip, port))
     .join(' and ');
 }
 
-/** Returns the service's address as a URL. */
 export function url(service: Service): string {
   return `${appOf(service).scheme ?? 'http'}://${endpoint(service.vip, service.port)}`;
 }
 
 /**
- * Returns what real servers received of datagrams that nobody answers, by what they carry: by the frames with which the
- * lab's own servers confirm them; of containers of the user's, what arrived at their cards.
+ * Returns the one-way datagrams that real servers received, keyed by payload. Built-in servers confirm each with a
+ * receipt frame. For custom containers, arrival at the interface counts.
  */
 export function received(lab: Lab, service: Service, packets: readonly Packet[]): ReadonlyMap<string, Packet> {
   if (service.foreign) return new Map(arrivals(lab, service, packets).map((p) => [mark(p), p]));
   return new Map(packets.flatMap((p) => (p.kind === 'receipt' ? [[p.payload.toString('base64'), p] as const] : [])));
 }
 
-/**
- * Returns the requests of a client and what came of them. One that nobody answers counts as answered by the real server that
- * received it.
- */
+/** Parses the client's results. A one-way datagram succeeds if a real server received it. */
 function requestsOf(lab: Lab, service: Service, output: string, packets: readonly Packet[]): readonly Request[] {
   const requests = answersOf(service, output);
   if (!appOf(service).oneWay) return requests;
@@ -341,7 +326,7 @@ function requestsOf(lab: Lab, service: Service, output: string, packets: readonl
   );
 }
 
-/** Returns requests with the names of the real servers at which they arrived. */
+/** Sets each request's server to the real server that its packet reached. */
 export function namedByWire(
   lab: Lab,
   service: Service,
@@ -357,7 +342,7 @@ function serverAt(lab: Lab, service: Service, p: Segment): string {
   return nameAt(service, realAt(lab, service, p, p.dstMac)?.name ?? '', p.dstPort);
 }
 
-/** Returns the client's requests, each with the packet that arrived at a real server for it. */
+/** Pairs each request with its opening packet at the real server. */
 function arrivedWith(
   lab: Lab,
   service: Service,

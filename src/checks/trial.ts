@@ -3,7 +3,7 @@ import type { Service } from '../model/service.ts';
 import type { Bed } from './bed.ts';
 import type { Observation } from './observation.ts';
 
-/** What a scheduler promises, proven by traffic of its own. */
+/** A scheduler check that sends its own traffic. */
 export interface Trial {
   readonly promise: (service: Service, lab: Lab) => string;
   readonly look: (bed: Bed, service: Service) => Promise<Observation>;

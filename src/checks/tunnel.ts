@@ -13,13 +13,10 @@ import { judged, tally } from './path.ts';
 import { kept } from './served.ts';
 import { arrivals, ask, type Traffic } from './traffic.ts';
 
-/** The filter of wrapped packets, in Wireshark's words. */
+/** Wireshark display filter for encapsulated packets. */
 const WRAPPED = `ip.proto == 4 || ip.proto == 47 || udp.port == ${GUE_PORT}`;
 
-/**
- * Checks that a tunnelled packet crosses hops like any other: for the inner packet, the director is one hop if its
- * driver counts it as one; the outer packet has its own hops.
- */
+/** Checks the TTLs of tunnelled packets. Whether the director decrements the inner TTL depends on its driver. */
 export function ttlCheck(lab: Lab, service: Service, traffic: () => Promise<Traffic>): CheckSpec {
   const hop = directors(lab).every((d) => driverOf(d).tunnelIsHop);
   return judged(
@@ -54,14 +51,14 @@ export function ttlCheck(lab: Lab, service: Service, traffic: () => Promise<Traf
 }
 
 /**
- * Longest time for a large request, in milliseconds: what did not fit is sent again after the first timeout, which is doubled
- * once; SCTP begins with three seconds (RFC 9260 §16), TCP with one.
+ * Allows for two retransmissions of an oversized packet, with backoff. The initial timeout is 3 s for SCTP (RFC 9260
+ * §16) and 1 s for TCP.
  */
 const WHOLE_MS = 9000;
 
 /**
- * Checks path MTU discovery: a tunnel adds a header, so packets that fill their wire may not fit, and the director must
- * report this to the client; large requests and answers arrive complete.
+ * Checks path MTU discovery through a tunnel. The extra header can push full-size packets over the MTU, which the
+ * director must report to the client.
  */
 export function mtuCheck(lab: Lab, service: Service): CheckSpec {
   const big = appOf(service).big ?? 0;
@@ -80,20 +77,20 @@ export function mtuCheck(lab: Lab, service: Service): CheckSpec {
       const wrapped = packets.flatMap((p) =>
         'outer' in p && p.outer ? [{ ...p.outer, segment: p.segment, header: p.outer.length - p.length }] : [],
       );
-      // The narrowest wire on the way to the real servers, or narrower if a router there says so.
+      // The smallest MTU on the path to the real servers, including any that a router reported.
       const own = directors(lab).flatMap(addressesOf);
       const tellsDirector = packets.filter(isTooBig).filter((p) => own.includes(p.dst));
       const fits = Math.min(...wrapped.map((p) => segmentMtu(lab, p.segment)), ...tellsDirector.map((p) => p.mtu));
       const toClients = packets.filter(isTooBig).filter((p) => !tellsDirector.includes(p));
-      // Of a client whose own wires are narrow, everything fits.
+      // If the client's own MTU is small enough, its packets always fit.
       const header = Math.max(0, ...wrapped.map((p) => p.header));
       const client = clientOf(lab, service);
       const narrow = client.interfaces.every((i) => cardMtu(client, i) + header <= fits);
-      // It remembers what it was told of the VIP before, by another service.
+      // The client may have cached the path MTU from another service on the same VIP.
       const sent = packets.filter((p) => 'srcPort' in p && p.dst === service.vip && p.outer === undefined);
       const knows = sent.every((p) => 'length' in p && p.length + header <= fits);
       const whole = posted?.status === 200 && posted.unsent === 0 && got?.status === 200 && got.bytes === big;
-      // A router tells the director of a narrow wire only when a packet does not fit there.
+      // A router only reports a smaller MTU after an oversized packet, so ignore those packets here.
       const largest = Math.max(0, ...wrapped.filter((p) => p.length <= fits).map((p) => p.length));
       const tooLarge = wrapped.filter((p) => p.length > segmentMtu(lab, p.segment));
       const full = tooLarge.length === 0 && (narrow || largest > fits - 100);

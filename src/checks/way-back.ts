@@ -12,17 +12,14 @@ import { fromOneOf, type GetTraffic, judged, mute, pcap, tally, toOneOf } from '
 import { reachedBy, replies } from './served.ts';
 import { askedWords, heard, type Segment, type Traffic } from './traffic.ts';
 
-/**
- * Returns the directors through which a real server's replies go: its gateways if any of them is active, else all of
- * them.
- */
+/** Returns a real server's active gateway directors, or all of its gateway directors if none is active. */
 function throughOf(lab: Lab, service: Service, t: Traffic, real: string): readonly LabNode[] {
   const names = gatewaysOf(lab, service, real);
   const active = t.directors.filter((d) => names.includes(d.name));
   return active.length > 0 ? active : names.map((n) => nodeOf(lab, n));
 }
 
-/** Returns the real servers of a service whose gateway towards its client is a director, and the others. */
+/** Splits the real servers by whether their gateway towards the client is a director. */
 function byGateway(lab: Lab, service: Service): { behind: readonly Real[]; free: readonly Real[] } {
   const behind = service.reals.filter((r) => gatewaysOf(lab, service, r.node).length > 0);
   return { behind, free: service.reals.filter((r) => !behind.includes(r)) };
@@ -34,7 +31,7 @@ function sentBy(lab: Lab, reals: readonly Real[], sent: readonly Segment[]): rea
   return sent.filter((p) => macs.includes(p.srcMac));
 }
 
-/** Checks that replies take the path of the mode, through the active director. */
+/** Checks that replies return through the active director. */
 export function returnCheck(
   lab: Lab,
   service: Service,
@@ -43,7 +40,7 @@ export function returnCheck(
 ): CheckSpec {
   return judged(`${service.mode}.return`, service, rule.promise, traffic, (bed, t) => {
     const to = rule.to(t);
-    // An active director that is a real server itself replies to the client with nothing in between.
+    // An active director that is also a real server replies directly to the client.
     const passing = t.directors.map((d) => d.name);
     const reals = service.reals.filter((r) => !passing.includes(r.node));
     const seen = sentBy(lab, reals, replies(lab, service, t));
@@ -63,8 +60,8 @@ function silentWords(silent: readonly string[]): string {
 }
 
 /**
- * Returns the checks of replies that leave real servers under the VIP: they go directly to the client, and no director
- * sees one; or through the director that is the real server's gateway.
+ * Builds the checks for replies sent from the VIP. They must bypass the directors, unless a director is the real
+ * server's gateway.
  */
 export function bypassChecks(lab: Lab, service: Service, traffic: GetTraffic): readonly CheckSpec[] {
   const { behind, free } = byGateway(lab, service);
@@ -136,8 +133,8 @@ function gatewayCheck(lab: Lab, service: Service, traffic: GetTraffic, behind: r
 }
 
 /**
- * Checks that the client receives replies only from the VIP: from the active director; or, where replies bypass it, from
- * no director, unless that is the real server itself or its gateway.
+ * Checks that all replies reach the client from the VIP. Depending on the mode, they come from the active director, or
+ * bypass every director that is not the real server or its gateway.
  */
 export function replyCheck(lab: Lab, service: Service, traffic: GetTraffic, from: Wire['reply']): CheckSpec {
   const id = `${service.mode}.reply`;
@@ -180,10 +177,7 @@ function senderWords(lab: Lab, service: Service): string {
   return `and none is sent by a director${but.length > 0 ? `, except ${but.join(' or ')}` : ''}`;
 }
 
-/**
- * Returns which directors got replies of real servers behind them and let none through to the client, with what on them
- * drops such replies, in words.
- */
+/** Describes gateway directors that received replies but forwarded none to the client, and why. */
 async function lostWords(bed: Bed, service: Service, t: Traffic): Promise<readonly string[]> {
   const { lab } = bed;
   const reached = heard(service, t.client, t.packets).map((p) => endpoint(p.dst, p.dstPort));
@@ -201,9 +195,8 @@ async function lostWords(bed: Bed, service: Service, t: Traffic): Promise<readon
 }
 
 /**
- * Returns why a director drops a packet of a real server whose source is the director's own VIP, in words; empty if
- * nothing tells. It must forward; for IPv4 it must also accept packets from its own addresses, which else are martians,
- * and not insist that they come in where its replies would go out (ip-sysctl: accept_local, rp_filter).
+ * Explains why a director drops replies whose source is its own VIP, or returns an empty string. It needs forwarding
+ * enabled and, for IPv4, accept_local on and strict rp_filter off (see ip-sysctl).
  */
 async function dropsBecause(bed: Bed, service: Service, director: LabNode, real: Real): Promise<string> {
   const dev = linkTo(director, real.address)?.name ?? 'all';

@@ -8,15 +8,15 @@ import type { Bed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
 import { ask, connects, heard, type Segment } from './traffic.ts';
 
-/** Maximum number of large answers in a round, and of large POSTs: enough that each real server of a small service has four. */
+/** Limit per direction and round. Enough for four requests to each real server of a small service. */
 const MOST_LARGE = 16;
-/** Number of rounds of which one may have a lost packet: a machine without time for its nodes may lose one. */
+/** One round in this many may lose a packet, as can happen on an overloaded machine. */
 const ROUNDS = 4;
 
 /**
- * Checks that requests and answers of many packets arrive whole, and without lost packets: what drops only long packets lets short
- * answers pass, and a rare loss shows in many packets only. Each way between a client and a real server has some 170 of them in a
- * round: of a loss of one packet in a hundred, a run of the check sees four in five.
+ * Checks that multi-packet requests and responses arrive intact and without loss. Small requests would miss
+ * size-dependent or rare drops. A round sends about 170 packets over each path, which detects 1% loss in four runs out
+ * of five.
  */
 export function wholeCheck(lab: Lab, service: Service): CheckSpec {
   const big = appOf(service).big ?? 0;
@@ -42,15 +42,15 @@ export function wholeCheck(lab: Lab, service: Service): CheckSpec {
   };
 }
 
-/** Returns whether packets of a connection may overtake each other, and look like lost ones: a bond sends them in turn over its wires. */
+/** Returns whether the lab has a round-robin bond, whose reordering looks like packet loss. */
 function reorders({ nodes }: Lab): boolean {
   return nodes.some((n) => n.devices.some((d) => d.kind === 'bond' && d.mode === 0));
 }
 
-/** Large answers and POSTs of a round. */
+/** The results of one round of large requests. */
 interface Large {
   readonly parts: readonly Part[];
-  /** Number of requests, and of those of which packets were lost. */
+  /** The total number of requests, and how many of them lost packets. */
   readonly count: number;
   readonly lost: number;
 }
@@ -63,7 +63,7 @@ function lossWords({ count, lost }: Large): string {
   return lost === 0 ? 'no packet lost' : `packets of ${lost} of ${count} requests lost`;
 }
 
-/** Asks for large answers and posts as much. */
+/** Downloads and uploads large payloads. */
 export async function exchangeLarge(bed: Bed, service: Service, big: number): Promise<Large> {
   const count = Math.min(4 * service.reals.length, MOST_LARGE);
   const from = await bed.newestPacket();
@@ -84,7 +84,7 @@ export async function exchangeLarge(bed: Bed, service: Service, big: number): Pr
   };
 }
 
-/** Returns the shortest time in microseconds between a client's first packet of a connection and the answer to it. */
+/** Returns the shortest time between a client's opening packet and the reply. */
 function roundTrip(client: LabNode, packets: readonly Packet[], arrived: readonly Segment[]): number {
   const first = new Map([...arrived].reverse().map((p) => [p.dstPort, p.at]));
   const opening = packets.filter((p): p is Segment => connects(p) && macsOf(client).includes(p.srcMac));
@@ -96,12 +96,12 @@ function roundTrip(client: LabNode, packets: readonly Packet[], arrived: readonl
 }
 
 /**
- * Returns whether packets that arrived at a port of the client out of turn had only been overtaken, as those of two processors of
- * one machine are now and then. A lost one comes again after a round trip at the earliest: its sender must hear of it.
+ * Returns whether out-of-order packets were merely reordered, as happens between CPUs, rather than lost. A
+ * retransmission takes at least one round trip.
  */
 export function overtaken(arrived: readonly Segment[], port: number, roundTrip: number): boolean {
   const own = arrived.filter((p): p is TcpPacket => p.kind === 'tcp' && p.dstPort === port);
-  // Numbers of bytes begin anew after 2^32.
+  // Sequence numbers wrap at 2^32.
   const before = (p: TcpPacket, than: TcpPacket) => ((p.seq - than.seq) | 0) < 0;
   for (const [i, late] of own.entries()) {
     const passed = own.slice(0, i).find((p) => before(late, p));

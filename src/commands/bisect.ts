@@ -22,18 +22,18 @@ export interface BisectOptions extends LabOptions {
   readonly good: string;
   readonly bad: string;
   readonly repo?: string;
-  /** Whether a merge stands for the commits that it brought. */
+  /** Follow only the first parent of merge commits. */
   readonly firstParent?: boolean;
   readonly timeout: number;
 }
 
-/** How a commit is, and why, in words. */
+/** The `git bisect` verdict on a commit, with the reason. */
 interface Judged {
   readonly verdict: 'good' | 'bad' | 'skip';
   readonly why: string;
 }
 
-/** What judges each commit: the lab, and the user's command that builds the program in its repository. */
+/** The lab that tests each commit, and the user's build command with its repository. */
 interface Trial {
   readonly argument: string;
   readonly command: readonly string[];
@@ -41,18 +41,18 @@ interface Trial {
   readonly options: BisectOptions;
 }
 
-/** How many times a lab is tested anew if a stalled node prevented a verdict. */
+/** How often to rerun a lab when a stalled node makes the result inconclusive. */
 const AGAIN = 2;
-/** Stands for a check: that the lab comes up at all. */
+/** Pseudo check ID that passes if the lab starts. */
 const UP = 'up';
 
 /**
- * `lab bisect`: finds the commit with which a check begins to fail, by `git bisect`: each commit that git chooses is built by
- * the user's command, and judged by the lab. Returns 3 if the commit is not found.
+ * `lab bisect`: uses `git bisect` to find the first commit at which a check fails. Each commit is built with the user's
+ * command and tested with the lab. Returns 3 if no commit is found.
  */
 export async function bisect(argument: string, command: readonly string[], flags: BisectOptions): Promise<number> {
   const options = { ...flags, check: resolveDeprecatedName('checkId', flags.check) };
-  const lab = upTo(loadLab(argument, options), options.check); // its mistakes come first
+  const lab = upTo(loadLab(argument, options), options.check); // report lab file errors first
   if (!runsOwn(lab)) throw new Failure('nothing-bisected', { lab: lab.name });
   const repository = new Repository(resolve(options.repo ?? '.'));
   const trial = { argument, command, folder: repository.folder, options };
@@ -83,8 +83,8 @@ export async function bisect(argument: string, command: readonly string[], flags
 }
 
 /**
- * Returns a lab whose scenario ends with the last step that reports a check: later ones cost time for nothing. Throws a usage
- * failure if none does.
+ * Drops the scenario steps after the last one that reports `check`, to save time.
+ * @throws Failure if no step reports it.
  */
 export function upTo(lab: Lab, check: string): Lab {
   if (check === UP) return { ...lab, scenario: [] };
@@ -95,15 +95,15 @@ export function upTo(lab: Lab, check: string): Lab {
   throw new Failure('no-such-check', { lab: lab.name, check, near: nearest(check, there), there });
 }
 
-/** Returns with which ends an interrupted bisection goes on. */
+/** Returns the options that resume an interrupted bisection. */
 function goOn(judged: ReadonlyMap<string, Judged['verdict']>, options: BisectOptions): string {
   const last = (verdict: 'good' | 'bad') => [...judged].findLast(([, is]) => is === verdict)?.[0] ?? options[verdict];
   return `to go on from here: --good ${last('good')} --bad ${last('bad')}`;
 }
 
 /**
- * Tells the first bad commit. The user's own word that a check passes with one end and fails with the other is tried, where the
- * answer rests on it alone.
+ * Prints the first bad commit. If the result depends on an untested `--good` or `--bad` revision, tests that revision
+ * first.
  */
 async function tell(
   repository: Repository,
@@ -132,7 +132,7 @@ async function tell(
   return EXIT.ok;
 }
 
-/** Builds the present commit, and judges it by the lab; adds the images that this builds to `images`. */
+/** Builds and tests the current commit. Adds the tags of newly built images to `images`. */
 async function judge(
   session: Session,
   { argument, command, folder, options }: Trial,
@@ -156,7 +156,9 @@ async function judge(
   }
 }
 
-/** Returns what a report says of a commit: a check counts wherever it is reported, and one that was not judged says nothing. */
+/**
+ * Classifies a commit from its report: bad if the check failed in any step, skipped if it neither passed nor failed.
+ */
 export function judgedBy(
   { results, error, errorKind: ending }: Pick<Report, 'results' | 'error' | 'errorKind'>,
   check: string,
@@ -175,7 +177,7 @@ export function judgedBy(
   return { verdict: 'skip', why: `the lab did not come to ${check}${because === '' ? '' : `: ${because}`}` };
 }
 
-/** Runs the user's command, whose output goes to stderr; returns why there is no build, if there is none. */
+/** Runs the user's build command with its output on stderr. Returns an error message if the build fails. */
 async function build(
   folder: string,
   [program = '', ...args]: readonly string[],

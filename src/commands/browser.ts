@@ -6,7 +6,7 @@ import { EXIT } from '../failure.ts';
 import { isTerminal, print } from '../output/print.ts';
 import { PRIVATE_MODES } from '../permissions.ts';
 
-/** Opens an address in the browser, if there is one: the address is printed, too. */
+/** Opens a URL in the browser. Errors are ignored because callers also print the URL. */
 export async function show(address: string): Promise<void> {
   const { default: openInBrowser } = await import('open');
   const browser = await openInBrowser(address).catch(() => undefined);
@@ -26,7 +26,7 @@ export async function openSecretUrl(url: string, launch = show): Promise<void> {
   await launch(pathToFileURL(file).href);
 }
 
-/** Prints the address of a file, and opens it on a terminal. Returns the exit code. */
+/** Prints the URL of a file and, if stdout is a terminal, opens it in the browser. Returns the exit code. */
 export async function openPage(file: string): Promise<number> {
   const address = pathToFileURL(file).href;
   print(address);

@@ -9,9 +9,8 @@ import { mustRun } from '../plan/observe.ts';
 import { runIn } from './exec.ts';
 
 /**
- * `lab capture`: shows packets of a node, or of a whole segment, as they pass: as text, or as pcap to a file or to
- * stdout. Cards and segments are captured on the wire, from the fabric; other devices (tunl0, bond1, any) in the node's
- * own kernel. Returns tcpdump's exit code.
+ * `lab capture`: captures packets on a node or segment, as text or pcap. Interfaces and segments are captured from the
+ * fabric; other devices (tunl0, bond1, any) are captured inside the node. Returns tcpdump's exit code.
  */
 export async function capture(
   name: string,
@@ -48,7 +47,10 @@ export async function capture(
   }
 }
 
-/** Throws a usage failure in tcpdump's own words if it does not take the filter of a command that captures. */
+/**
+ * Compiles the filter with `tcpdump -d`.
+ * @throws Failure with tcpdump's message if the filter is invalid.
+ */
 async function mustBeFilter(engine: Engine, container: string, argv: readonly string[]): Promise<void> {
   const at = argv.indexOf('tcpdump') + 1;
   const { code, stderr } = await engine.exec(container, [...argv.slice(0, at), '-d', ...argv.slice(at)]);

@@ -10,14 +10,14 @@ import type { Report } from '../report/report-types.ts';
 import { summaryMarkdown } from '../report/summary.ts';
 import { stepLines } from '../scenario/step-lines.ts';
 
-/** Tells GitHub what did not pass, in its own form. */
+/** Reports checks that did not pass as GitHub Actions annotations. */
 export interface Annotator {
   annotate(reports: readonly Report[]): void;
 }
 
 /**
- * Prepares the output for a job of GitHub Actions, where a line can be a command to its runner: until the command ends,
- * only what `annotate` writes is one, whatever nodes print. Undefined elsewhere, and with `json`, where stdout is for a program.
+ * Disables GitHub Actions workflow commands until the process exits, so that node output cannot inject any; only
+ * `annotate` emits them. Returns undefined outside GitHub Actions and with `--json`.
  */
 export function annotator({ json }: { readonly json?: boolean }): Annotator | undefined {
   if (process.env['GITHUB_ACTIONS'] !== 'true' || json) return undefined;
@@ -31,8 +31,7 @@ export function annotator({ json }: { readonly json?: boolean }): Annotator | un
 }
 
 /**
- * Appends a Markdown summary to the file that is named, or to GitHub's for the step; does nothing without either. Returns
- * why it could not, if so.
+ * Appends a Markdown summary to `file`, or else to $GITHUB_STEP_SUMMARY if set. Returns an error message on failure.
  */
 export function summarise(reports: readonly Report[], file: string | undefined): string | undefined {
   const path = file ?? process.env['GITHUB_STEP_SUMMARY'];
@@ -45,7 +44,7 @@ export function summarise(reports: readonly Report[], file: string | undefined):
   }
 }
 
-/** Returns what finds the places of steps in lab files, each of which is read once. */
+/** Returns a function that maps a step to its file and line. Each lab file is read once. */
 function placer(): (report: Report, step: string | undefined) => Where | undefined {
   const files = new Map<string, { readonly file: string; readonly lines: ReadonlyMap<string, number> } | undefined>();
   const root = process.env['GITHUB_WORKSPACE'] ?? resolve();
@@ -57,7 +56,10 @@ function placer(): (report: Report, step: string | undefined) => Where | undefin
   };
 }
 
-/** Returns the file of a lab, relative to the repository, and the lines of its steps; undefined if it is not in there. */
+/**
+ * Returns a lab file's path relative to the repository and the line of each step, or undefined if it is not in the
+ * repository.
+ */
 function found(argument: string, root: string) {
   try {
     const file = findLabFile(argument);

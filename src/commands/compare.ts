@@ -16,8 +16,8 @@ import type { Report } from '../report/report-types.ts';
 import { Probe } from '../scenario/probe.ts';
 
 /**
- * `lab compare`: shows which verdicts and figures changed between the reports of two sides. Returns 1 if something became
- * worse. Needs no engine.
+ * `lab compare`: shows the verdicts and metrics that differ between two sets of reports. Returns 1 if anything
+ * regressed. Does not need an engine.
  */
 export async function compareReports(
   before: string,
@@ -33,7 +33,6 @@ export async function compareReports(
 
 type Side = readonly [path: string, reports: readonly Report[]];
 
-/** Returns the labs of reports, each once. */
 function namesOf(reports: readonly Report[]): readonly string[] {
   return [...new Set(reports.map((r) => r.lab))];
 }

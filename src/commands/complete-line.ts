@@ -1,21 +1,21 @@
 import type { Argument, Completes, Flag, Verb } from './verb.ts';
 import type { Group } from './verbs.ts';
 
-/** A word that a shell may offer, with what it means. */
+/** A completion offered to the shell, with its description. */
 export interface Candidate {
   readonly word: string;
   readonly help: string;
 }
 
-/** What belongs at the end of a command line that is being typed. */
+/** What can complete the last word of a command line. */
 export type Wanted =
-  /** One of these words. */
+  /** One of a fixed list of words. */
   | { readonly kind: 'words'; readonly words: readonly Candidate[] }
-  /** Something of a lab, or of the file system; `before` comes before it in the same word: `--fault=`. */
+  /** A value to look up in a lab or the file system. `prefix` precedes it in the same word, as in `--fault=`. */
   | {
       readonly kind: 'thing';
       readonly thing: Completes;
-      /** The words of the arguments before it, and those that are there already. */
+      /** The positional arguments typed so far. */
       readonly given: readonly string[];
       readonly before: string;
     };
@@ -23,7 +23,7 @@ export type Wanted =
 const NOTHING: Wanted = { kind: 'words', words: [] };
 
 /**
- * Returns what belongs at the end of a command line: `words` are those after `lab`; the last one is being typed, and may be
+ * Determines what can complete a command line. `words` are the words after `lab`; the last is incomplete and may be
  * empty.
  */
 export function wantedAt(words: readonly string[], verbs: readonly (Verb | Group)[]): Wanted {
@@ -44,15 +44,15 @@ function named({ name, summary }: Verb | Group): Candidate {
   return { word: name, help: summary };
 }
 
-/** What was read of a command line before the word that is being typed. */
+/** Parser state after the words that precede the cursor. */
 interface Read {
   readonly given: string[];
   readonly flags: Set<Flag<unknown>>;
-  /** A flag whose value comes next; one that takes several may also be followed by another flag. */
+  /** The flag that expects a value next. A variadic flag may also be followed by another flag. */
   open: Flag<unknown> | undefined;
-  /** Whether everything that follows is an argument. */
+  /** Whether all remaining words are positional. */
   plain: boolean;
-  /** Whether `--` was there; a second one is an argument. */
+  /** A second `--` is a positional argument. */
   ended: boolean;
 }
 
@@ -88,7 +88,7 @@ function take(verb: Verb, flags: readonly Flag<unknown>[], read: Read, word: str
   }
   if (read.plain || !word.startsWith('-') || word === '-') {
     read.given.push(word);
-    // From its last argument on, everything belongs to a command in a node.
+    // The remaining words are passed through to the command in the node.
     if (verb.passThrough) read.plain = true;
     return;
   }

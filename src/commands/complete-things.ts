@@ -5,21 +5,16 @@ import { linksOf } from '../model/lookup.ts';
 import type { FaultKind } from '../model/words.ts';
 import type { Candidate } from './complete-line.ts';
 
-/** Returns the nodes of a lab. */
 export function nodesOf(lab: Lab): readonly Candidate[] {
   return lab.nodes.map(({ name, kind }) => ({ word: name, help: kind }));
 }
 
-/** Returns the places of a lab in which packets can be captured. */
 export function placesOf(lab: Lab): readonly Candidate[] {
   const devices = lab.nodes.flatMap((n) => linksOf(n).map((l) => ({ word: `${n.name}:${l.name}`, help: 'device' })));
   return [...lab.segments.map(({ name }) => ({ word: name, help: 'segment' })), ...nodesOf(lab), ...devices];
 }
 
-/**
- * Returns the faults that a lab can have. While only the kind is being typed, the kinds: what follows depends on it. The
- * parser of faults says which are valid.
- */
+/** Completes the fault kind first, then the faults of that kind that are valid in this lab. */
 export function faultsOf(lab: Lab, typed: string): readonly Candidate[] {
   const kinds = Object.keys(faults) as FaultKind[];
   const kind = kinds.find((k) => typed.startsWith(`${k}:`));
@@ -29,7 +24,7 @@ export function faultsOf(lab: Lab, typed: string): readonly Candidate[] {
     .map((k) => ({ word: `${k}:`, help: faults[k].summary }));
 }
 
-/** Returns the next word of a command in a node: `svc`, what it does, and a program of the node. */
+/** Completes `svc ACTION PROGRAM` for `lab exec`. */
 export function commandOf(lab: Lab, node: string, before: readonly string[]): readonly Candidate[] {
   const found = lab.nodes.find((n) => n.name === node);
   if (!found) return [];

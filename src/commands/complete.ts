@@ -3,15 +3,15 @@ import { visibleLine } from '../visible.ts';
 import { type Candidate, type Wanted, wantedAt } from './complete-line.ts';
 import { verbs } from './verbs.ts';
 
-/** What a shell does beside offering the words: it adds no blank, or it offers files or folders too. */
+/** How the shell completes: whole words, partial words (no trailing space), files or folders. */
 type How = 'words' | 'parts' | 'files' | 'folders';
 
-/** Characters of a word that no shell acts on. Names of labs come from anyone's containers. */
+/** Excludes shell metacharacters. Lab names come from containers, which anyone can create. */
 const PLAIN = /^[\w./:@+=%,-]+$/;
 
 /**
- * Answers a shell: `words` are those after `lab`, the last one being typed. Prints how the shell goes on, then each word
- * with its meaning after a tab. It never fails: what cannot be found out is left out.
+ * Handles a completion request from a shell. `words` are the words after `lab`; the last is incomplete. Prints the
+ * completion mode, then one `WORD<tab>DESCRIPTION` line per candidate. Lookup errors yield no candidates.
  */
 export async function complete(words: readonly string[]): Promise<number> {
   const wanted = wantedAt(words, verbs);
@@ -73,7 +73,9 @@ async function things({ thing, given }: Wanted & { kind: 'thing' }, typed: strin
   }
 }
 
-/** Returns the lab of a file, if it is valid; loading its reader takes longer than asking the engine. */
+/**
+ * Loads a lab file if it is valid. Used as a fallback, because importing the parser is slower than querying the engine.
+ */
 async function fromFile(argument: string) {
   const { findLabFile, readLab } = await import('../lab/read.ts');
   const lab = readLab(findLabFile(argument));

@@ -1,12 +1,12 @@
 import { ASKING } from '../asking.ts';
 
-/** Shells for which there is completion. */
+/** Shells with completion support. */
 export const SHELLS = ['bash', 'zsh', 'fish'] as const;
 export type Shell = (typeof SHELLS)[number];
 
 /**
- * bash splits words at `:`, `=` and `@`, and replaces only what is behind the last of them: what is before is taken off
- * each word. Works with bash 3.2 or newer.
+ * bash splits words at `:`, `=` and `@` and replaces only the last part, so the script strips the preceding parts from
+ * each candidate. Requires bash 3.2 or later.
  */
 const BASH = String.raw`# Completion of lab for bash; written by: lab completion bash
 _lab() {
@@ -82,5 +82,5 @@ end
 complete -c lab -f -a '(__lab_complete)'
 `;
 
-/** The script of each shell, which asks lab itself what may follow. */
+/** Each script calls back into `lab` to get the candidates. */
 export const scripts: Readonly<Record<Shell, string>> = { bash: BASH, zsh: ZSH, fish: FISH };

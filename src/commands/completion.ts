@@ -14,10 +14,9 @@ export async function printScript(shell: Shell): Promise<number> {
 const BEGIN = '# lab completion: begin';
 const END = '# lab completion: end';
 
-/** Where a shell's completion goes. */
 interface Places {
   readonly script: string;
-  /** The file of the shell in which lines load the script; fish finds the script by itself. */
+  /** The startup file that sources the script. fish does not need one. */
   readonly loader?: string;
 }
 
@@ -30,7 +29,7 @@ function placesOf(shell: Shell): Places {
   return { script: join(config, 'fish', 'completions', 'lab.fish') };
 }
 
-/** `lab completion install`: installs the completion of a shell once, or removes it, and tells where. */
+/** `lab completion install`: installs or removes shell completion and prints the affected files. Idempotent. */
 export async function install(options: { readonly shell?: Shell; readonly uninstall?: boolean }): Promise<number> {
   const named = basename(process.env['SHELL'] ?? '');
   const shell = options.shell ?? SHELLS.find((s) => s === named);
@@ -72,7 +71,6 @@ function lined(text: string): string {
   return text === '' || text.endsWith('\n') ? text : `${text}\n`;
 }
 
-/** Returns a path as one word of a shell. */
 function quoted(path: string): string {
   return `'${path.replaceAll("'", `'\\''`)}'`;
 }

@@ -1,7 +1,6 @@
 import { SHELLS, type Shell } from './completion-scripts.ts';
 import { choice, given, type Verb, verb } from './verb.ts';
 
-/** Prints the script of a shell. */
 function printing(shell: Shell, example: string): Verb {
   return verb({
     name: shell,

@@ -23,7 +23,7 @@ function named(given: string): SettingName {
   return name;
 }
 
-/** `lab config list`: lists every setting, its value in this call, and where it is set. */
+/** `lab config list`: lists each setting with its effective value and source. */
 export async function list({ json }: { readonly json?: boolean }): Promise<number> {
   const set = inForce();
   const rows = SETTING_NAMES.map((name) => ({ name, ...set.find((s) => s.name === name), ...SETTINGS[name] }));
@@ -39,7 +39,7 @@ export async function list({ json }: { readonly json?: boolean }): Promise<numbe
   return EXIT.ok;
 }
 
-/** `lab config get`: prints the value of a setting in this call; returns 1 if it has none. */
+/** `lab config get`: prints the effective value of a setting. Returns 1 if it is not set. */
 export async function get(given: string): Promise<number> {
   const name = named(given);
   const found = inForce().find((s) => s.name === name);
@@ -48,14 +48,14 @@ export async function get(given: string): Promise<number> {
   return EXIT.ok;
 }
 
-/** Returns why labs could not use a build or kernel of the user's own; undefined if they can, or it is looked for later. */
+/** Returns why a custom build or kernel is unusable, or undefined if it is usable or can only be checked later. */
 function refusal(name: SettingName, value: string): string | undefined {
   const checks: Partial<Record<SettingName, () => string | undefined>> = {
     keepalived: () => drivers[STANDARD_DRIVER].missing(),
     frr: whyNoFrr,
     qemu: () => kernels[VERSIONED].missing?.(),
   };
-  // The setting of a driver's own build has the driver's name.
+  // The setting for a driver's custom build is named after the driver.
   const driver = DRIVERS.find((d) => d === name);
   const { env } = SETTINGS[name];
   const before = process.env[env];
@@ -68,7 +68,7 @@ function refusal(name: SettingName, value: string): string | undefined {
   }
 }
 
-/** `lab config set`: sets something in the user's file. A path is meant from where it is given. */
+/** `lab config set`: saves a setting in the user's config file. Paths are resolved against the working directory. */
 export async function set(given: string, value: string): Promise<number> {
   const name = named(given);
   if (value === '') throw new Failure('empty-setting', { name });
@@ -84,7 +84,7 @@ export async function set(given: string, value: string): Promise<number> {
   return EXIT.ok;
 }
 
-/** `lab config unset`: takes a setting out of the user's file. */
+/** `lab config unset`: removes a setting from the user's config file. */
 export async function unset(given: string): Promise<number> {
   const name = named(given);
   const { [name]: before, ...rest } = readSettings();

@@ -5,12 +5,12 @@ import { HOME } from '../home.ts';
 import { resolveDeprecatedName } from '../output/deprecation-warnings.ts';
 import { openPage } from './browser.ts';
 
-/** The folder of the manual (scripts/docs.mjs). */
+/** The manual, as built by scripts/docs.mjs. */
 const SITE = join(HOME, 'site');
-/** What pages of one kind begin with: a word names a page of the first kind that has it. */
+/** Page name prefixes, in lookup order. */
 const KINDS = ['', 'mode-', 'scheduler-', 'fault-', 'check-', 'lab-', 'document-'];
 
-/** `lab docs`: opens the manual, or the page that a word names: a mode, a scheduler, a fault, a check, a lab, a document. */
+/** `lab docs`: opens the manual, optionally at the page for a mode, scheduler, fault, check, lab or document. */
 export async function docs(word: string | undefined): Promise<number> {
   const topic = resolveDeprecatedName('checkId', word?.toLowerCase() ?? 'index');
   const pages = pagesOf(SITE);
@@ -28,6 +28,6 @@ function pagesOf(folder: string): readonly string[] {
   try {
     return readdirSync(folder).flatMap((file) => (file.endsWith('.html') ? file.slice(0, -'.html'.length) : []));
   } catch {
-    return []; // it was not built
+    return []; // the manual has not been built
   }
 }

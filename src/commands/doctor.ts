@@ -18,9 +18,7 @@ import { print, printJson } from '../output/print.ts';
 import { explainKernels, imagesOf } from '../plan/choose-kernels.ts';
 import { withSession } from './session.ts';
 
-/**
- * `lab doctor LAB`: reports which kernel each node of a lab gets on this engine, and why. Builds the images that it needs.
- */
+/** `lab doctor LAB`: shows which kernel each node would use on this engine, and why. Builds missing images. */
 export async function doctorOf(argument: string, options: LabOptions & { json?: boolean }): Promise<number> {
   const lab = loadLab(argument, options);
   const rows = await withSession({}, async ({ engine, emit }) => {
@@ -37,8 +35,8 @@ export async function doctorOf(argument: string, options: LabOptions & { json?: 
 }
 
 /**
- * `lab doctor`: reports what this machine and its engine can do, and the reasons for what they cannot. Returns 3 if no
- * lab can run here, and throws the engine's refusal after the rest if it lets nobody run containers.
+ * `lab doctor`: reports the capabilities of the host and its engine. Returns 3 if no lab can run.
+ * @throws EngineError after printing the report, if the engine refuses to run containers.
  */
 export async function doctor(options: { json?: boolean; refresh?: boolean; dpvs?: string }): Promise<number> {
   useBuild(options);
@@ -80,7 +78,7 @@ export async function doctor(options: { json?: boolean; refresh?: boolean; dpvs?
   if (options.json) printJson(shown);
   else {
     const { engine } = found;
-    /** Whether the kernel decides: without a build of its driver, the build's line has the reason. */
+    /** If a driver has no build, its kernels are omitted and the build row gives the reason. */
     const isOpen = (k: { driver: string }) =>
       !found.builds.some((b) => b.driver === k.driver && b.missing !== undefined);
     print(
@@ -116,8 +114,8 @@ export async function doctor(options: { json?: boolean; refresh?: boolean; dpvs?
 }
 
 /**
- * Returns why the engine runs no container for a lab; undefined if it does, or if only the image is missing. What kernels can do is
- * remembered, so they do not tell.
+ * Starts a test container and returns the engine's error, if any; a missing image is not an error. Kernel probes are
+ * cached, so they would not reveal this.
  */
 async function refusalOf(engine: Engine): Promise<Refusal | undefined> {
   try {

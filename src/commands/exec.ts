@@ -7,12 +7,11 @@ import { endWithReader } from '../output/print.ts';
 import { upCommand } from '../plan/broken.ts';
 import { mustHaveNode, mustRun } from '../plan/observe.ts';
 
-/** Signals that are forwarded to the command. */
 const FORWARDED = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const;
 
 /**
- * `lab exec`: runs a command in a node, in the kernel that has its network, with unchanged streams, signals and exit
- * code. Returns the command's exit code.
+ * `lab exec`: runs a command in a node (in its guest kernel, if any), passing streams and signals through. Returns the
+ * command's exit code.
  */
 export async function exec(name: string, node: string, command: readonly string[]): Promise<number> {
   const engine = dockerEngine();
@@ -66,10 +65,10 @@ async function forward(from: Readable, to: Writable): Promise<void> {
   }
 }
 
-/** Passes keys to the command unchanged, and the size of the terminal. */
+/** Switches the terminal to raw mode and forwards resizes. Returns a function that restores it. */
 function attachTerminal(run: ExecStream): () => void {
   const resize = () => {
-    run.resize(process.stdout.rows, process.stdout.columns).catch(() => undefined); // it has just ended
+    run.resize(process.stdout.rows, process.stdout.columns).catch(() => undefined); // the command has just exited
   };
   process.stdin.setRawMode(true);
   process.stdout.on('resize', resize);

@@ -7,7 +7,7 @@ import type { Lab } from '../model/lab.ts';
 import { print, printJson } from '../output/print.ts';
 import { findDefined } from './graph.ts';
 
-/** `lab explain`: tells how packets travel in a lab, from its file, or in a running lab if no file has that name. */
+/** `lab explain`: describes the packet paths of a lab file, or of a running lab if no file has that name. */
 export async function explain(
   name: string,
   wanted: string | undefined,

@@ -1,11 +1,11 @@
 import { spawnSync } from 'node:child_process';
 import { Failure } from '../failure.ts';
 
-/** A git repository in which commits are tried. */
+/** A git repository to bisect. */
 export class Repository {
   readonly folder: string;
 
-  /** Throws a usage failure if the folder is no repository, or has changes that a checkout could meet. */
+  /** @throws Failure if the folder is not a repository, has uncommitted changes or is already being bisected. */
   constructor(folder: string) {
     this.folder = folder;
     const { status, stdout, stderr, error } = this.#git(['status', '--porcelain', '--untracked-files=no']);
@@ -14,47 +14,52 @@ export class Repository {
     if (this.#git(['bisect', 'log']).status === 0) throw new Failure('repository-bisected', { folder });
   }
 
-  /** Starts a bisection between two revisions. Throws a usage failure in git's words. */
+  /**
+   * Starts a bisection.
+   * @throws Failure with git's error message.
+   */
   start(good: string, bad: string, firstParent = false): string {
     return this.#bisect('start', ...(firstParent ? ['--first-parent'] : []), bad, good, '--');
   }
 
-  /** Says how the present commit is; git chooses the next one. */
+  /** Marks the current commit; git then checks out the next one. */
   say(verdict: 'good' | 'bad' | 'skip'): string {
     this.#clean();
     return this.#bisect(verdict);
   }
 
-  /** Ends the bisection; the files are as before it. */
+  /** Ends the bisection and restores the original checkout. */
   reset(): void {
     this.#clean();
     this.#bisect('reset');
   }
 
-  /** Checks a revision out. */
   visit(revision: string): void {
     this.#clean();
     this.#git(['checkout', '--quiet', '--detach', revision]);
   }
 
-  /** Returns the whole name of a revision's commit. */
+  /** Returns the full commit hash of a revision. */
   id(revision: string): string {
     return this.#git(['rev-parse', `${revision}^{commit}`]).stdout.trim();
   }
 
-  /** Returns a commit in a line: its short name, and its subject. */
+  /** Returns a commit's short hash and subject. */
   describe(revision: string): string {
     return this.#git(['log', '-1', '--format=%h %s', revision]).stdout.trim();
   }
 
-  /** Undoes what a build changed in files of the repository: there were no changes before, and git would not go on with them. */
+  /**
+   * Discards the build's changes to tracked files, which would block the next checkout. Safe because the tree was clean
+   * at the start.
+   */
   #clean(): void {
     this.#git(['reset', '--quiet', '--hard']);
   }
 
   #bisect(...words: readonly string[]): string {
     const { status, stdout, stderr } = this.#git(['bisect', ...words]);
-    // 2: only skipped commits are left
+    // git exits with 2 when only skipped commits are left.
     if (status !== 0 && !stdout.includes(ONLY_SKIPPED))
       throw new Failure('not-bisected', { folder: this.folder, said: `${stderr}${stdout}`.trim() });
     return stdout;
@@ -70,7 +75,10 @@ export class Repository {
 
 const ONLY_SKIPPED = "There are only 'skip'ped commits left to test";
 
-/** Returns how a bisection ended, from what git printed: the first bad commit, or none that can be told; undefined if it goes on. */
+/**
+ * Parses `git bisect` output. Returns undefined while the bisection continues; `firstBad` is undefined if only skipped
+ * commits remain.
+ */
 export function endOf(printed: string): { readonly first: string | undefined } | undefined {
   const [, first] = /^([0-9a-f]{40}) is the first bad commit/m.exec(printed) ?? [];
   if (first !== undefined) return { first };

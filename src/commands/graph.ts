@@ -17,7 +17,7 @@ export async function graph(name: string, options: LabOptions & { svg?: boolean;
   return 0;
 }
 
-/** Returns the lab of a file, or the running lab if no file has that name. */
+/** Loads a lab from its file, falling back to a running lab of that name. */
 export async function findDefined(name: string, options: LabOptions): Promise<Lab> {
   try {
     return loadLab(name, options);

@@ -12,17 +12,17 @@ import { EXIT, Failure } from '../failure.ts';
 import { print, printJson } from '../output/print.ts';
 import { withSession } from './session.ts';
 
-/** Returns the project's images, and those with programs of the user's that are named here. */
+/** Returns the project's images plus the configured custom ones. */
 function allImages(): readonly Image[] {
   return [...projectImages(), ...availableImages().filter(isOwn)];
 }
 
-/** Returns the tags of the images that others can have: the base, and those with the project's own programs only. */
+/** Returns the tags that may be distributed: the base image and images without custom programs. */
 function sharedTags(): readonly string[] {
   return [BASE_TAG, ...projectImages().map(imageTag)];
 }
 
-/** Runs a command that tells what it does, and the seconds that it took. */
+/** Runs `work`, then prints its summary with the elapsed time. */
 async function timed(work: (engine: Engine, note: (text: string) => void) => Promise<string>): Promise<number> {
   await withSession({}, async ({ engine, emit }) => {
     const note = (text: string) => emit({ type: 'note', text });
@@ -33,14 +33,14 @@ async function timed(work: (engine: Engine, note: (text: string) => void) => Pro
   return EXIT.ok;
 }
 
-/** Returns the registry that must be named. Throws a usage failure if none is. */
+/** @throws Failure if no registry is configured. */
 function needsRegistry(verb: string, given: string | undefined): string {
   const registry = registryNamed(given);
   if (registry === undefined) throw new Failure('no-registry', { verb });
   return registry;
 }
 
-/** `lab images build`: makes the images ready that the engine lacks, by a pull or a build: those of most labs, or all. */
+/** `lab images build`: pulls or builds missing images: the commonly used ones, or all with `--all`. */
 export function build(options: { all?: boolean; verbose?: boolean; registry?: string }): Promise<number> {
   return timed(async (engine, note) => {
     await ensureImages(engine, options.all ? allImages() : availableImages(), note, {
@@ -52,7 +52,7 @@ export function build(options: { all?: boolean; verbose?: boolean; registry?: st
   });
 }
 
-/** Returns a line that names the images which the engine does not have after `lab images build`; none if it has all. */
+/** Returns a line listing the images still missing after `lab images build`, if any. */
 export function madeLater(states: readonly ImageState[]): readonly string[] {
   const names = states.filter((image) => !image.present).map((image) => image.name);
   return names.length === 0
@@ -60,7 +60,7 @@ export function madeLater(states: readonly ImageState[]): readonly string[] {
     : [`made when first needed: ${names.join(', ')}; \`lab images build --all\` makes them now, for use offline`];
 }
 
-/** `lab images list`: lists the images, and whether the engine has them in this version. */
+/** `lab images list`: lists the images and whether the engine has their current version. */
 export async function list(options: { json?: boolean }): Promise<number> {
   const own = new Set(allImages().filter(isOwn).map(imageTag));
   const states = await withSession({ quiet: true }, async ({ engine }) => imageStates(engine, allImages()));
@@ -82,7 +82,7 @@ export async function list(options: { json?: boolean }): Promise<number> {
   return EXIT.ok;
 }
 
-/** Returns the tags that others can have and the engine has, and tells which it does not have. */
+/** Returns the shareable tags that the engine has, and logs the skipped ones. */
 async function present(engine: Engine, note: (text: string) => void): Promise<readonly string[]> {
   const tags: string[] = [];
   for (const tag of sharedTags())
@@ -94,7 +94,7 @@ async function present(engine: Engine, note: (text: string) => void): Promise<re
   return tags;
 }
 
-/** `lab images push`: pushes the images that the engine has, apart from those with programs of the user's. */
+/** `lab images push`: pushes the local images, except those with custom programs. */
 export function push(options: { registry?: string }): Promise<number> {
   const registry = needsRegistry('push', options.registry);
   return timed(async (engine, note) => {
@@ -104,7 +104,7 @@ export function push(options: { registry?: string }): Promise<number> {
   });
 }
 
-/** `lab images pull`: pulls every image with the project's own programs that is missing. Returns 3 if one does not come. */
+/** `lab images pull`: pulls all missing shareable images. Exits with 3 if a pull fails. */
 export function pull(options: { registry?: string }): Promise<number> {
   const registry = needsRegistry('pull', options.registry);
   return timed(async (engine, note) => {
@@ -121,7 +121,7 @@ export function pull(options: { registry?: string }): Promise<number> {
   });
 }
 
-/** `lab images save FILE`: writes the images that the engine has, apart from those with programs of the user's. */
+/** `lab images save FILE`: saves the local images, except those with custom programs. */
 export function save(file: string): Promise<number> {
   return timed(async (engine, note) => {
     const tags = await present(engine, note);
@@ -130,7 +130,7 @@ export function save(file: string): Promise<number> {
   });
 }
 
-/** `lab images load FILE`: gives the engine the images of a file that `lab images save` wrote. */
+/** `lab images load FILE`: loads an archive created by `lab images save`. */
 export function load(file: string): Promise<number> {
   return timed(async (engine) => {
     const tags = await loadImages(engine, sharedTags(), file);
@@ -138,7 +138,7 @@ export function load(file: string): Promise<number> {
   });
 }
 
-/** `lab images prune`: removes images of other versions of the project that no container uses. */
+/** `lab images prune`: removes unused images from other lvslab versions. */
 export function prune(): Promise<number> {
   return timed(async (engine, note) => {
     const tags = [BASE_TAG, ...currentImages().map(imageTag)];

@@ -16,7 +16,9 @@ import { makeFolder } from '../own-file.ts';
 import { getDerivedModes } from '../permissions.ts';
 import { fail, ok } from '../result.ts';
 
-/** `lab import`: writes a lab from real configurations, and tells its guesses and what it does not carry over. */
+/**
+ * `lab import`: generates a lab from existing configuration files, and lists its assumptions and what was not imported.
+ */
 export async function importConfs(
   confs: readonly string[],
   options: { readonly dir: string; readonly role?: string; readonly facts?: string; readonly allowOutside?: boolean },
@@ -56,7 +58,7 @@ export async function importConfs(
   return EXIT.ok;
 }
 
-/** Throws if a file is already there, or a link on the way to it, which may lead out of the folder. */
+/** @throws Failure if the file exists or its path contains a symlink, which could point outside the folder. */
 function mustBeNew(folder: string, path: string): void {
   const parts = path.split(sep);
   for (let n = 1; n <= parts.length; n++) {
@@ -66,14 +68,14 @@ function mustBeNew(folder: string, path: string): void {
   }
 }
 
-/** Returns the configurations in the order of their roles: those that `--role` names first, each once. */
+/** Puts the files listed in `--role` first and removes duplicates. */
 function inOrder(confs: readonly string[], role: string | undefined): readonly string[] {
   const named = (role ?? '').split(',').filter((file) => file !== '');
   const all = [...named.map((n) => confs.find((c) => resolve(c) === resolve(n) || basename(c) === n) ?? n), ...confs];
   return all.filter((file, i) => all.findIndex((other) => resolve(other) === resolve(file)) === i);
 }
 
-/** Returns a lab's name from the folder's: lower-case letters, digits and hyphens. */
+/** Derives a lab name (lower-case letters, digits and hyphens) from a folder name. */
 function nameOf(dir: string): string {
   const plain = basename(resolve(dir))
     .toLowerCase()
@@ -84,7 +86,7 @@ function nameOf(dir: string): string {
   return plain === '' ? 'imported' : plain;
 }
 
-/** Returns the mistakes of a lab file that is not written yet, with the files beside it. */
+/** Validates a generated lab file and its companion files before they are written. */
 function mistakesOf(file: string, yaml: string, written: readonly Written[]): readonly Diagnostic[] {
   const source = readSource(file, Buffer.from(yaml));
   if (!source.ok) return source.error;

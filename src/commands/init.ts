@@ -7,7 +7,7 @@ import { fromTemplate, refusal, type Template } from '../lab/template.ts';
 import { print } from '../output/print.ts';
 import { makeFolder } from '../own-file.ts';
 
-/** `lab init`: writes a new lab from a few choices; the result is valid and runs. */
+/** `lab init`: creates a ready-to-run lab from a template. */
 export async function init(name: string, options: Omit<Template, 'name'> & { dir?: string }): Promise<number> {
   if (!/^[a-z][a-z0-9-]{0,40}$/.test(name)) throw new Failure('invalid-lab-name', { name });
   const template: Template = { ...options, name };

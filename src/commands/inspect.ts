@@ -26,9 +26,9 @@ import { mustRun, observe } from '../plan/observe.ts';
 import { visibleLine } from '../visible.ts';
 import { withSession } from './session.ts';
 
-/** Longest time for one look into a node, in milliseconds. */
+/** Timeout for each command run in a node. */
 const LOOK_MS = 20_000;
-/** How late an advert may be, in milliseconds. */
+/** Extra time allowed for a late advert. */
 const ADVERT_MARGIN_MS = 500;
 
 interface NodeView {
@@ -36,30 +36,30 @@ interface NodeView {
   readonly kind: string;
   readonly kernel: string;
   readonly state: string;
-  /** The addresses that it holds now, according to its own kernel. */
+  /** The addresses currently assigned, as reported by the node's kernel. */
   readonly addresses: readonly { readonly interface: string; readonly address: string }[];
-  /** Its programs, and whether each runs. */
+  /** One status line per program. */
   readonly programs: readonly string[];
   readonly memoryMb: number;
   /**
-   * The services of which it is the active director: those of VRRP instances for which it sends adverts, or, without
-   * VRRP, those whose VIP it holds.
+   * The services for which this node is the active director: it sends their VRRP adverts or, without VRRP, has their
+   * VIP.
    */
   readonly masterOf: readonly string[];
   readonly table?: ServiceTable;
-  /** Its answers that cannot be read: the program that answered is not the one that was asked. */
+  /** Errors from commands whose output could not be read. */
   readonly unreadable: readonly string[];
 }
 
 /**
- * `lab inspect`: shows the present state of a lab, read from its own kernels, with its active faults and other changes.
- * Of a broken lab it shows what is left, what is broken, and how to repair it. If the engine lets nobody run commands in containers, it
- * shows these from outside, and throws the refusal afterwards.
+ * `lab inspect`: shows a lab's current state as read from its nodes, with active faults and other changes. For a broken
+ * lab, also shows what is broken and how to repair it.
+ * @throws EngineError after printing the container states, if the engine forbids exec.
  */
 export async function inspect(name: string, options: { json?: boolean }): Promise<number> {
   const { refused, ...view } = await withSession({ quiet: true }, async ({ engine, signal }) => {
     const running = await observe(engine, name);
-    if (running.containers.length === 0) await mustRun(engine, name); // reports what runs
+    if (running.containers.length === 0) await mustRun(engine, name); // throws an error that lists the running labs
     const { by, unfinished, refused } = await peekIfAllowed(engine, running);
     const whole =
       running.lab && running.fabric?.running && !refused
@@ -116,7 +116,7 @@ export async function inspect(name: string, options: { json?: boolean }): Promis
   return 0;
 }
 
-/** Returns what `peek` does, or the refusal of an engine that lets nobody run commands in containers. */
+/** Reads the lab's lock state, or returns the error if the engine forbids exec. */
 async function peekIfAllowed(
   engine: Engine,
   running: Running,
@@ -129,7 +129,6 @@ async function peekIfAllowed(
   }
 }
 
-/** Returns what is wrong with the wires of running nodes. */
 async function brokenWires(engine: Engine, running: RunningLab): Promise<readonly Broken[]> {
   const { name, lab, fabric, nodes } = running;
   const { stdout } = await engine.exec(fabric.id, ['ip', '-json', 'link', 'show']);
@@ -140,7 +139,7 @@ async function brokenWires(engine: Engine, running: RunningLab): Promise<readonl
   }));
 }
 
-/** Returns what is known of a node without its lab. */
+/** Describes a node from its container metadata alone. */
 function containerView(container: Container): NodeView {
   const { labels, state } = container;
   return {
@@ -156,13 +155,15 @@ function containerView(container: Container): NodeView {
   };
 }
 
-/** The masters of a VRRP instance, by its adverts. */
+/** The masters of a VRRP instance, according to captured adverts. */
 interface Heard {
   readonly vrrp: VrrpInstance;
   readonly masters: readonly { readonly node: string; readonly priority: number }[];
 }
 
-/** Listens on the wires until every VRRP instance has been heard twice, so that a second master is heard too. */
+/**
+ * Captures until each VRRP instance has two adverts from one sender, which is long enough to detect a second master.
+ */
 async function listen(engine: Engine, { lab, fabric }: RunningLab, signal: AbortSignal): Promise<readonly Heard[]> {
   if (lab.vrrp.length === 0) return [];
   const wire = await openWire(engine, fabric.id, [...new Set(lab.vrrp.map((v) => v.segment))], () => undefined);
@@ -197,7 +198,7 @@ async function look(
   }
   if (!container.running) return containerView(container);
   return lookInto(engine, running, node, container, heard).catch((error: unknown) => {
-    // The node has just ended, or is frozen.
+    // The node has just exited or is frozen.
     if (error instanceof Refusal) return { ...containerView(container), state: 'not answering' };
     throw error;
   });
@@ -249,7 +250,7 @@ async function lookInto(
   };
 }
 
-/** Returns what was read, or undefined after it added the reason to `unreadable`. */
+/** Awaits `reading`. On an observation error, adds the message to `unreadable` and returns undefined. */
 async function readable<T>(reading: Promise<T>, unreadable: string[]): Promise<T | undefined> {
   try {
     return await reading;

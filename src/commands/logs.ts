@@ -13,9 +13,7 @@ export interface LogsOptions {
   readonly raw?: boolean;
 }
 
-/**
- * `lab logs`: prints the output of a node, or of every node, and its programs; from inside the guest if there is one.
- */
+/** `lab logs`: prints the logs of one node or all nodes, including programs that run in a guest kernel. */
 export async function logs(name: string, node: string | undefined, options: LogsOptions): Promise<number> {
   endWithReader();
   await withSession({ quiet: true }, async ({ engine, signal }) => {
@@ -49,7 +47,7 @@ async function show(
     ...(options.tail === undefined ? {} : { tail: options.tail }),
   });
   const tell = options.raw || !isTerminal('stdout') ? printRaw : print;
-  // A console ends its lines with a carriage return as well.
+  // Console lines end in CRLF.
   for await (const line of createInterface({ input: stream, crlfDelay: Number.POSITIVE_INFINITY }))
     tell(`${prefix}${redactor.redact(line)}\n`);
 }

@@ -3,7 +3,7 @@ import { VERSIONED } from '../kernels/index.ts';
 import type { LabOptions } from '../library/load-lab.ts';
 import { DRIVERS, KERNELS, STOCK_KERNELS } from '../model/words.ts';
 
-/** What a value of an axis is, in words, and which texts are one. */
+/** The values that an axis accepts. */
 interface Values {
   readonly are: string;
   allow(value: string): boolean;
@@ -15,7 +15,7 @@ const oneOf = (words: readonly string[]) => ({
 });
 const any = (are: string): Values => ({ are, allow: () => true });
 
-/** What a matrix may vary. */
+/** The options that `--matrix` can vary. */
 const AXES = {
   kernel: oneOf([...KERNELS, ...STOCK_KERNELS]),
   driver: oneOf(DRIVERS),
@@ -28,25 +28,25 @@ const AXES = {
 
 type AxisName = keyof typeof AXES;
 
-/** The value that stands for what the image has. */
+/** Selects the version bundled in the image. */
 const OWN = 'image';
 
-/** One thing that differs between the cells of a matrix, with its values. */
+/** One dimension of a test matrix. */
 export interface Axis {
   readonly name: AxisName;
   readonly values: readonly string[];
 }
 
-/** One combination of values, with which each lab is tested. */
+/** One combination of axis values. Every lab is tested once per cell. */
 export interface Cell {
-  /** Its number, from 1: the copies of labs in it are named after it. */
+  /** 1-based; used in the names of the cell's lab instances. */
   readonly number: number;
-  /** Its values in words: `qemu=6.1 keepalived=./mine`. */
+  /** For example `qemu=6.1 keepalived=./mine`. */
   readonly words: string;
   readonly options: Pick<LabOptions, 'kernel' | 'driver' | 'qemu' | 'keepalived' | 'frr'>;
 }
 
-/** Reads `AXIS=VALUE,VALUE`. Returns what was expected instead, in words, if it is something else. */
+/** Parses `AXIS=VALUE,VALUE`. Returns an error message if the text is invalid. */
 export function parseAxis(written: string): Axis | string {
   const [name = '', listed] = written.split(/=(.*)/s, 2);
   if (!(Object.keys(AXES) as string[]).includes(name))
@@ -58,8 +58,8 @@ export function parseAxis(written: string): Axis | string {
 }
 
 /**
- * Returns all combinations of the values of axes, the last axis changing fastest. Versions of the kernel under QEMU mean that
- * nodes run it, unless the kernel is said otherwise; so does a version as a kernel.
+ * Returns all combinations of axis values, with the last axis varying fastest. A kernel version, on either the `qemu`
+ * or the `kernel` axis, implies `--kernel qemu` unless a kernel is set explicitly.
  */
 export function cellsOf(axes: readonly Axis[], given: Pick<LabOptions, 'kernel'>): readonly Cell[] {
   const all = axes.reduce<readonly (readonly (readonly [AxisName, string])[])[]>(
@@ -84,7 +84,6 @@ export function cellsOf(axes: readonly Axis[], given: Pick<LabOptions, 'kernel'>
   });
 }
 
-/** Returns whether a kernel is named by its version. */
 function isVersion([name, value]: readonly [AxisName, string]): boolean {
   return name === 'kernel' && STOCK_KERNELS.includes(value);
 }

@@ -19,7 +19,7 @@ export interface MeasureOptions extends Omit<TestOptions, 'driver'>, LabOptions,
 const BARS = 10;
 const BAR_WIDTH = 40;
 
-/** `lab measure`: injects a fault and heals it, repeatedly, and reports the distribution of what clients notice. */
+/** `lab measure`: repeatedly injects and heals a fault, and reports the distribution of its impact on clients. */
 export async function measure(argument: string, options: MeasureOptions): Promise<number> {
   mustBeMeasurable(options);
   useBuild(options);

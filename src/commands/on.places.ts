@@ -1,16 +1,16 @@
 import type { EngineOf } from '../fleet/kubernetes.ts';
 
-/** Where `lab test --on` can have labs tested. */
+/** The values of `lab test --on`. */
 export const PLACES = ['swarm', 'kubernetes', 'array'] as const;
 
 export type Place = (typeof PLACES)[number];
 
-/** Whose engine a task on Kubernetes uses: one of its own pod, which must be privileged, or the node’s. */
+/** The engine that a Kubernetes task uses: a privileged sidecar in its pod, or the node's socket. */
 export const ENGINES = ['sidecar', 'socket'] as const satisfies readonly EngineOf[];
 
 const FOLLOWED = ['--on swarm', '--on kubernetes', '--attach'] as const;
 
-/** Where each of these flags of `lab test` says something: without --on, with --attach, or with --on and a place. */
+/** The modes in which each `lab test` flag is valid. The empty string is a local run. */
 export const FITS = {
   engine: ['--on kubernetes'],
   dryRun: ['--on kubernetes'],
@@ -21,7 +21,7 @@ export const FITS = {
   summary: ['', ...FOLLOWED],
 } as const;
 
-/** Returns a flag as it is typed: `dryRun` is --dry-run. */
+/** Converts an option key to its flag: `dryRun` becomes `--dry-run`. */
 export function flagText(name: string): string {
   return `--${name.replaceAll(/[A-Z]/g, (c) => `-${c.toLowerCase()}`)}`;
 }

@@ -36,10 +36,10 @@ import { INTERRUPTED, type Session, withSession } from './session.ts';
 import type { TestOptions } from './test-how.ts';
 import { brief } from './test-many.ts';
 
-/** CPUs that are kept free for a task: labs wait more than they compute. */
+/** CPU reservation per task. Labs spend most of their time waiting. */
 const CPUS = 0.6;
 
-/** `lab test --on`: has labs tested on many machines. Returns the exit code that one machine would have had. */
+/** `lab test --on`: distributes labs across several machines. Returns the same exit code as a local run. */
 export async function testOn(place: Place, wanted: readonly Wanted[], options: TestOptions): Promise<number> {
   const job = jobFor(wanted, options);
   if (place === 'array') {
@@ -69,13 +69,13 @@ export async function testOn(place: Place, wanted: readonly Wanted[], options: T
   });
 }
 
-/** Returns what is kept free for each task of a job: there is one figure for all. */
+/** All tasks of a job get the same reservation, sized for the largest lab. */
 function roomOf(job: Job): Room {
   const needs = job.tasks.map((t) => needOf(loadLab(t.argument, optionsOf(t))));
   return { cpus: CPUS, memoryMb: Math.max(...needs) };
 }
 
-/** Has the cluster of `kubectl` do a job, and follows it; prints the Indexed Job only, with --dry-run. */
+/** Runs a job on the current `kubectl` cluster and follows it. With `--dry-run`, only prints the Indexed Job. */
 async function onCluster(
   job: Job,
   { room, captures }: { readonly room: Room; readonly captures: Captures },
@@ -118,7 +118,7 @@ async function withCluster(work: (cluster: Cluster) => Promise<number>): Promise
   }
 }
 
-/** `lab test --attach`: follows a job that another call has started, to its end. */
+/** `lab test --attach`: follows an existing job until it finishes. */
 export async function attach(id: string, options: TestOptions): Promise<number> {
   mustBeEmpty(options.report);
   const found = <T>(run: T | undefined): T => {
@@ -145,7 +145,7 @@ interface Started {
   readonly job: Job;
 }
 
-/** Starts a job and follows it, shows each lab as it ends, and writes one report of all. Ctrl-C cancels the job. */
+/** Starts a job, prints each lab's result as it finishes, and writes a combined report. Ctrl-C cancels the job. */
 async function followed(
   options: TestOptions,
   start: (session: Session, note: (text: string) => void) => Promise<Started>,
@@ -181,7 +181,7 @@ async function followed(
   }
 }
 
-/** Removes a job. Returns what is wrong, in words: a scheduler that does not answer now costs nobody the verdicts. */
+/** Removes a job. Returns error messages instead of throwing, so that the results survive an unreachable scheduler. */
 async function ended({ run, job }: Started, how: { readonly brokenOff: boolean }): Promise<readonly string[]> {
   try {
     return await run.end(how);
@@ -190,7 +190,7 @@ async function ended({ run, job }: Started, how: { readonly brokenOff: boolean }
   }
 }
 
-/** Shows the end of a job, and writes its report. Returns the exit code. */
+/** Prints the job's summary and writes its report. Returns the exit code. */
 function concluded(
   merged: Merged,
   options: Pick<TestOptions, 'report' | 'json' | 'summary'> & { readonly matrix: boolean },
@@ -218,7 +218,7 @@ function concluded(
   return exitOf(reports) || (unwritten.length === 0 ? EXIT.ok : EXIT.environment);
 }
 
-/** Returns a job of these labs. Throws a usage failure if another machine could not do what is asked. */
+/** @throws Failure if a lab or option only works locally. */
 function jobFor(wanted: readonly Wanted[], options: TestOptions): Job {
   mustBeElsewhere(wanted, options);
   const registry = registryNamed();
@@ -251,10 +251,10 @@ function optionsOf({ argument: _, name: __, cell: ___, ...options }: Task): Omit
   return options;
 }
 
-/** Flags that need this machine, or that one task alone cannot obey. */
+/** Flags that depend on the local machine or on coordination between tasks. */
 const HERE = ['keep', 'repeat', 'untilFailure', 'failFast', 'shard', 'name', 'dpvs'] as const;
 
-/** For each flag and axis that may name a file of this machine, which others do not have: whether a value does. */
+/** For each flag or matrix axis, tests whether a value is a local path, which other machines would not have. */
 const isHere: Readonly<Record<string, (value: string) => boolean>> = {
   qemu: (value) => value.includes('/') || value === '.',
   keepalived: isNoVersion,

@@ -1,7 +1,10 @@
 import type { Emit } from '../events.ts';
 import { writeHtml } from '../page/write.ts';
 
-/** Writes the page of a report, if one is kept; returns why it could not be written: that hides no failure of a test. */
+/**
+ * Writes report.html if there is a report folder. Returns an error message instead of throwing, so that it cannot mask
+ * a test failure.
+ */
 export function pageOrTrouble(folder: string | undefined, emit: Emit): string | undefined {
   if (folder === undefined) return undefined;
   try {

@@ -14,8 +14,8 @@ import { openPage } from './browser.ts';
 import { summarise } from './ci.ts';
 
 /**
- * `lab report merge`: merges report folders, or the outputs of a job's tasks, into one report. Returns the exit code that one
- * run of everything would have had.
+ * `lab report merge`: merges report folders or task outputs into one report. Returns the same exit code as a single run
+ * of all the labs.
  */
 export async function mergeReports(
   given: readonly string[],
@@ -45,7 +45,7 @@ function write(merged: Merged, out: string, summary: string | undefined): number
   return exitOf(reports) || (unwritten === undefined ? EXIT.ok : EXIT.environment);
 }
 
-/** `lab report open`: shows the page of a report in the browser, or its address if no terminal or browser is there. */
+/** `lab report open`: prints the URL of an HTML report and opens it in the browser if possible. */
 export async function openReport(folder: string): Promise<number> {
   const page = join(resolve(folder), 'report.html');
   if (!statSync(folder, { throwIfNoEntry: false })?.isDirectory())

@@ -11,33 +11,33 @@ import type { Divided } from '../report/shard-file.ts';
 import { divide, type Shard } from '../report/shards.ts';
 import { grepLab } from '../scenario/grep.ts';
 
-/** A lab to be tested: what names it, and how it is changed from the command line. */
+/** A lab to test: its command-line argument and overrides. */
 export interface Wanted extends LabOptions {
   readonly argument: string;
-  /** The combination of a matrix with which it is tested, in words. */
+  /** The label of its matrix cell. */
   readonly cell?: string;
   readonly timeout: number;
 }
 
-/** Which of the labs on the command line are tested, and which of their steps. */
+/** Options that filter labs and steps. */
 export interface Selection {
   readonly grep?: RegExp;
   readonly shard?: Shard;
   readonly durations?: string;
   readonly lastFailed?: boolean;
   readonly failedIn?: string;
-  /** Where labs are tested: durations also say which start first. */
+  /** The `--on` target. Remote runs use the durations to decide which labs start first. */
   readonly on?: string;
 }
 
-/** Returns the labs that did not pass earlier, if only those are tested. */
+/** Returns the labs selected by `--last-failed` or `--failed-in`, or undefined if neither is set. */
 export function failedEarlier({ lastFailed, failedIn }: Selection): readonly LastRun[] | undefined {
   if (!lastFailed && failedIn === undefined) return undefined;
   const runs = failedIn === undefined ? lastRuns(resolve()) : runsIn(byLab(readReports(failedIn)));
   return runs.filter((run) => !run.passed);
 }
 
-/** Returns which of the labs are tested, and how they were divided. Needs no engine. */
+/** Applies the filters and sharding. Does not need an engine. */
 export function select(
   wanted: readonly Wanted[],
   selection: Selection,
@@ -63,7 +63,7 @@ export function select(
   };
 }
 
-/** Returns the name under which a lab runs, and the lab itself if it has a file: it may be known by its name only. */
+/** Returns a target's instance name, and its lab if the file can be loaded. A running lab may have no file. */
 function known(wanted: Wanted): { readonly name: string; readonly lab?: ReturnType<typeof loadLab> } {
   try {
     const lab = loadLab(wanted.argument, wanted);
@@ -74,7 +74,10 @@ function known(wanted: Wanted): { readonly name: string; readonly lab?: ReturnTy
   }
 }
 
-/** Returns the recorded durations of labs, in milliseconds; what one machine remembers is not among them. */
+/**
+ * Returns the recorded duration of each lab in milliseconds. Local run history is ignored, so that all machines shard
+ * alike.
+ */
 export function durations(path: string | undefined): ReadonlyMap<string, number> {
   if (path !== undefined) return readDurations(path);
   const usual = join('labs', DURATIONS);

@@ -7,19 +7,19 @@ import { Failure } from '../failure.ts';
 import { type Display, openDisplay, silentDisplay } from '../output/display.ts';
 import type { Channel } from '../output/print.ts';
 
-/** What a command works with: the engine, a display, and the signal by which the user ends it. */
+/** The engine, event sink and abort signal of a running command. */
 export interface Session {
   readonly engine: Engine;
   readonly emit: Emit;
   readonly signal: AbortSignal;
 }
 
-/** The reason of the abort when a session is ended by Ctrl-C or a termination signal. */
+/** The abort reason after Ctrl-C or a termination signal. */
 export const INTERRUPTED = new Failure('interrupted', {});
 
 /**
- * Runs a command with engine and display. The first SIGINT, SIGTERM or SIGHUP aborts it, so that it can clean up what
- * it started; a second one changes nothing, because half a clean-up is worse than a slow one.
+ * Runs a command with an engine and a display. The first SIGINT, SIGTERM or SIGHUP aborts it so that it can clean up.
+ * Later signals are ignored, because an incomplete cleanup is worse than a slow one.
  */
 export async function withSession<T>(
   options: { quiet?: boolean; to?: Channel; verbose?: boolean | undefined },
@@ -28,7 +28,7 @@ export async function withSession<T>(
   const engine = dockerEngine();
   const display: Display = options.quiet ? silentDisplay : openDisplay(options.to ?? 'stderr', options);
   const controller = new AbortController();
-  setMaxListeners(0, controller.signal); // everything that runs in parallel listens to it
+  setMaxListeners(0, controller.signal); // every concurrent operation adds a listener
   const interrupt = () => controller.abort(INTERRUPTED);
   const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
   for (const s of signals) process.on(s, interrupt);
@@ -36,7 +36,8 @@ export async function withSession<T>(
     for (const driver of Object.values(drivers)) await driver.look?.(engine);
     return await work({ engine, emit: display.emit, signal: controller.signal });
   } catch (error) {
-    // Whatever failed after the user interrupted, the result is: interrupted, with what could not be undone.
+    // Report any error after an interrupt as "interrupted". An existing interruption error is kept: it lists what could
+    // not be undone.
     const interrupted = error instanceof Failure && error.kind === 'interrupted';
     throw controller.signal.aborted && !interrupted ? INTERRUPTED : error;
   } finally {

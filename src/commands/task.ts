@@ -20,12 +20,11 @@ import { type Tested, testUntilJudged } from '../scenario/test-lab.ts';
 import { type Session, withSession } from './session.ts';
 import { chosen } from './test-how.ts';
 
-/** What a process of a job can do. */
 const WORKS: readonly string[] = ['run', 'preflight', 'cleanup'];
 
 type Say = (message: Message) => void;
 
-/** `lab task`: does one task of a job, and prints what comes of it. */
+/** `lab task`: runs one task of a job and prints its messages as JSON lines. */
 export async function task(action = 'run'): Promise<number> {
   const work = resolveDeprecatedName('taskAction', action);
   if (!WORKS.includes(work)) throw new Failure('no-such-work', { given: work, works: WORKS });
@@ -57,7 +56,7 @@ function readJob(): Job {
   return parseJob(text);
 }
 
-/** Takes images from the job's registry, by the digests that the job brings. */
+/** Configures pulls from the job's registry, pinned to the job's digests. */
 function useRegistry({ registry, pushed }: Job, folder: string): void {
   if (registry === undefined) return;
   process.env['LAB_REGISTRY'] = registry;
@@ -66,12 +65,12 @@ function useRegistry({ registry, pushed }: Job, folder: string): void {
   process.env['LAB_PUSHED'] = record;
 }
 
-/** The name of this machine: the scheduler’s word for it, if it gives one. */
+/** Prefers the scheduler's name for this machine. */
 function machine(): string {
   return process.env['LAB_MACHINE'] || hostname();
 }
 
-/** Passes on what was thrown as a message, too: nobody may wait for the task for ever. */
+/** Sends an error as a message before rethrowing it, so that the collector does not wait forever. */
 async function saying(say: Say, work: () => Promise<number>): Promise<number> {
   try {
     return await work();
@@ -81,7 +80,7 @@ async function saying(say: Say, work: () => Promise<number>): Promise<number> {
   }
 }
 
-/** Tests the lab of a task; whole captures go to `captures`. */
+/** Tests a task's lab and stores its full packet captures in `captures`. */
 async function runTask(job: Job, index: number, folder: string, captures: Place | undefined): Promise<number> {
   const wanted = job.tasks[index] as Task;
   const tried = randomUUID().replaceAll('-', '');
@@ -114,7 +113,7 @@ interface One {
   readonly report: string;
 }
 
-/** Tests a lab under a name of its own; tells and returns everything under the lab’s own name. */
+/** Tests a lab under a unique instance name, but reports events and results under its original name. */
 async function testOne({ engine, signal }: Session, job: Job, one: One, say: Say): Promise<Tested> {
   const { argument, name: own, cell, ...options } = one.wanted;
   const { timeout, retries = 0, bail = false, grep } = job.how;
@@ -137,7 +136,9 @@ async function testOne({ engine, signal }: Session, job: Job, one: One, say: Say
   return { ...tested, report: { ...tested.report, lab: own, ...(cell === undefined ? {} : { cell }) } };
 }
 
-/** Looks at this machine before a job, or removes what it left. Labs of jobs that are over are removed in both cases. */
+/**
+ * Before a job, removes orphaned labs and checks the images on this machine. After a job, removes its remaining labs.
+ */
 async function beside(job: Job, look: boolean): Promise<number> {
   const say = lineWriter({ job: job.id, task: 0, try: machine() }, print);
   return saying(say, () =>
@@ -150,7 +151,7 @@ async function beside(job: Job, look: boolean): Promise<number> {
       }
       const lacks: string[] = [];
       if (look) {
-        // A program in another version is installed by the task that needs it.
+        // Other versions of keepalived and FRR are installed by the task that needs them.
         const images = job.tasks.flatMap(({ argument, name: _, cell: __, ...options }) =>
           imagesBefore(loadLab(argument, { ...options, keepalived: '', frr: '' })),
         );

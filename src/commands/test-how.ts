@@ -15,41 +15,40 @@ import type { Session } from './session.ts';
 export interface TestOptions extends Omit<LabOptions, 'driver'>, Selection {
   readonly driver?: DriverChoice;
   readonly json?: boolean;
-  /** Whether a terminal shows checks that passed in full. */
+  /** Show the details of passed checks on a terminal. */
   readonly verbose?: boolean;
   readonly report?: string;
   readonly keep?: boolean;
-  /** Whether a lab's test ends after the first step with a failed check. */
+  /** Stop testing a lab after the first step with a failed check. */
   readonly bail?: boolean;
   readonly timeout: number;
   readonly all?: boolean;
   /** How many times a lab is re-run if a check was inconclusive because a node was stalled. */
   readonly retries?: number;
-  /** How many labs run at once; if absent, as many as CPUs and memory allow. */
+  /** Number of labs to run in parallel. Defaults to what CPUs and memory allow. */
   readonly jobs?: number;
-  /** The file to which a summary in Markdown is appended. */
+  /** File to append a Markdown summary to. */
   readonly summary?: string;
-  /** What differs between the combinations with which each lab is tested. */
+  /** Test each lab with every combination of these axes. */
   readonly matrix?: readonly Axis[];
-  /** Where labs are tested; on this engine if absent. */
+  /** Where to run the labs. Defaults to the local engine. */
   readonly on?: Place;
-  /** With Kubernetes: whose engine a task uses. */
+  /** The engine that Kubernetes tasks use. */
   readonly engine?: (typeof ENGINES)[number];
-  /** Whether the objects of --on kubernetes are printed only. */
+  /** Print the Kubernetes objects without applying them. */
   readonly dryRun?: boolean;
-  /** The job of --on swarm or --on kubernetes to be taken up. */
+  /** ID of a Swarm or Kubernetes job to attach to. */
   readonly attach?: string;
-  /** Where tasks on other machines keep whole captures: a volume, or the address of a store. */
+  /** Where remote tasks save full captures: a volume or an object store URL. */
   readonly captures?: string;
-  /** How often each lab is tested. */
+  /** Number of runs per lab. */
   readonly repeat?: number;
-  /** Whether the first run of a lab that fails is its last. */
+  /** Stop repeating a lab after its first failure. */
   readonly untilFailure?: boolean;
-  /** Whether nothing else starts after a lab that failed. */
+  /** Start no more runs after any failure. */
   readonly failFast?: boolean;
 }
 
-/** Returns how often each lab is tested. */
 export function repeatsOf({ repeat, untilFailure, retries }: TestOptions): Repeats {
   return {
     times: repeat ?? (untilFailure ? Number.POSITIVE_INFINITY : 1),
@@ -58,7 +57,7 @@ export function repeatsOf({ repeat, untilFailure, retries }: TestOptions): Repea
   };
 }
 
-/** Returns what ends a test early: with --fail-fast, nothing starts any more after a run that failed. */
+/** Implements `--fail-fast`. */
 export function stopOf({ failFast }: TestOptions): Stop {
   let failed = false;
   return {
@@ -69,7 +68,7 @@ export function stopOf({ failFast }: TestOptions): Stop {
   };
 }
 
-/** Returns the lab to be tested, with the steps that are to run. */
+/** Finds a target's lab and filters its steps by `--grep`. */
 export async function chosen(
   session: Session,
   wanted: Wanted,
@@ -81,7 +80,7 @@ export async function chosen(
   return { ...found, lab };
 }
 
-/** What is chosen when a lab starts, with its flag. */
+/** Options that only take effect when a lab starts. */
 const STARTING = [
   ['kernel', '--kernel'],
   ['driver', '--driver'],
@@ -92,7 +91,7 @@ const STARTING = [
   ['frr', '--frr'],
 ] as const satisfies readonly (readonly [keyof LabOptions, string])[];
 
-/** Returns the lab that an argument names: one that runs under that name, else the file's, with advice if asked for. */
+/** Returns the running lab with the given name, or else loads the lab from its file. */
 export async function findLab(
   { engine, emit, signal }: Session,
   argument: string,

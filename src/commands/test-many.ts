@@ -20,7 +20,7 @@ import type { Wanted } from './select.ts';
 import type { Session } from './session.ts';
 import { chosen, repeatsOf, stopOf, type TestOptions } from './test-how.ts';
 
-/** Tests several labs, as many at once as CPUs and memory allow; shows only failures and the end of each. */
+/** Tests several labs in parallel, as CPUs and memory allow. Prints only failures and each lab's summary. */
 export async function many(
   session: Session,
   named: readonly Wanted[],
@@ -47,23 +47,23 @@ export async function many(
   return tested;
 }
 
-/** How labs are tested, the same for all of them. */
+/** Settings shared by all labs in a batch. */
 interface How {
   readonly options: TestOptions;
-  /** What is said of the shard that they are, before their number. */
+  /** For example `shard 2 of 8: `; empty without sharding. */
   readonly shard: string;
   readonly stop: Stop;
 }
 
-/** What was tested, and the names of labs that were not, because the test ended early. */
+/** The results, and the names of labs that did not run because testing stopped early. */
 interface All {
   readonly tested: readonly Tested[];
   readonly missed: readonly string[];
 }
 
 /**
- * Tests labs with each combination of a matrix, one combination after the other: a build of the user's is the same for all
- * labs of a process. The copies of a lab are named after the number of the combination.
+ * Tests the labs with each matrix cell. Cells run sequentially because custom builds are selected through process-wide
+ * environment variables. Instance names end in the cell number.
  */
 async function inCells(session: Session, named: readonly Wanted[], matrix: readonly Axis[], how: How): Promise<All> {
   const cells = cellsOf(matrix, how.options);
@@ -79,7 +79,7 @@ async function inCells(session: Session, named: readonly Wanted[], matrix: reado
       continue;
     }
     session.emit({ type: 'note', text: `${number} of ${cells.length}: ${words}` });
-    // Not each combination names a version of the kernel.
+    // Reset it, because not every cell sets a kernel version.
     if (kernel === undefined) delete process.env['LAB_QEMU'];
     else process.env['LAB_QEMU'] = kernel;
     useBuild(options);
@@ -88,14 +88,14 @@ async function inCells(session: Session, named: readonly Wanted[], matrix: reado
   return { tested: all.flatMap((a) => a.tested), missed: all.flatMap((a) => a.missed) };
 }
 
-/** A lab with what the command line says of it, and why its combination of a matrix cannot be. */
+/** A lab with its overrides applied, and the error if it cannot run with its matrix cell. */
 interface Chosen {
   readonly lab: Lab;
   readonly runs: boolean;
   cannot?: Failure | undefined;
 }
 
-/** Returns the lab to be tested. One that is valid, but not with its combination of a matrix, is told as that. */
+/** Resolves a target. If the lab is invalid only with this matrix cell, returns the error instead of throwing it. */
 async function chosenFor(session: Session, wanted: Wanted, options: TestOptions): Promise<Chosen> {
   try {
     return await chosen(session, wanted, options);
@@ -107,8 +107,8 @@ async function chosenFor(session: Session, wanted: Wanted, options: TestOptions)
 }
 
 /**
- * Makes the images of a lab's nodes ready, apart from those of kernels. Returns why one cannot be built for a combination of a
- * matrix; a program of the user's that is missing is told when the lab starts.
+ * Pulls or builds a lab's node images (not kernel images). Returns the error if a build fails for a matrix cell. A
+ * missing custom program is reported later, when the lab starts.
  */
 async function whyNoImages(
   { engine, emit }: Session,
@@ -166,7 +166,7 @@ async function testAll(session: Session, named: readonly Wanted[], { options, sh
   return { tested: all, missed };
 }
 
-/** Passes on the events of a lab that matter among many labs: failures, and the end. */
+/** Filters a lab's events for multi-lab output. Failures are buffered and emitted after the lab's summary. */
 export function brief(emit: Emit): Emit {
   const wrong: Event[] = [];
   let step: Event | undefined;

@@ -25,8 +25,8 @@ import { chosen, repeatsOf, stopOf, type TestOptions } from './test-how.ts';
 import { many } from './test-many.ts';
 
 /**
- * `lab test`: starts labs that do not run yet, runs their scenarios, writes reports, and removes the labs that it
- * started. A running lab is tested as it is, even if its file has changed since.
+ * `lab test`: starts labs that are not running, runs their scenarios, writes reports, and removes the labs it started.
+ * A running lab is tested as deployed, even if its file has changed since.
  */
 export async function test(given: readonly string[], options: TestOptions): Promise<number> {
   mustFit(options);
@@ -57,7 +57,7 @@ export async function test(given: readonly string[], options: TestOptions): Prom
   return withSession(shown, async (session) => {
     const tested = alone ? await one(session, only, options) : await many(session, wanted, options, divided);
     const reports = tested.map((t) => t.report);
-    // Copies in a matrix are no labs by themselves.
+    // Matrix instances cannot be rerun by name, so they are not recorded.
     const trouble = options.matrix ? undefined : remember(resolve(), runsIn(byLab(reports)));
     if (trouble !== undefined) session.emit({ type: 'note', text: `--last-failed will not know of this: ${trouble}` });
     const unpaged = reports.length > 0 ? pageOrTrouble(options.report, session.emit) : undefined;
@@ -71,7 +71,7 @@ export async function test(given: readonly string[], options: TestOptions): Prom
   });
 }
 
-/** Throws a usage failure if a flag is given that would say nothing. */
+/** @throws Failure if a flag would have no effect in this mode. */
 function mustFit(options: TestOptions): void {
   const place = options.attach !== undefined ? '--attach' : options.on ? `--on ${options.on}` : '';
   for (const flag of Object.keys(FITS) as (keyof typeof FITS)[]) {
@@ -81,7 +81,6 @@ function mustFit(options: TestOptions): void {
   }
 }
 
-/** Says that there is nothing to test. */
 function nothing({ json, report }: TestOptions, divided: Divided | undefined): number {
   if (report !== undefined && divided) writeFileSync(ownPath(join(report, 'junit.xml')), junit([]));
   if (json) printJson([]);
@@ -95,8 +94,8 @@ function nothing({ json, report }: TestOptions, divided: Divided | undefined): n
 }
 
 /**
- * Returns a lab once for every driver that can run it; the copies with other drivers than the standard one are named
- * after them. Throws what is wrong with it if no driver can.
+ * Returns one target per driver that supports the lab. Targets for non-default drivers get the driver as a name suffix.
+ * @throws The first validation error if no driver supports it.
  */
 function withEveryDriver(argument: string, options: Omit<TestOptions, 'driver'>): readonly Wanted[] {
   const found: Wanted[] = [];
@@ -114,7 +113,7 @@ function withEveryDriver(argument: string, options: Omit<TestOptions, 'driver'>)
   return found;
 }
 
-/** Tests one lab, and shows everything. */
+/** Tests one lab with full output. */
 async function one(session: Session, wanted: Wanted, options: TestOptions): Promise<readonly Tested[]> {
   const { engine, emit, signal } = session;
   const tested = await testRepeatedly(
@@ -141,7 +140,7 @@ async function one(session: Session, wanted: Wanted, options: TestOptions): Prom
   return tested;
 }
 
-/** Returns 1 if a check failed, 3 if something could not be observed or done, else 0. */
+/** Returns 1 if a check failed, 3 if a test was inconclusive or could not run, and 0 otherwise. */
 export function exitCode(tested: readonly Tested[]): number {
   const code = exitOf(tested.map((t) => t.report));
   return code === EXIT.ok && tested.some((t) => t.failure !== undefined) ? EXIT.environment : code;

@@ -16,7 +16,7 @@ export interface UiOptions {
   readonly probe: boolean;
 }
 
-/** `lab ui`: serves the live page until it is interrupted. */
+/** `lab ui`: serves the live UI until interrupted. */
 export async function ui(labs: readonly string[], { port, open, probe }: UiOptions): Promise<number> {
   const files = new LabFiles(labs);
   return withSession({ quiet: true }, async ({ engine, signal }) => {

@@ -9,7 +9,7 @@ import { withSession } from './session.ts';
 export interface UpCommandOptions extends LabOptions {
   readonly recreate?: boolean;
   readonly dryRun?: boolean;
-  /** False: return when the nodes are ready. */
+  /** If false, return as soon as the nodes are ready, without waiting for the services. */
   readonly wait: boolean;
   readonly timeout: number;
 }

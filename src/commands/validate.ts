@@ -7,7 +7,7 @@ import { adviceText } from '../output/advice.ts';
 import { warnDeprecatedInFile } from '../output/deprecation-warnings.ts';
 import { complain, print, printJson } from '../output/print.ts';
 
-/** `lab validate`: checks lab files and reports every mistake, and advice about those that are valid. Needs no engine. */
+/** `lab validate`: reports all errors in lab files, and lint warnings for valid ones. Does not need an engine. */
 export async function validate(
   names: readonly string[],
   options: { json?: boolean; allowOutside?: boolean },

@@ -3,7 +3,7 @@ import { DRIVERS, KERNEL_CHOICES, PORTS } from '../model/words.ts';
 import { parseDuration } from '../net/duration.ts';
 import { parseShard, type Shard } from '../report/shards.ts';
 
-/** What a shell offers for a word: a flag's value or an argument. */
+/** What shell completion offers for an argument or flag value. */
 export type Completes =
   | 'lab'
   | 'running lab'
@@ -18,12 +18,12 @@ export type Completes =
   | 'folder'
   | 'nothing';
 
-/** A flag with its syntax and help text; its type is the type of the value that a verb receives. */
+/** A command-line flag. `T` is the type of its parsed value. */
 export class Flag<T> {
   readonly option: Option;
   readonly required: boolean;
   readonly completes: Completes;
-  /** Holds the type; there is no value. */
+  /** For type inference only; never set at run time. */
   declare readonly gives: T;
 
   constructor(
@@ -38,13 +38,13 @@ export class Flag<T> {
     this.completes = completes;
   }
 
-  /** Returns the same flag with a default value, which the help shows as `words`. */
+  /** Returns the flag with a default value, shown in the help as `label`. */
   standard(value: Exclude<T, undefined>, words?: string): Flag<Exclude<T, undefined>> {
     return new Flag(this.option.default(value, words), this);
   }
 }
 
-/** `--json`: present or not. */
+/** A switch, such as `--json`. */
 export function given(form: string, help: string): Flag<boolean | undefined> {
   return new Flag(new Option(form, help));
 }
@@ -54,27 +54,25 @@ export function unless(form: string, help: string): Flag<boolean> {
   return new Flag(new Option(form, help));
 }
 
-/** `--report <dir>`: one word. */
+/** A flag with one value, such as `--report <dir>`. */
 export function text(form: string, help: string, completes?: Completes): Flag<string | undefined> {
   return new Flag(new Option(form, help), { completes });
 }
 
-/** `--clients <client...>`: several words. */
+/** A flag with several values, such as `--clients <client...>`. */
 export function texts(form: string, help: string, completes?: Completes): Flag<readonly string[] | undefined> {
   return new Flag(new Option(form, help), { completes });
 }
 
-/** One word that the verb requires. */
 export function required(form: string, help: string, completes?: Completes): Flag<string> {
   return new Flag(new Option(form, help), { required: true, completes });
 }
 
-/** One of several fixed words. */
 export function choice<const T extends string>(form: string, help: string, words: readonly T[]): Flag<T | undefined> {
   return new Flag(new Option(form, help).choices(words));
 }
 
-/** A whole number, from 0 to `most`. */
+/** An integer from 0 to `max`. */
 export function count(form: string, help: string, most = Number.POSITIVE_INFINITY): Flag<number | undefined> {
   return new Flag(
     new Option(form, help).argParser((written: string) => {
@@ -86,7 +84,6 @@ export function count(form: string, help: string, most = Number.POSITIVE_INFINIT
   );
 }
 
-/** A whole number, 1 or more. */
 export function positive(form: string, help: string): Flag<number | undefined> {
   return new Flag(
     new Option(form, help).argParser((written: string) => {
@@ -97,7 +94,7 @@ export function positive(form: string, help: string): Flag<number | undefined> {
   );
 }
 
-/** A regular expression in which upper and lower case are the same. */
+/** A case-insensitive regular expression. */
 export function pattern(form: string, help: string): Flag<RegExp | undefined> {
   return new Flag(
     new Option(form, help).argParser((written: string) => {
@@ -110,7 +107,7 @@ export function pattern(form: string, help: string): Flag<RegExp | undefined> {
   );
 }
 
-/** A part of several: `2/8`. */
+/** A shard, such as `2/8`. */
 export function part(form: string, help: string): Flag<Shard | undefined> {
   return new Flag(
     new Option(form, help).argParser((written: string) => {
@@ -121,7 +118,7 @@ export function part(form: string, help: string): Flag<Shard | undefined> {
   );
 }
 
-/** A flag that may be repeated, read word by word; `read` returns what was expected instead of a word, in words. */
+/** A flag that can be given several times. `parse` returns an error message for an invalid value. */
 export function repeated<T>(
   form: string,
   help: string,
@@ -136,7 +133,7 @@ export function repeated<T>(
   );
 }
 
-/** A time; the verb receives milliseconds. */
+/** A duration, parsed to milliseconds. */
 function duration(form: string, help: string): Flag<number | undefined> {
   return new Flag(
     new Option(form, help).argParser((written: string) => {
@@ -147,7 +144,7 @@ function duration(form: string, help: string): Flag<number | undefined> {
   );
 }
 
-/** Flags that several verbs share: each verb gets its own objects. */
+/** Flags shared by several commands. These are factories so that each command gets its own instances. */
 export const common = {
   json: () => given('--json', 'print JSON'),
   allowOutside: () =>
@@ -163,7 +160,7 @@ export const common = {
       60_000,
       '60s',
     ),
-  /** The options of a lab beside its file. */
+  /** Flags that override or supplement the lab file. */
   lab: () => ({
     name: text('--name <name>', 'run it under another name, as a second copy'),
     kernel: choice('--kernel <kernel>', 'kernel for the nodes that need their own', KERNEL_CHOICES),
@@ -192,7 +189,7 @@ export const common = {
   }),
 };
 
-/** A positional argument of a verb as its help shows it; its type is the type of the value that the verb receives. */
+/** A positional argument. `T` is the type of its parsed value. */
 export class Argument<T> {
   readonly form: string;
   readonly help: string;
@@ -206,17 +203,17 @@ export class Argument<T> {
   }
 }
 
-/** `<lab>`: one word. */
+/** For example `<lab>`. */
 export function one(form: string, help: string, completes?: Completes): Argument<string> {
   return new Argument(form, help, completes);
 }
 
-/** `[node]`: one word or none. */
+/** For example `[node]`. */
 export function maybe(form: string, help: string, completes?: Completes): Argument<string | undefined> {
   return new Argument(form, help, completes);
 }
 
-/** `<labs...>`: several words. */
+/** For example `<labs...>`. */
 export function several(form: string, help: string, completes?: Completes): Argument<readonly string[]> {
   return new Argument(form, help, completes);
 }
@@ -224,30 +221,30 @@ export function several(form: string, help: string, completes?: Completes): Argu
 type Flags = Readonly<Record<string, Flag<unknown>>>;
 type Arguments = Readonly<Record<string, Argument<unknown>>>;
 
-/** What a verb receives: optional values may be absent. */
+/** The values passed to a command. Those that can be undefined become optional properties. */
 type Gives<T extends Readonly<Record<string, { readonly gives: unknown }>>> = {
   readonly [K in keyof T as undefined extends T[K]['gives'] ? never : K]: T[K]['gives'];
 } & { readonly [K in keyof T as undefined extends T[K]['gives'] ? K : never]?: Exclude<T[K]['gives'], undefined> };
 
-/** A verb of the command line: its arguments, its help text, and its work. */
+/** A `lab` subcommand. */
 export interface Verb {
   readonly name: string;
   readonly summary: string;
   readonly arguments: Arguments;
   readonly flags: Flags;
-  /** Everything after its arguments belongs to the last argument, including what looks like a flag. */
+  /** Pass all trailing words to the last argument, even those that look like flags. */
   readonly passThrough: boolean;
-  /** Paragraphs of the help below its flags. */
+  /** Help text shown below the flags. */
   readonly notes: readonly string[];
   readonly examples: readonly string[];
   /**
-   * Runs the verb and returns the exit code. It imports its work only here: `--help` must not wait for the engine's
-   * library.
+   * Runs the command and returns the exit code. Implementations are imported lazily, so that `--help` does not load the
+   * engine client.
    */
   run(args: Readonly<Record<string, unknown>>, options: Readonly<Record<string, unknown>>): Promise<number>;
 }
 
-/** Declares a verb; its `run` receives the values of its arguments and flags by their names. */
+/** Defines a command whose `run` receives typed argument and flag values. */
 export function verb<A extends Arguments, F extends Flags>(declared: {
   readonly name: string;
   readonly summary: string;
@@ -258,6 +255,6 @@ export function verb<A extends Arguments, F extends Flags>(declared: {
   readonly examples: readonly string[];
   run(args: Gives<A>, options: Gives<F>): Promise<number>;
 }): Verb {
-  // Commander's values have the names and types of the declarations; a test proves this.
+  // A test verifies that Commander's values match the declared names and types.
   return { passThrough: false, notes: [], ...declared } as unknown as Verb;
 }

@@ -26,14 +26,14 @@ import { up } from './up.verb.ts';
 import { validate } from './validate.verb.ts';
 import type { Verb } from './verb.ts';
 
-/** Verbs under one word, such as `lab images build`. */
+/** Commands with a common prefix, such as `lab images`. */
 export interface Group {
   readonly name: string;
   readonly summary: string;
   readonly verbs: readonly Verb[];
 }
 
-/** Every verb, in the order of the help. */
+/** All commands, in the order shown by `--help`. */
 export const verbs: readonly (Verb | Group)[] = [
   up,
   down,

@@ -15,10 +15,9 @@ import type { Timeline } from '../page/data.ts';
 import { mustRun } from '../plan/observe.ts';
 import { withSession } from './session.ts';
 
-/** Number of the newest events that the terminal shows. */
 const EVENTS = 8;
 
-/** `lab watch`: shows a lab as it is until it is interrupted; without a terminal, prints what happens. */
+/** `lab watch`: shows a live view of a lab until interrupted. Without a terminal, prints one line per event. */
 export async function watch(name: string, { probe }: { readonly probe: boolean }): Promise<number> {
   return withSession({ quiet: true }, async ({ engine, signal }) => {
     await mustRun(engine, name);
@@ -51,7 +50,7 @@ function entryText({ at, text }: LogEntry): string {
   return `${formatClock(at)} ${text}`;
 }
 
-/** Colours the signs of the strip, and what is wrong. */
+/** Colours the timeline symbols and problem lines. */
 function paint(line: string, { red, green, yellow }: Style): string {
   return line
     .replace(/×+/g, red)
@@ -60,7 +59,7 @@ function paint(line: string, { red, green, yellow }: Style): string {
     .replace(/^(wrong|active faults): (?!none).*/, red);
 }
 
-/** Returns the whole screen, the most important first: what the page of `lab ui` shows, as text. */
+/** Renders a text version of the `lab ui` page, most important information first. */
 export function screenText(
   state: LiveState,
   graph: Graph | undefined,
@@ -85,7 +84,7 @@ export function screenText(
   ].join('\n');
 }
 
-/** Returns the nodes on their segments, each with what it is now in place of its kind and its addresses. */
+/** Draws the topology with each node's current status instead of its kind and addresses. */
 function topologyText(state: LiveState, { columns, rows }: Graph): string {
   const signs = signsOf(state);
   return drawingText({

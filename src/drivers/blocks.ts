@@ -1,7 +1,7 @@
-/** A block of a configuration: what stands before the brace, and what is in the braces. */
+/** A configuration block: the text before the opening brace and the contents of the braces. */
 export type Block = readonly [head: string, body: readonly (string | Block)[]];
 
-/** Writes lines and blocks in the form of keepalived.conf, which dpvs.conf has, too. */
+/** Renders lines and blocks in the syntax shared by keepalived.conf and dpvs.conf. */
 export function writeBlocks(lines: readonly (string | Block)[], indent = ''): string {
   return lines
     .map((line) =>

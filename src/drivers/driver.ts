@@ -13,7 +13,7 @@ import type { HeldAddress, ServiceTable, TableConnection, TableReal, TableTimeou
 /** Runs a command inside a node and returns its output. */
 export type RunInNode = (command: readonly string[]) => Promise<string>;
 
-/** A part of a service that a driver does not support: the key of the service that requires it, and the reason. */
+/** A service feature that a driver does not support, with the lab-file key that enables it. */
 export interface Refused {
   readonly key:
     | 'port'
@@ -29,22 +29,22 @@ export interface Refused {
     | 'lips'
     | 'tunnel'
     | 'limit';
-  /** The real server whose key it is, if not the service's own. */
+  /** Set if the key belongs to a real server rather than to the service. */
   readonly real?: string;
   readonly why: string;
 }
 
-/** A part of a lab that a driver does not support. */
+/** A lab setting that a driver does not support. */
 export interface Misplaced {
-  /** The keys that lead to it in the lab file. */
+  /** The key path in the lab file. */
   readonly path: readonly (string | number)[];
   readonly why: string;
 }
 
-/** The parts of a lab on which it depends what a director's driver must do. */
+/** The subset of a lab that determines how a director is configured. */
 export type Parts = Pick<Lab, 'nodes' | 'services' | 'snat' | 'vrrp' | 'ospf' | 'bgp'>;
 
-/** What a director's table shows for a service, in the words of the driver's own tool. */
+/** How the driver's admin tool is expected to list a service. */
 export interface Shown {
   /** How packets are forwarded to each real server (`TableReal.forward`). */
   readonly forward: string;
@@ -52,38 +52,41 @@ export interface Shown {
   readonly flags: readonly string[];
 }
 
-/** What a director's table shows for the packets of one protocol that an SNAT rule translates. */
+/** The table entry expected for one protocol of an SNAT rule. */
 export interface ShownSnat {
-  /** The description of these packets (`TableService.address`). */
+  /** The match expression (`TableService.address`). */
   readonly address: string;
   readonly scheduler: string;
   readonly reals: readonly Pick<TableReal, 'address' | 'port' | 'forward' | 'weight'>[];
 }
 
-/** A program that prints a director's table at once when it changes, and each second. An empty line ends each table. */
+/** A command that prints a director's table on every change and once per second. Each table ends with an empty line. */
 export interface Followed {
   readonly command: readonly string[];
-  /** Reads what it prints; throws CannotObserve if it cannot be read. */
+  /**
+   * Parses one table.
+   * @throws ObservationError if the output is malformed.
+   */
   read(text: string): ServiceTable;
 }
 
 /**
- * Reads and changes a running director's load balancer. Methods that read run at once, and throw CannotObserve if the
- * result cannot be read. Methods that change something return a command for the director: code that changes a running
- * lab first records the command that undoes the change.
+ * Inspects and modifies the load balancer on a running director.
+ * Query methods run immediately and throw ObservationError if the output cannot be parsed. Modifying methods only
+ * return the command, so that the caller can record an undo command before running it.
  */
 export interface Control {
-  /** Returns the whole table. */
+  /** Returns the complete table. */
   table(): Promise<ServiceTable>;
-  /** Returns services with their real servers and weights alone, by one command: for a look that is repeated. */
+  /** Returns only services, real servers and weights. Runs a single command, so it is suitable for polling. */
   servers(): Promise<ServiceTable>;
   /** The command that prints the table in the format of `ipvsadm --save`, a line for each service and real server. */
   readonly save: readonly string[];
   /** Returns the command that sets the weight of a real server in the table. */
   setWeight(service: Service, real: Real, weight: number): readonly string[];
-  /** Returns the command that removes a real server from the table... */
+  /** Returns the command that removes a real server from the table. */
   removeServer(service: Service, real: Real): readonly string[];
-  /** ...and the one that adds it with a weight, whether it was removed or not. */
+  /** Returns the command that adds a real server with the given weight, or updates it if it is still present. */
   restoreServer(service: Service, real: Real, weight: number): readonly string[];
   /**
    * Returns the command that restores a real server's weight; if the server has been removed meanwhile, the health
@@ -91,158 +94,155 @@ export interface Control {
    */
   restoreWeight(service: Service, real: Real, weight: number): readonly string[];
   /**
-   * Returns the connections that the director knows: its own, those synchronised from another director, and persistence
-   * templates.
+   * Returns all connection entries: local ones, those synchronised from another director, and persistence templates.
    */
   connections(): Promise<readonly TableConnection[]>;
   /** Returns persistence templates: a client, or a network of clients, and the real server to which it is assigned. */
   templates(): Promise<readonly TableConnection[]>;
-  /** Returns the addresses that the director holds now, including VIPs and LIPs, without link-local ones. */
+  /** Returns the director's current addresses, including VIPs and LIPs but not link-local addresses. */
   addressesHeld(): Promise<readonly HeldAddress[]>;
   /**
-   * Returns what the driver's program lacks of the addresses and routes that it has in place of the kernel, and what it
-   * has that belongs to others, in words.
+   * Describes how the network state managed by the load balancer differs from the lab, such as missing addresses and
+   * routes or addresses of other nodes.
    */
   differences(lab: Lab): Promise<readonly string[]>;
-  /** Returns what a report must tell of the director’s load balancer: its version, and how it runs. */
+  /** Describes the load balancer's version and how it runs, for reports. */
   about(): Promise<string>;
-  /** Returns the number of connections so far that found no free port of a LIP. */
+  /** Returns how many connections have failed to allocate a LIP port so far. */
   portsRefused(): Promise<number>;
 }
 
-/** The program that carries a director's traffic beside keepalived and OSPF. */
+/** The user-space program that forwards a director's traffic. */
 export interface DataPlane {
   readonly program: string;
   /**
-   * In how many milliseconds keepalived and OSPF notice that it is dead or hangs, and how that is made up; absent if they fall
-   * silent with it, because it carries their packets.
+   * How long keepalived and OSPF take to detect that the program has died or hung, with a breakdown. Absent if their
+   * own packets pass through it, because they then go silent immediately.
    */
   readonly noticed?: { readonly ms: number; readonly words: string };
-  /** In how many milliseconds the director takes part again after a start of it. */
+  /** How long the director takes to return to service after the program restarts. */
   readonly returns: { readonly ms: number; readonly words: string };
 }
 
-/** What one director needs beyond those of its driver, and how to find out whether a machine has it. */
+/** An additional host requirement of one director, and the probe that tests for it. */
 export interface Extra {
   readonly name: string;
-  /** Devices of the engine's machine. */
+  /** Device files required on the engine host. */
   readonly devices: readonly string[];
   readonly trial: Trial;
 }
 
-/** What the kernel of a director sets up of the node's network, in the way of any other node. */
+/** The parts of a director's network that are configured in the kernel, as on any other node. */
 export interface Stack {
-  /** The cards; without them, links with addresses are there only when the driver's program has made them (`LATE`). */
+  /** If false, links can only be configured after the load balancer has created them. */
   readonly cards: boolean;
-  /** Addresses of the links, and routes. */
+  /** Link addresses and routes. */
   readonly addresses: boolean;
   /** Bonds, VLANs, bridges and tunnels. */
   readonly devices: boolean;
 }
 
-/** An option in which a director tells a real server the client's own address: of TCP (TOA), or of IP, for UDP (UOA). */
+/** The option that carries the client address to a real server: a TCP option (TOA) or, for UDP, an IP option (UOA). */
 export type ClientOption = 'toa' | 'uoa';
 
-/** A load balancer that a director can run: its capabilities, the parts of a director, and how to control it. */
+/** A load balancer implementation: its capabilities, and how to provision and administer a director. */
 export interface Driver {
   readonly name: DriverName;
   readonly modes: readonly Mode[];
   readonly families: readonly (4 | 6)[];
   readonly schedulers: readonly Scheduler[];
   readonly protocols: readonly Protocol[];
-  /** Whether an entry of its table can take more than one port: every port of a VIP, or packets with a firewall mark. */
+  /** Whether one table entry can match several ports, using port 0 or a firewall mark. */
   readonly wideEntries: boolean;
-  /** Why a VIP and its real servers cannot be of different families; undefined if they can. */
+  /** The error to report if a VIP and its real servers differ in address family. Undefined if that is supported. */
   readonly oneFamily: string | undefined;
-  /** Returns what it does not support of a service, alone or beside the others, apart from the lists above. */
+  /** Returns unsupported features and conflicts with other services that the lists above do not cover. */
   refuses(service: Service, services: readonly Service[]): readonly Refused[];
-  /** Returns what it does not support of the lab for a director: the place in the lab file, and the reason. */
+  /** Returns the lab settings that are not supported on this director. */
   refusesOf(lab: Parts, node: LabNode): readonly Misplaced[];
 
-  /**
-   * Returns why no lab can run it from this machine, without trying it: a program that users supply is not there.
-   */
+  /** Returns an error message if a user-supplied build is missing. Does not run the build. */
   missing(builds?: Builds): string | undefined;
-  /** Looks on the engine for a program that users supply there, before `missing` and `image` are asked. */
+  /** Looks up a user-supplied build on the engine. Call this before `checkBuild` and `image`. */
   look?(engine: ImageInspector): Promise<void>;
-  /** Returns where the program that users supply comes from, in words for a person. */
+  /** Describes where the user-supplied build comes from. */
   broughtFrom?(): string;
   /**
-   * The keepalived that comes with it and reads another keepalived.conf than Debian's: its name, and the beginnings of
-   * statements that no other one knows.
+   * The bundled keepalived, if its syntax differs from Debian's: a display name and the prefixes of the statements that
+   * only it accepts.
    */
   readonly ownKeepalived?: { readonly name: string; readonly statements: readonly string[] };
-  /** The image on which `image` puts the programs of the user's, if it is another one than of other nodes. */
+  /** The base image for the user's build, if it differs from the standard node image. */
   readonly runtime?: Image;
   /** Returns the image of a director's container. */
   image(builds?: Builds): Image;
   /**
-   * The ways in which its program can have a director's cards, each with the names that the cards have in the kernel then;
-   * undefined if the kernel carries the packets.
+   * The supported port types, each mapping an interface index to its kernel name. Undefined if the kernel forwards the
+   * traffic.
    */
   readonly ports?: Readonly<Record<Ports, (index: number) => string>>;
-  /** The greatest number of worker threads of a director; undefined if the driver has none. */
+  /** Maximum worker threads per director. Undefined if the driver has no workers. */
   readonly mostWorkers?: number;
   /**
-   * Returns whether a director moves a flow to another real server as soon as its own has left the table; otherwise the
-   * flow is lost until its entry expires.
+   * Returns whether a flow is rescheduled as soon as its real server is removed from the table. Otherwise its packets
+   * are dropped until the connection entry expires.
    */
   movesFlows(node: LabNode): boolean;
-  /** Whether a director goes on sending persistent clients to their real server when that has weight 0. */
+  /** Returns whether persistent clients are still sent to a real server with weight 0. */
   keepsDrained(node: LabNode): boolean;
-  /** Whether a director can have a kernel of its own; else it runs on the engine's. */
+  /** Whether a director can run on a guest kernel instead of the host kernel. */
   readonly ownKernels: boolean;
-  /** A director's needs beyond those of its kernel; the memory is added to the kernel's. */
+  /** Container requirements, including memory, in addition to those of the kernel. */
   readonly needs: Pick<ContainerNeeds, 'capabilities' | 'devices' | 'tmpfs' | 'memoryMb'>;
-  /** Returns what this director needs in addition; undefined if nothing. */
+  /** Returns any additional requirement of this particular director. */
   extra(node: LabNode): Extra | undefined;
-  /** Returns the program without which a director leaves VRRP and OSPF; undefined if the kernel carries the traffic. */
+  /**
+   * Returns the program whose failure takes the director out of VRRP and OSPF. Undefined if the kernel forwards the
+   * traffic.
+   */
   dataPlane?(node: LabNode): DataPlane;
-  /** Where the VIPs are that OSPF announces: on an interface of the kernel, or among its routes only. */
+  /** Whether OSPF learns the VIPs from interface addresses or from kernel routes. */
   readonly announces: Announced;
-  /** Returns what the kernel sets up of a director's own network; the driver's program has the rest. */
+  /** Returns the parts of the director's network that the kernel manages. The load balancer manages the rest. */
   stack(lab: Lab, node: LabNode): Stack;
   /**
-   * Returns files, addresses, filters and programs of a director; for a director set up by the user (`manual`), only
-   * their prerequisites.
+   * Returns the director's files, addresses, filters and programs. For a `manual` director, returns only the
+   * prerequisites.
    */
   director(lab: Lab, node: LabNode): NodePart;
 
-  /**
-   * Returns why its program did not start on a director, and what to do, from what the node wrote; undefined if it does
-   * not know.
-   */
+  /** Explains a startup failure and its fix, given the node's output. Returns undefined if the cause is unknown. */
   explains(output: string): string | undefined;
 
-  /** How to find out whether it can run on a kernel here. */
+  /** Tests whether the load balancer works on a given kernel. */
   readonly trial: Trial;
 
-  /** For how many seconds it keeps connections if the lab sets no timeouts. */
+  /** Connection timeouts in seconds, used when the lab sets none. */
   readonly timeouts: TableTimeouts;
-  /** Whether its table tells these times. */
+  /** Whether the timeouts can be read from a running director. */
   readonly tellsTimeouts: boolean;
   /**
-   * Returns for how many milliseconds it keeps a connection of a service after its end, and with it the client's
-   * persistence template, given these timeouts (in seconds).
+   * Returns how long a closed connection stays in the table and keeps its persistence template alive. `timeouts` is in
+   * seconds.
    */
   lingers(service: Service, timeouts: TableTimeouts): number;
-  /** For how many milliseconds it keeps a template that a connection still held at its timeout. */
+  /** How much longer a template lives if a connection still references it when it expires. */
   readonly keepsHeldTemplates: number;
-  /** Whether a director is a hop for a packet that it puts into a tunnel: it lowers the TTL of the inner packet. */
+  /** Whether the director decrements the inner TTL when it encapsulates a packet. */
   readonly tunnelIsHop: boolean;
-  /** Returns how many milliseconds late it may drop a connection or a template, given its timeout in milliseconds. */
+  /** Returns how long a connection or template may outlive its timeout. */
   forgetsLate(timeout: number): number;
   /**
-   * Returns how its Full-NAT tells the real servers of a service the client's own address, which it hides from them;
-   * undefined if it does not tell, and in modes that hide nothing.
+   * Returns the option that Full-NAT uses to pass the client address to real servers. Undefined if there is none or the
+   * mode preserves the address.
    */
   clientOption(service: Service): ClientOption | undefined;
-  /** Returns what its table shows for a service that matches the lab. */
+  /** Returns how a correctly configured service appears in the table. */
   shows(service: Service): Shown;
-  /** Returns what its table shows for an SNAT rule of a director; nothing if SNAT is not in its table. */
+  /** Returns the table entries for an SNAT rule. Empty if SNAT is implemented outside the table. */
   showsSnat(node: LabNode, rule: SnatRule): readonly ShownSnat[];
-  /** How to be told of a director's table as it changes; absent if it must be asked for again and again. */
+  /** Streams table changes. If absent, the table must be polled. */
   readonly followed?: Followed;
-  /** Returns the control of a running director, given a function that runs commands there. */
+  /** Creates the admin interface for a running director. `run` executes commands on that director. */
   control(run: RunInNode, node: LabNode): Control;
 }

@@ -5,22 +5,22 @@ import { endpoint, isLoopback, parseAddress } from '../net/cidr.ts';
 import { modeNamed } from './methods.ts';
 import type { ServiceTable, TableConnection, TableReal, TableService } from './service-table.ts';
 
-/** How a director's table names a service. */
+/** The fields that identify a service in a director's table. */
 export type EntryName = Pick<TableService, 'protocol' | 'address' | 'port' | 'family'>;
 
-/** Returns how a director's table names a service of the lab. */
+/** Returns the table key of a lab service. */
 export function entryName({ vip, port, protocol, entry }: Service): EntryName {
   if (entry?.kind === 'mark') return { protocol: 'fwm', address: String(entry.mark), port: 0, family: familyOf(vip) };
   return { protocol, address: vip, port: entry ? 0 : port };
 }
 
-/** Names an entry in words: `tcp 10.0.0.100:80`, `fwm 7`. */
+/** Formats a key, such as `tcp 10.0.0.100:80` or `fwm 7`. */
 export function entryWords({ protocol, address, port, family }: EntryName): string {
   if (protocol === 'fwm') return `fwm ${address}${family === 6 ? ' IPv6' : ''}`;
   return `${protocol} ${endpoint(address, port)}`;
 }
 
-/** Reads an entry in words; undefined if it is none. */
+/** The inverse of `formatTableEntryKey`. Returns undefined for invalid input. */
 export function parseEntry(text: string): EntryName | undefined {
   const [, mark, six] = /^fwm ([1-9]\d*)( IPv6)?$/.exec(text) ?? [];
   if (mark !== undefined) return { protocol: 'fwm', address: mark, port: 0, family: six === undefined ? 4 : 6 };
@@ -35,28 +35,28 @@ export function listedPort({ port, listed }: Real): number {
   return listed ?? port;
 }
 
-/** Returns the mode in which a table forwards to a real server, whatever the lab says: so a server is put back as it was. */
+/** Returns the mode in the table, which may differ from the lab, so that a server can be restored exactly. */
 function forwards({ forward }: TableReal): Mode | undefined {
   return modeNamed(forward.split(' ')[0] ?? '');
 }
 
-/** An entry of a director's table that takes a service's connections. */
+/** A table entry that handles a service's connections. */
 export interface Found {
   readonly entry: TableService;
-  /** The service as the table has it: under the entry's name, with the ports and modes that it lists for real servers. */
+  /** The service, adjusted to the entry's key and to the real server ports and modes that it lists. */
   readonly service: Service;
 }
 
 /**
- * Returns the entry of a director's table that takes a service's connections. If the table has none of the lab's own
- * name, and the lab names a VIP and a port, it is the one for every port of the VIP, or a firewall mark that leads to
- * the same real servers: a table does not tell which packets are marked.
+ * Finds the table entry that handles a service. Without an exact match, a service defined by VIP and port falls back to
+ * the VIP's port 0 entry, or to a firewall mark with the same real servers. The latter is a guess, because the table
+ * does not show which packets are marked.
  */
 export function findEntry(table: ServiceTable, service: Service): Found | undefined {
   return entriesFor(table, service)[0];
 }
 
-/** Returns every entry that may take a service's connections, the likeliest first. */
+/** Returns all entries that might handle a service, most likely first. */
 export function entriesFor(table: ServiceTable, service: Service): readonly Found[] {
   const wanted = entryWords(entryName(service));
   const exact = table.services.filter((s) => entryWords(s) === wanted);
@@ -67,7 +67,7 @@ export function entriesFor(table: ServiceTable, service: Service): readonly Foun
   });
 }
 
-/** Gives the director, which is a real server of a service, its own address where the entry has 127.0.0.1 or ::1 for it. */
+/** Replaces 127.0.0.1 or ::1 with the director's address if the director is itself a real server. */
 function withOwnAddress(entry: TableService, service: Service, director: string | undefined): TableService {
   const own = service.reals.find((r) => r.node === director);
   const isItself = ({ address }: TableReal) => {
@@ -85,7 +85,10 @@ function everyPort(table: ServiceTable, { vip, protocol }: Service): readonly Ta
   return table.services.filter((s) => s.address === vip && s.port === 0 && s.protocol === protocol);
 }
 
-/** Returns the marks that lead to a service's real servers: first to most of them, and by the same scheduler. */
+/**
+ * Finds fwmark entries that share real servers with a service, ranked by the number shared and then by matching
+ * scheduler.
+ */
 function marks(table: ServiceTable, { vip, reals, scheduler }: Service): readonly TableService[] {
   const common = (s: TableService) => s.reals.filter((t) => reals.some((r) => r.address === t.address)).length;
   const likeness = (s: TableService) => 2 * common(s) + (s.scheduler === scheduler ? 1 : 0);
@@ -113,15 +116,15 @@ function listed(service: Service, entry: TableService): Service {
 }
 
 /**
- * Returns whether the port that an entry lists for its real servers is not used: packets keep theirs if it is 0, unless
- * NAT maps it, and under an entry for several ports that is persistent (ip_vs_sched_persist in ip_vs_core.c).
+ * Returns whether the listed real server port is ignored. A multi-port entry preserves the destination port if the
+ * listed port is 0, the entry is persistent or the method is not NAT (ip_vs_sched_persist in ip_vs_core.c).
  */
 function keepsPorts({ protocol, port, persistence }: TableService, row: TableReal): boolean {
   if (protocol !== 'fwm' && port !== 0) return false;
   return row.port === 0 || persistence !== undefined || row.forward !== 'Masq';
 }
 
-/** Returns the row of a real server of a service in an entry. */
+/** Finds a real server's row in a table entry. */
 export function rowOf(entry: TableService, real: Real): TableReal | undefined {
   const rows = entry.reals.filter((row) => row.address === real.address || row.loopback === real.address);
   return (
@@ -130,7 +133,7 @@ export function rowOf(entry: TableService, real: Real): TableReal | undefined {
   );
 }
 
-/** Returns the entry's real servers with the ports on which they answer, where the entry leaves them to the packets. */
+/** Returns the entry's rows with the ports that the real servers actually listen on. */
 export function rowsAsAnswered({ entry, service }: Found): readonly TableReal[] {
   return entry.reals.map((row) => {
     const real = service.reals.find((r) => rowOf(entry, r) === row);
@@ -139,8 +142,8 @@ export function rowsAsAnswered({ entry, service }: Found): readonly TableReal[] 
 }
 
 /**
- * Returns whether a connection, or a persistence template, of a director belongs to a service as its table has it.
- * A template of a firewall mark has the mark in place of an address (ip_vs_sched_persist in ip_vs_core.c).
+ * Returns whether a connection or persistence template belongs to a service. An fwmark template has the mark in place
+ * of the address (ip_vs_sched_persist in ip_vs_core.c).
  */
 export function belongs({ address, port }: TableConnection, service: Service): boolean {
   const { entry, vip } = service;
@@ -148,7 +151,7 @@ export function belongs({ address, port }: TableConnection, service: Service): b
   return address === vip && port === entryName(service).port;
 }
 
-/** Returns a mark in the form of an address, as ipvsadm prints it for templates: its four bytes come first. */
+/** Formats a mark as ipvsadm prints it in templates: as the first four bytes of an address. */
 function markAddress(mark: number, family: 4 | 6): string {
   const bytes = [24, 16, 8, 0].map((shift) => Math.floor(mark / 2 ** shift) % 256);
   if (family === 4) return bytes.join('.');
@@ -157,7 +160,7 @@ function markAddress(mark: number, family: 4 | 6): string {
   return `${groups[0]}:${groups[1]}::`;
 }
 
-/** Returns services without those whose entry an earlier one has already: services of one mark share it. */
+/** Keeps the first service for each table entry. Services with the same mark share an entry. */
 export function distinctEntries(services: readonly Service[]): readonly Service[] {
   return services.filter((s) => s.entry?.kind !== 'mark' || marked(services, s)[0] === s);
 }

@@ -12,7 +12,7 @@ import { ipvs } from './ipvs/driver.ts';
 /** Every driver, by its name in a lab file. */
 export const drivers: Readonly<Record<DriverName, Driver>> = { ipvs, dpvs };
 
-/** The driver of directors for which the lab file names none. */
+/** Used when the lab file does not specify a driver. */
 export const STANDARD_DRIVER: DriverName = DRIVERS[0];
 
 /** Returns the driver of a director. */
@@ -21,8 +21,8 @@ export function driverOf(node: LabNode): Driver {
 }
 
 /**
- * Returns the megabytes in huge pages that the program of a director needs to have the cards for itself; undefined if the
- * node's kernel has them.
+ * Returns the huge page memory that a director needs to drive its NICs from user space. Undefined if the kernel drives
+ * them.
  */
 export function hugeMbOf(node: LabNode): number | undefined {
   return node.driver ? driverOf(node).extra(node)?.trial.hugeMb : undefined;
@@ -33,12 +33,12 @@ export function driversOf(lab: Pick<Lab, 'nodes'>): readonly Driver[] {
   return [...new Set(directors(lab).map(driverOf))];
 }
 
-/** Returns the images of nodes and of directors, as far as the drivers' own programs are here. */
+/** Returns the node image and the director image of each driver whose build is available. */
 export function availableImages(of: readonly Driver[] = Object.values(drivers)): readonly Image[] {
   return [NODE, ...of.filter((d) => d.missing() === undefined).map((d) => d.image())];
 }
 
-/** Returns an image with each server's program that has an image of its own. */
+/** Returns the images of the server applications that need one, built on `base`. */
 function ofServers(on: Image): readonly Image[] {
   return servers.flatMap((server) => server.image?.(on) ?? []);
 }
@@ -47,18 +47,18 @@ function ofKernels(): readonly Image[] {
   return Object.values(kernels).flatMap((kernel) => kernel.image?.(NODE) ?? []);
 }
 
-/** Returns every image that has the project's own programs only: others can have them as they are. */
+/** Returns the images that contain no user-supplied builds and can be distributed as they are. */
 export function projectImages(): readonly Image[] {
   const ofDrivers = Object.values(drivers).flatMap((driver) => driver.runtime ?? []);
   return [NODE, ...ofServers(NODE), ...ofDrivers, ...ofKernels(), LAB];
 }
 
-/** Returns every image that this version makes, with programs of the user's as they are named here. */
+/** Returns every image that this version builds, including those for the currently configured user builds. */
 export function currentImages(): readonly Image[] {
   return [...projectImages(), ...ofKernels().flatMap(ofServers), ...availableImages()];
 }
 
-/** Returns the drivers that carry services: those of the directors, or the default one if there is no director yet. */
+/** Returns the directors' drivers, or the default driver if there are no directors yet. */
 export function carriers(nodes: readonly LabNode[]): readonly Driver[] {
   const all = driversOf({ nodes });
   return all.length > 0 ? all : [drivers[STANDARD_DRIVER]];

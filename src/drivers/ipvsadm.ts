@@ -10,7 +10,8 @@ import type {
 } from './service-table.ts';
 
 /**
- * Reads a whole number. Throws CannotObserve if it is not one: the program that answers on a node need not be ipvsadm.
+ * Parses a non-negative integer. Output from a node is not trusted to come from a genuine ipvsadm.
+ * @throws ObservationError if the text is not an integer.
  */
 function whole(text: string | undefined): number {
   const number = /^\d+$/.test(text ?? '') ? Number(text) : Number.NaN;
@@ -44,7 +45,10 @@ function rows(output: string): Row[] {
   });
 }
 
-/** Reads `ipvsadm -Ln` (ipvsadm(8), also DPVS's own). Throws CannotObserve on an endpoint or a number that it cannot read. */
+/**
+ * Parses `ipvsadm -Ln`, from either ipvsadm(8) or DPVS.
+ * @throws ObservationError if an endpoint or number is malformed.
+ */
 export function parseTable(output: string): ServiceTable {
   const services: (TableService & { reals: TableReal[] })[] = [];
   for (const { service, real } of rows(output)) {
@@ -52,7 +56,7 @@ export function parseTable(output: string): ServiceTable {
       const [where = '', scheduler = '', ...words] = service.words.filter((w) => w !== 'IPv6');
       services.push({
         protocol: service.protocol,
-        // DPVS balances packets that match a description, too (SNAT): it has no port.
+        // DPVS match services (SNAT) have an expression instead of an address and port.
         ...(service.protocol === 'match' ? { address: where, port: 0 } : splitEndpoint(where)),
         ...(service.protocol === 'fwm' ? { family: service.words.includes('IPv6') ? 6 : 4 } : {}),
         scheduler,
@@ -73,7 +77,7 @@ export function parseTable(output: string): ServiceTable {
   return { services };
 }
 
-/** Reads the words after a service's scheduler: its persistence and all other flags. */
+/** Parses the persistence settings and flags that follow the scheduler. */
 function parseFlags(words: readonly string[]): Pick<TableService, 'persistence' | 'mask' | 'flags'> {
   const known: { persistence?: number; mask?: number } = {};
   const flags: string[] = [];
@@ -86,7 +90,7 @@ function parseFlags(words: readonly string[]): Pick<TableService, 'persistence' 
   return { ...known, flags };
 }
 
-/** Returns the leading bits of a netmask; IPv6 shows them as a number. */
+/** Converts a netmask to a prefix length. For IPv6, ipvsadm already prints the length. */
 function leadingBits(mask: string): number {
   const netmask = parseAddress(mask);
   return netmask ? netmask.value.toString(2).replaceAll('0', '').length : whole(mask);
@@ -99,7 +103,7 @@ export function parseTimeouts(output: string): TableTimeouts | undefined {
 }
 
 /**
- * Reads the limits (`ipvsadm -Ln --thresholds`) or the tunnel (`--tun-info`) of each real server, in the table's order.
+ * Parses each real server row of a listing such as `--thresholds` or `--tun-info`, grouped by service in table order.
  */
 export function parseReals<T>(output: string, read: (words: readonly string[]) => T): readonly T[][] {
   const services: T[][] = [];
@@ -126,10 +130,13 @@ export function readCounters(words: readonly string[]): Counters {
   return { connections, inPackets, outPackets, inBytes, outBytes };
 }
 
-/** What one of the other lists shows for each real server, service by service. */
+/** Additional real server fields from another listing, grouped by service. */
 type Listed = readonly (readonly Partial<TableReal>[])[];
 
-/** Merges the lists into the table; a list that does not match the table (which changed in between) is left out. */
+/**
+ * Merges additional listings into the table. A listing is ignored where it does not line up, which means that the table
+ * changed between commands.
+ */
 export function joinTable({ services, ...rest }: ServiceTable, lists: readonly Listed[]): ServiceTable {
   return {
     ...rest,
@@ -148,7 +155,7 @@ export function joinTable({ services, ...rest }: ServiceTable, lists: readonly L
 export function parseConnections(output: string): readonly TableConnection[] {
   return output.split('\n').flatMap((line): TableConnection[] => {
     const [, left = '', , source = '', virtual = ''] = line.trim().split(/\s+/);
-    if (!/^\d+:\d+$/.test(left)) return []; // a heading
+    if (!/^\d+:\d+$/.test(left)) return []; // Header line
     const [client, { address, port }] = [splitEndpoint(source), splitEndpoint(virtual)];
     return [{ client: client.address, clientPort: client.port, address, port }];
   });

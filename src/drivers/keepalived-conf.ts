@@ -10,14 +10,14 @@ import type { Kept } from './keepalived-kept.ts';
 import { type Script, scriptsOf, trackScript } from './keepalived-scripts.ts';
 import { quoted, seconds, serverBlocks, snatBlock } from './keepalived-server.ts';
 
-/** Returns the family over which an instance sends its adverts, and whose addresses they name. */
+/** Returns the address family of an instance's adverts and of the addresses they list. */
 function familyOfAdverts({ name, addresses }: VrrpInstance): 4 | 6 {
   return familyOf(found(addresses[0], `address of ${name}`).address);
 }
 
 /**
- * Returns the lines by which adverts go to the other members only. Over IPv6 keepalived sends them from its link-local address,
- * and passes over those that come from none of its peers: both directors would be master.
+ * Builds the unicast peer list. IPv6 needs an explicit source, because keepalived defaults to the link-local address
+ * and ignores adverts from unlisted peers. Both directors would then become master.
  */
 function unicast(lab: Lab, node: LabNode, instance: VrrpInstance): readonly (string | Block)[] {
   if (!instance.unicast) return [];
@@ -41,8 +41,8 @@ function scriptName(instance: VrrpInstance, index: number): string {
 
 function vrrpBlock(lab: Lab, node: LabNode, instance: VrrpInstance, dialect: Dialect): Block {
   const member = memberOf(instance, node.name);
-  // keepalived preempts late, or not at all, only if it starts as BACKUP (keepalived.conf(5)).
-  // Of directors with equal priorities the first master stays it, so none may start as one.
+  // nopreempt and preempt_delay only apply with state BACKUP (keepalived.conf(5)). With equal priorities the first
+  // master keeps the role, so no director may start as MASTER.
   const [best, equal] = bestOf(instance);
   const first = best?.node === node.name && !equal && instance.preempt && instance.preemptDelay === 0;
   const weight = (w: number) => (w === 0 ? '' : ` weight ${w}`);
@@ -63,7 +63,7 @@ function vrrpBlock(lab: Lab, node: LabNode, instance: VrrpInstance, dialect: Dia
   const held = (addresses: readonly HostAddress[]) =>
     addresses.map((a) => {
       const device = holdingDevice(node, member, a.address);
-      // a device of the instance's own takes what names no other one
+      // An address without `dev` goes on the instance's VMAC or IPvlan device.
       const own = device === member.device && (instance.vmac !== undefined || member.ipvlan !== undefined);
       return dialect.address(a, own ? undefined : device);
     });
@@ -92,17 +92,14 @@ function vrrpBlock(lab: Lab, node: LabNode, instance: VrrpInstance, dialect: Dia
   ];
 }
 
-/**
- * Returns the lines that give an instance a device of its own, with its virtual MAC address or by IPvlan
- * (keepalived.conf(5)).
- */
+/** Builds the lines that give an instance a VMAC or IPvlan device (keepalived.conf(5)). */
 function ownDevice({ vmac }: VrrpInstance, { ipvlan }: VrrpMember): readonly string[] {
   if (ipvlan !== undefined) return [`use_ipvlan ${ipvlan}`];
   if (vmac === undefined) return [];
   return ['use_vmac', ...(vmac === 'xmit_base' ? ['vmac_xmit_base'] : [])];
 }
 
-/** Formats an address with its prefix, which is left out for a single address (keepalived.conf(5)). */
+/** Formats an address in CIDR notation, omitting /32 and /128 (keepalived.conf(5)). */
 export function addressText({ address, prefix }: HostAddress): string {
   return prefix === (familyOf(address) === 4 ? 32 : 128) ? address : `${address}/${prefix}`;
 }
@@ -126,7 +123,7 @@ function scriptBlocks(instance: VrrpInstance): Block[] {
   );
 }
 
-/** Returns the blocks of instances that change state together. */
+/** Builds the sync groups, whose instances change state together. */
 function syncBlocks(instances: readonly VrrpInstance[]): Block[] {
   const names = [...new Set(instances.flatMap((v) => v.sync ?? []))];
   return names.map((name) => [
@@ -135,12 +132,12 @@ function syncBlocks(instances: readonly VrrpInstance[]): Block[] {
   ]);
 }
 
-/** Returns what keepalived sets up where it has every service, and SNAT is not its business. */
+/** By default keepalived manages all services and no SNAT rules. */
 export function everyService(lab: Lab): Kept {
   return { services: lab.services, snat: [] };
 }
 
-/** Returns every script that a director's keepalived.conf names. */
+/** Returns every script referenced by a director's keepalived.conf. */
 function allScripts(lab: Lab, node: LabNode, dialect: Dialect, kept: Kept): readonly Script[] {
   return [...scriptsOf(lab, node, kept), ...instancesOf(lab, node).flatMap((v) => dialect.notify(lab, node, v) ?? [])];
 }
@@ -149,7 +146,7 @@ function runsScripts(lab: Lab, node: LabNode, dialect: Dialect, kept: Kept): boo
   return allScripts(lab, node, dialect, kept).length + dialect.tracks(node).length > 0;
 }
 
-/** Returns the keepalived.conf of a director: its VRRP instances, and what it sets up (keepalived.conf(5)). */
+/** Renders a director's keepalived.conf(5) with its VRRP instances and the services in `scope`. */
 export function keepalivedConf(lab: Lab, node: LabNode, dialect: Dialect, kept = everyService(lab)): string {
   const instances = instancesOf(lab, node);
   const group = instances.find((v) => v.group !== undefined)?.group;
@@ -174,12 +171,9 @@ export function keepalivedConf(lab: Lab, node: LabNode, dialect: Dialect, kept =
   ]);
 }
 
-/** The program that runs VRRP on a director, with any load balancer: when it ends, VRRP ends. */
+/** The program that runs VRRP on a director, regardless of driver. */
 export const KEEPALIVED = 'keepalived';
-/**
- * A command that succeeds when keepalived listens for adverts, IP protocol 112 (RFC 5798 §5.1), and thus works as a
- * backup.
- */
+/** Succeeds once keepalived is listening for adverts (IP protocol 112, RFC 5798 §5.1) and can act as a backup. */
 export const HEARS_ADVERTS: readonly string[] = [
   'grep',
   '-qE',
@@ -191,9 +185,9 @@ export const HEARS_ADVERTS: readonly string[] = [
 export const KEEPALIVED_CONF = '/etc/keepalived/keepalived.conf';
 
 /**
- * Returns what a director's keepalived needs: its configuration, the user's own if there is one, the scripts that the lab's own
- * names, and the capabilities to take on the user and the groups of each script that it runs, also those of root (set_privileges in
- * lib/notify.c of keepalived 2.3). Where it may not do that, it counts the script as successful.
+ * Returns keepalived's configuration (custom or generated), scripts and container capabilities.
+ * keepalived sets the user and groups for every script, even for root (set_privileges in lib/notify.c, keepalived 2.3).
+ * Without SETUID and SETGID that fails, and the script counts as successful.
  */
 export function keepalivedPart(
   lab: Lab,
@@ -216,9 +210,9 @@ export function keepalivedPart(
 }
 
 /**
- * Returns the PID files of keepalived and its processes. If the configuration is the user's own, or a setup script may
- * have changed it, only the first one is certain to exist: keepalived creates the PID files of all its processes, empty,
- * and removes those of the processes that its configuration does not need (core/main.c, `start_keepalived`).
+ * Returns the PID files that keepalived creates. With a custom configuration or setup script, only the main one is
+ * certain: keepalived creates them all empty, then removes those of processes it does not need (`start_keepalived` in
+ * core/main.c).
  */
 export function keepalivedPids(lab: Lab, node: LabNode, { services, snat } = everyService(lab)): readonly string[] {
   if (node.keepalived || node.setup || node.files[KEEPALIVED_CONF]) return ['/run/keepalived.pid'];

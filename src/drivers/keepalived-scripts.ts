@@ -6,8 +6,8 @@ import type { VrrpInstance } from '../model/vrrp.ts';
 import type { Kept, SnatServer } from './keepalived-kept.ts';
 
 /**
- * A command that keepalived runs, in a file of its own that is named after its purpose: whatever the command contains,
- * keepalived.conf cannot mistake it for its own quotes, braces or comments.
+ * A command that keepalived runs. Each is stored in a separate file so that its quotes, braces and comments are not
+ * parsed as keepalived.conf syntax.
  */
 export interface Script {
   readonly path: string;
@@ -28,22 +28,19 @@ export function quorumScript(service: Service, when: 'up' | 'down', command: str
   return script(`quorum.${service.name}.${when}`, command);
 }
 
-/** Returns the script that checks a real server: the command with the server's own address and port. */
+/** Builds a real server's health check script, substituting `{address}` and `{port}`. */
 export function checkScript(service: Service, real: Real, command: string): Script {
   const aimed = command.replaceAll('{address}', real.address).replaceAll('{port}', String(real.port));
   return script(`check.${service.name}.${real.node}`, aimed);
 }
 
-/**
- * Returns the script of an SNAT rule for one protocol, with the rule's address and the protocol: the check of the address,
- * or what runs when its quorum is reached or lost.
- */
+/** Builds an SNAT rule's health check or quorum script, substituting `{address}` and `{protocol}`. */
 export function snatScript({ rule, protocol }: SnatServer, purpose: 'check' | 'up' | 'down', command: string): Script {
   const aimed = command.replaceAll('{address}', rule.to).replaceAll('{protocol}', protocol);
   return script(`snat.${rule.name}.${protocol}.${purpose}`, aimed);
 }
 
-/** Returns every script that a director's generated keepalived.conf names. */
+/** Returns every script referenced by a director's generated keepalived.conf. */
 export function scriptsOf(lab: Lab, node: LabNode, { services, snat }: Kept): readonly Script[] {
   const tracked = instancesOf(lab, node).flatMap((v) =>
     v.track.flatMap((t, i) => ('script' in t ? [trackScript(v, i, t.script)] : [])),

@@ -12,7 +12,7 @@ import type { Dialect } from './keepalived-dialect.ts';
 import type { SnatServer } from './keepalived-kept.ts';
 import { checkScript, quorumScript, type Script, snatScript } from './keepalived-scripts.ts';
 
-/** Formats seconds for keepalived.conf: whole ones plain, others with decimals. */
+/** Converts milliseconds to seconds for keepalived.conf, with decimals only if needed. */
 export function seconds(ms: number): string {
   return String(ms / 1000);
 }
@@ -22,7 +22,7 @@ export function quoted({ path }: Script): string {
   return `"${path}"`;
 }
 
-/** Returns the lines about health that every kind of `virtual_server` has; `hook` gives the script of a command of its quorum. */
+/** Builds the alpha, omega and quorum lines common to every kind of `virtual_server`. */
 function supervisionLines(
   { quorum, alpha, omega }: Supervision,
   hook: (when: 'up' | 'down', command: string) => Script,
@@ -36,7 +36,7 @@ function supervisionLines(
   ];
 }
 
-/** Returns the blocks of an ordinary service: its `virtual_server`, and those that it refers to. */
+/** Builds a service's `virtual_server` block and the blocks that it refers to. */
 export function serverBlocks(lab: Lab, node: LabNode, service: Service, dialect: Dialect): readonly Block[] {
   const { health, sorry } = service;
   const { before, head } = dialect.server(node, service);
@@ -45,7 +45,7 @@ export function serverBlocks(lab: Lab, node: LabNode, service: Service, dialect:
     [
       ...(health ? [`delay_loop ${seconds(health.every)}`] : []),
       ...dialect.balancing(lab, node, service),
-      // a firewall mark's packets may have any protocol
+      // A firewall mark can match any protocol.
       ...(service.entry?.kind === 'mark' ? [] : [`protocol ${service.protocol.toUpperCase()}`]),
       ...(service.persistence ? persistenceLines(service.persistence, familyOf(service.vip)) : []),
       ...supervisionLines(service, (when, command) => quorumScript(service, when, command)),
@@ -68,7 +68,7 @@ export function serverBlocks(lab: Lab, node: LabNode, service: Service, dialect:
   return [...before, block];
 }
 
-/** Returns the `virtual_server` of the packets that an SNAT rule translates (DPVS tutorial, SNAT mode). */
+/** Builds the `virtual_server` block for an SNAT rule (DPVS tutorial, SNAT mode). */
 export function snatBlock(server: SnatServer): Block {
   const { rule, protocol, lines } = server;
   const { health } = rule;
@@ -128,7 +128,7 @@ function checkLines(service: Service, health: HealthCheck, real: Real): (string 
                 ],
               ],
             ),
-            // the name that TLS tells the server in clear (RFC 6066 §3)
+            // Send the virtual host as the TLS server name (RFC 6066 §3).
             ...(probe.kind === 'ssl' && probe.pages.some((page) => page.host !== undefined) ? ['enable_sni'] : []),
             ...connect,
           ],
@@ -136,7 +136,7 @@ function checkLines(service: Service, health: HealthCheck, real: Real): (string 
       case 'misc':
         return miscBlock(health, checkScript(service, real, probe.script), probe.dynamic ? ['misc_dynamic'] : []);
       case 'custom':
-        // the peer of a director with a configuration of its own has the plainest check that its servers pass
+        // The real check is in a peer's custom configuration. Use the simplest check that the servers pass.
         return service.protocol === 'sctp'
           ? ['PING_CHECK', pinged]
           : [service.protocol === 'udp' ? 'UDP_CHECK' : 'TCP_CHECK', connect];

@@ -1,21 +1,21 @@
 import type { Service } from '../model/service.ts';
 
-/** What keepalived said about its configuration when it started. */
+/** What keepalived logged about its configuration at startup. */
 export interface StartWords {
-  /** Its complaints, each once, in its own words: with the file and the line, where it knows them. */
+  /** Distinct warnings, verbatim, including the file and line where keepalived reports them. */
   readonly complaints: readonly string[];
-  /** Whether it has said that it has started: all complaints are there. keepalived 2.0 never says so. */
+  /** Whether "Startup complete" was logged, so no more warnings will follow. keepalived 2.0 never logs it. */
   readonly started: boolean;
 }
 
-/** A line of keepalived in the log of a node, with the time of day that keepalived writes. */
+/** A timestamped keepalived line in a node's log. */
 const LINE = /^keepalived: \w{3} \w{3} [ \d]\d \d\d:\d\d:\d\d \d{4}: (.*)$/;
-/** The first and the last line of a start. */
+/** The first and last messages of a startup. */
 const [FIRST, LAST] = [/^Starting Keepalived v/, /^Startup complete$/];
 
 /**
- * How keepalived says that a part of its configuration has no effect, or another one than is written (report_config_error
- * in lib/parser.c, and lib/notify.c for scripts, of keepalived 2.3).
+ * Messages meaning that part of the configuration was ignored or overridden (report_config_error in lib/parser.c, and
+ * lib/notify.c for scripts; keepalived 2.3).
  */
 const COMPLAINTS = [
   /^\((.+: )?Line \d+\) /,
@@ -24,19 +24,19 @@ const COMPLAINTS = [
   /\bdisabling\b/i,
   /\bignoring\b/i,
   /cannot be accessed/,
-  // A folder on the way to a script is a link, as /bin is: then it disables the script.
+  // keepalived disables a script whose path contains a symlink, such as /bin.
   /^Wrong file type found/,
   /\bresetting\b/,
   /removing second/,
   /must match being address owner/,
   /Non-existent interface/,
-  // What it takes instead: "hysteresis 1 >= quorum 1; setting hysteresis to 0", "Using default 100".
+  // Substituted values: "hysteresis 1 >= quorum 1; setting hysteresis to 0", "Using default 100".
   /[-;.,] (setting|clearing|skipping|rounding|using|defaulting)\b/i,
 ];
 /**
- * What is not about the configuration, or has no effect on what it does: a tracked script that still runs, which a busy machine is
- * enough for, the kernel's version, who runs scripts, older words and what to write instead, the rest of a password, for which
- * adverts have no room, what stands there twice, and what a configuration leaves out: the table shows whether its default is meant.
+ * Warnings that are unrelated to the configuration or do not change its effect: slow track scripts on a busy host, the
+ * kernel version, the script user, deprecated keywords, truncated passwords, duplicates and defaults. A wrong default
+ * is caught when the table is checked.
  */
 const HARMLESS = [
   / expect idle - skipping run$/,
@@ -55,10 +55,10 @@ const HARMLESS = [
   /unicast with use_vmac requires vmac_xmit_base - setting/,
   /matches sorry server, but inhibit setting differs/,
 ];
-/** No persistence, said by a number that keepalived does not take: there is none then. */
+/** keepalived rejects `persistence_timeout 0`, but the result is the intended one: no persistence. */
 const NO_PERSISTENCE = /^.* number '0' outside range .*\n.* persistence_timeout invalid$/gm;
 
-/** Reads what keepalived said when it started last, from the log of its node. */
+/** Parses keepalived's most recent startup from a node's log. */
 export function startWords(log: string): StartWords {
   const lines = log.split(/\r?\n/).flatMap((line) => LINE.exec(line.replace(/\r$/, ''))?.[1] ?? []);
   const start = lines.slice(
@@ -74,14 +74,14 @@ export function startWords(log: string): StartWords {
   return { complaints: [...new Set(complaints)], started: end >= 0 };
 }
 
-/** How keepalived says that it takes part in VRRP: it has started, or an instance has a state (2.0 says only this). */
+/** Shows that VRRP is running. keepalived 2.0 logs only the state transition. */
 const TAKES_PART = /^Startup complete$| Entering \w+ STATE/;
-/** How a node says that its keepalived has ended. */
+/** Logged by the node when keepalived exits. */
 const ENDED = /^keepalived: ended /;
 
 /**
- * Returns which of these lines of a node's log ends the last start of keepalived: it takes part in VRRP since then, or has ended;
- * undefined while it is starting, and -1 if there is no start.
+ * Returns the index of the line where keepalived's latest startup ended, with either VRRP running or an exit. Returns
+ * undefined if it is still starting, and -1 if it never started.
  */
 export function startOver(lines: readonly string[]): number | undefined {
   const said = lines.map((line) => LINE.exec(line)?.[1]?.trimEnd() ?? '');
@@ -91,17 +91,17 @@ export function startOver(lines: readonly string[]): number | undefined {
   return over < 0 ? undefined : over;
 }
 
-/** How keepalived says that it puts a server into a table, or takes it out (check/ipwrapper.c of keepalived 2.3). */
+/** Logged when a server is added to or removed from the table (check/ipwrapper.c, keepalived 2.3). */
 const CHANGES = /\b(Add|Enabl|Remov|Disabl)ing (sorry )?(service|server)\b/;
-/** The same of a real server, with its address and port and those of its service (perform_svr_state). */
+/** Captures the action and the endpoints of the real server and the service (perform_svr_state). */
 const OF_REAL = /\b(Add|Enabl|Remov|Disabl)ing service \[(.+?)\]:\w+:(\d+) \w+ VS \[(.+?)\]:\w+:(\d+)/;
 
-/** Returns whether keepalived says in a line of a node's log that it changes a table by itself. */
+/** Returns whether a log line reports a table change made by keepalived. */
 export function changesTable(line: string): boolean {
   return LINE.test(line.trimEnd()) && CHANGES.test(line);
 }
 
-/** A real server that a health check put into the table of a service, or took out of it. */
+/** The addition or removal of a real server by a health check. */
 export interface TableChange {
   readonly serves: boolean;
   readonly address: string;
@@ -110,17 +110,17 @@ export interface TableChange {
   readonly vipPort: number;
 }
 
-/** Returns what a line of keepalived's says about a real server in a table; undefined if it says something else. */
+/** Parses a log line about adding or removing a real server. Returns undefined for other lines. */
 export function tableChange(line: string): TableChange | undefined {
   const [, what = '', address = '', port, vip = '', vipPort] = OF_REAL.exec(line) ?? [];
   if (what === '') return undefined;
   return { serves: what === 'Add' || what === 'Enabl', address, port: Number(port), vip, vipPort: Number(vipPort) };
 }
 
-/** How keepalived says what a tracked script returned when that changes (vrrp_script_child_thread in vrrp/vrrp_scheduler.c). */
+/** Logged when a track script's exit code changes (vrrp_script_child_thread in vrrp/vrrp_scheduler.c). */
 const RETURNED = /^Script `(.+)` now returning (\d+)$/;
 
-/** Returns the last words about each tracked script that fails now, from the log of a node. */
+/** Returns the latest log message for each track script that is currently failing. */
 export function failingScripts(log: string): readonly string[] {
   const last = new Map<string, string>();
   for (const line of log.split(/\r?\n/)) {
@@ -133,12 +133,12 @@ export function failingScripts(log: string): readonly string[] {
   return [...last.values()];
 }
 
-/** How keepalived says why an instance goes to FAULT: what it tracks, or its own card or address (vrrp/vrrp_track.c). */
+/** Logged with the reason for FAULT: a tracked item, or the instance's interface or address (vrrp/vrrp_track.c). */
 const FAULTY = /^\((.+?)\):? entering FAULT state (\(.+\)|due to .+)$/;
-/** How it says that an instance is well again. */
+/** Logged when an instance recovers. */
 const WELL = /^\((.+?)\) Entering (BACKUP|MASTER) STATE/;
 
-/** Returns the last words about each instance that is in FAULT now, from the log of a node. */
+/** Returns the latest log message for each instance that is currently in FAULT state. */
 export function faultyInstances(log: string): readonly string[] {
   const last = new Map<string, string>();
   for (const line of log.split(/\r?\n/)) {
@@ -153,21 +153,22 @@ export function faultyInstances(log: string): readonly string[] {
 }
 
 /**
- * How keepalived says why it does not take an advert (vrrp_check_packet in vrrp/vrrp.c of keepalived 2.0 to 2.3). It takes those of
- * version 3 with another interval ("mismatch ours"), and since 2.3.3 those with other addresses ("in advert from").
+ * Reasons for rejecting an advert (vrrp_check_packet in vrrp/vrrp.c, keepalived 2.0 to 2.3). Two warnings are excluded
+ * because the advert is still accepted: a different VRRPv3 interval ("mismatch ours") and, since 2.3.3, different
+ * addresses ("in advert from").
  */
 const REFUSED =
   /^\(.+\) (received an (invalid passwd|unexpected ip number)|received a \d+ auth|wrong (VRRP )?version|invalid version|advertisement interval mismatch (with .+ )?mine|ip address associated with VRID .* not present in MASTER|(Expected|discarding) (un|mult)icast packet|unicast source address .* not a unicast peer|invalid (ttl|TTL)|Invalid (auth type|VRRPv\d checksum)|No AH header|Received AH header)/;
 
-/** Returns why keepalived did not take an advert of another director lately, in its own words, from the log of a node. */
+/** Returns the latest message about a rejected advert since keepalived started. */
 export function refusedAdvert(log: string): string | undefined {
   const words = log.split(/\r?\n/).flatMap((line) => LINE.exec(line.trimEnd())?.[1] ?? []);
   return words.slice(words.findLastIndex((w) => FIRST.test(w)) + 1).findLast((w) => REFUSED.test(w));
 }
 
 /**
- * Returns the last of these lines by which keepalived said that it takes one of these real servers out of service, because
- * a health check failed (perform_svr_state in check/ipwrapper.c of keepalived 2.3); undefined if there is none.
+ * Returns the latest message about a failed health check taking one of these real servers out of service
+ * (perform_svr_state in check/ipwrapper.c, keepalived 2.3).
  */
 export function removalWords(lines: readonly string[], reals: readonly string[]): string | undefined {
   const words = lines.flatMap((line) => LINE.exec(line.trimEnd())?.[1] ?? []);
@@ -175,8 +176,8 @@ export function removalWords(lines: readonly string[], reals: readonly string[])
 }
 
 /**
- * Returns the last of these lines by which keepalived said how a check script of a service ended, if that took longer than its
- * timeout (misc_check_child_thread in check/check_misc.c of keepalived 2.3); undefined if not.
+ * Returns a service's latest MISC_CHECK result message if it reports a timeout (misc_check_child_thread in
+ * check/check_misc.c, keepalived 2.3).
  */
 export function slowScriptWords(lines: readonly string[], { vip, protocol, port }: Service): string | undefined {
   const words = lines.flatMap((line) => LINE.exec(line.trimEnd())?.[1] ?? []);
@@ -187,8 +188,8 @@ export function slowScriptWords(lines: readonly string[], { vip, protocol, port 
 }
 
 /**
- * Returns by how many milliseconds keepalived was late at most, by its own words (thread_fetch_next_queue in lib/scheduler.c
- * of keepalived 2.3, which tells of more than a second).
+ * Returns the longest timer delay that keepalived logged. It only logs delays over one second (thread_fetch_next_queue
+ * in lib/scheduler.c, keepalived 2.3).
  */
 export function lateMs(lines: readonly string[]): number {
   const late = lines.flatMap((line) => /\bA thread timer expired ([\d.]+) seconds ago/.exec(line)?.[1] ?? []);

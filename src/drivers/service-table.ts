@@ -1,13 +1,13 @@
-/** The table of a director's load balancer, the same type for every driver. */
+/** A director's virtual server table, in a driver-independent form. */
 export interface ServiceTable {
   readonly services: readonly TableService[];
-  /** The director whose table it is. */
+  /** The director that the table was read from. */
   readonly director?: string;
-  /** For how many seconds connections are kept; only if requested. */
+  /** Present only if requested. */
   readonly timeouts?: TableTimeouts;
 }
 
-/** For how many seconds connections are kept: established, after a FIN, and UDP. */
+/** Connection timeouts in seconds: established TCP, TCP after a FIN, and UDP. */
 export interface TableTimeouts {
   readonly tcp: number;
   readonly fin: number;
@@ -15,36 +15,36 @@ export interface TableTimeouts {
 }
 
 export interface TableService {
-  /** tcp, udp or sctp; fwm for a firewall mark, match for a description of packets, which are then in `address`. */
+  /** tcp, udp, sctp, fwm (firewall mark) or match (DPVS match expression). */
   readonly protocol: string;
-  /** The VIP; a firewall mark as a number. */
+  /** The VIP, firewall mark or match expression. */
   readonly address: string;
   readonly port: number;
-  /** The family of a firewall mark's packets; absent for a VIP. */
+  /** Set only for firewall marks. */
   readonly family?: 4 | 6;
   readonly scheduler: string;
   /** Seconds; absent if the service is not persistent. */
   readonly persistence?: number;
-  /** Persistence treats clients that share this many leading bits as one; absent if each address counts alone. */
+  /** Prefix length by which persistence groups clients. Absent if each address is tracked separately. */
   readonly mask?: number;
-  /** All other words that the balancer's own tool prints for the service: `(sh-port)`, `ops`, `pe sip`. */
+  /** Any other flags that the admin tool prints, such as `(sh-port)`, `ops` or `pe sip`. */
   readonly flags: readonly string[];
   readonly reals: readonly TableReal[];
 }
 
 export interface TableReal {
   readonly address: string;
-  /** The loopback address by which the director's table names the director itself, in place of `address`. */
+  /** Set if the real server is the director itself and is listed under this loopback address instead of `address`. */
   readonly loopback?: string;
   readonly port: number;
-  /** Masq, Route, Tunnel, FullNat..., as printed by the balancer's own tool. */
+  /** The forwarding method as the admin tool prints it, such as Masq, Route, Tunnel or FullNat. */
   readonly forward: string;
   readonly weight: number;
   readonly activeConnections: number;
   readonly inactiveConnections: number;
   /**
-   * The maximum number of connections, and the number at which the server accepts new ones again; 0: no limit. Only if
-   * requested.
+   * Connection thresholds: the server gets no new connections from `upper` until it falls to `lower`. 0 means no limit.
+   * Present only if requested.
    */
   readonly upper?: number;
   readonly lower?: number;
@@ -52,11 +52,11 @@ export interface TableReal {
   readonly tunnel?: string;
   /** Totals since the server was added; only if requested. */
   readonly stats?: Counters;
-  /** Averages of the last seconds; only if requested. */
+  /** Per-second rates, averaged over the last few seconds; only if requested. */
   readonly rate?: Counters;
 }
 
-/** A connection that a director knows, or a persistence template, whose client port is 0. */
+/** A connection entry, or a persistence template if the client port is 0. */
 export interface TableConnection {
   readonly client: string;
   readonly clientPort: number;
@@ -65,7 +65,7 @@ export interface TableConnection {
   readonly port: number;
 }
 
-/** An address that a node holds, with its prefix (`192.168.100.254/32`), and its interface. */
+/** An address on a node's interface, in CIDR notation (`192.168.100.254/32`). */
 export interface HeldAddress {
   readonly interface: string;
   readonly address: string;

@@ -1,13 +1,13 @@
 import { PassThrough, type Readable } from 'node:stream';
 import type { ExecStream } from './engine.ts';
 
-/** A command, with its output; its stdin is open until it is released. */
+/** A running command and its output streams. Its stdin stays open until `release` is called. */
 export interface Command {
   readonly stdout: Readable;
   readonly stderr: Readable;
   /** The exit code, after the streams have ended. */
   readonly exit: Promise<number>;
-  /** Closes its stdin: a tethered command ends then. */
+  /** Closes stdin, which terminates a command started with `nodectl tether`. */
   release(): void;
 }
 
@@ -20,19 +20,17 @@ interface Running {
 
 /** Types of frames, see images/node/src/nodectl/frames.h. */
 const FRAME = { run: 0x52, stdin: 0x49, stdout: 0x4f, stderr: 0x45, exit: 0x58, hello: 0x48 } as const;
-/** Bytes before a payload: the type, and the payload's length; bytes of the command's number, with which it begins. */
+/** A frame header holds the type and the payload length. The payload starts with the command ID. */
 const HEAD = 5;
 const NUMBER = 4;
-/** Maximum length of a payload. */
 const MOST = 65_536;
-/** Milliseconds without a command after which a server ends. */
+/** The server exits after being idle for this long. */
 const IDLE_MS = 20_000;
-/** Milliseconds in which a server says that it is there: what a node has in its place may be silent for ever. */
+/** How long to wait for the hello frame. If the node has replaced `nodectl`, it may never arrive. */
 const HELLO_MS = 15_000;
 /** The exit code of a command whose server was killed before it could report. */
 const KILLED = 137;
 
-/** Returns a frame. */
 function frame(type: number, number: number, payload: Buffer): Buffer {
   const head = Buffer.alloc(HEAD + NUMBER);
   head.writeUInt8(type, 0);
@@ -41,12 +39,12 @@ function frame(type: number, number: number, payload: Buffer): Buffer {
   return Buffer.concat([head, payload]);
 }
 
-/** Returns the payload of a request: without a terminal (type and size are 0), in folder /, and without TERM. */
+/** Encodes a run request: no terminal (type and size are 0), working directory /, and no TERM. */
 function request(command: readonly string[]): Buffer {
   return Buffer.concat([Buffer.alloc(6), Buffer.from(['/', '', ...command].map((word) => `${word}\0`).join(''))]);
 }
 
-/** Returns whether a server can run a command: its words must fit into a frame. */
+/** Returns whether the arguments fit in one frame, which is required to run them on a command server. */
 export function fits(command: readonly string[]): boolean {
   return NUMBER + request(command).length <= MOST && !command.some((word) => word.includes('\0'));
 }
@@ -61,12 +59,12 @@ export class CommandServer {
   #idle: NodeJS.Timeout | undefined;
   #last = 0;
   #closed = false;
-  /** Whether it takes commands: false if the container's image has no such server, or another program in its place. */
+  /** Resolves to false if the container's image has no command server or has replaced it with another program. */
   readonly ready: Promise<boolean>;
 
   constructor(stream: ExecStream) {
     this.#stream = stream;
-    stream.stdin.on('error', () => undefined); // its end is what counts
+    stream.stdin.on('error', () => undefined); // handled when the stream exits
     this.#rest();
     this.ready = new Promise((resolve) => {
       const late = setTimeout(() => {
@@ -79,7 +77,7 @@ export class CommandServer {
         while (from.length >= HEAD + NUMBER) {
           const length = from.readUInt32BE(1);
           if (length < NUMBER || length > MOST) {
-            // The server does not send this: what follows can mean anything.
+            // Invalid frame length: the rest of the stream cannot be trusted.
             stream.stdout.off('data', read).resume();
             stream.stdin.destroy();
             over(Promise.resolve(KILLED));
@@ -106,12 +104,12 @@ export class CommandServer {
     });
   }
 
-  /** False after its end, and when it will take no more commands. */
+  /** Whether the server still accepts commands. */
   get open(): boolean {
     return !this.#closed;
   }
 
-  /** The commands that run. */
+  /** The argv of each running command. */
   get commands(): readonly (readonly string[])[] {
     return [...this.#running.values()].map((r) => r.words);
   }
@@ -148,23 +146,23 @@ export class CommandServer {
     if (this.#running.size === 0 && !this.#closed) this.#rest();
   }
 
-  /** It ends by itself unless it is asked for another command. */
+  /** Closes the server unless another command arrives in time. */
   #rest(): void {
     this.#idle = setTimeout(() => this.#close(), IDLE_MS).unref();
   }
 
-  /** Takes no more commands, and ends those that run. */
+  /** Stops accepting commands and terminates the running ones. */
   #close(): void {
     this.#closed = true;
     this.#stream.stdin.end();
   }
 
-  /** The server has ended with a code: so have its commands, as it did. */
+  /** Finishes all running commands with the server's exit code. */
   #over(exit: Promise<number>): void {
     this.#closed = true;
     clearTimeout(this.#idle);
     const code = exit.then((given) => given || KILLED);
-    code.catch(() => undefined); // reported to those who await a command
+    code.catch(() => undefined); // reported to the callers that await a command
     for (const [number, running] of this.#running) this.#end(number, running, code);
   }
 }

@@ -6,49 +6,46 @@ const SYSCTLS = ['abi', 'debug', 'dev', 'fs', 'kernel', 'user', 'vm'].map((d) =>
 /** The paths that Docker keeps read-only in every container, except /proc/sys/net. */
 const READ_ONLY_PATHS = ['/proc/bus', '/proc/fs', '/proc/irq', '/proc/sysrq-trigger', ...SYSCTLS];
 
-/** podman ignores `ReadonlyPaths`: the same by its own words, with the other sysctls out of sight. */
+/** podman ignores `ReadonlyPaths`, so unmask /proc/sys and mask everything except net instead. */
 const PODMAN_PATHS = ['unmask=/proc/sys', `mask=${SYSCTLS.join(':')}`];
 
 /**
- * Returns what lets a container write its own /proc/sys/net. AppArmor's profiles for containers (docker-default,
- * containers-default) forbid writes to all of /proc/sys but kernel.shm*, whatever is mounted there; what else they forbid
- * is read-only, out of sight or needs SYS_ADMIN, which no container of a lab has.
+ * Returns the security options that let a container write to its own /proc/sys/net. The default AppArmor profiles
+ * (docker-default, containers-default) deny writes to all of /proc/sys except kernel.shm*, however it is mounted.
+ * Everything else they deny is read-only, masked, or requires SYS_ADMIN, which no lab container has.
  */
 function sysctlsBy({ podman, apparmor }: Pick<Dialect, 'podman' | 'apparmor'>): readonly string[] {
   return [...(podman ? PODMAN_PATHS : []), ...(apparmor ? ['apparmor=unconfined'] : [])];
 }
 
-/**
- * Maximum number of processes in a container: many times what any lab's node runs (a guest's processes are processes of
- * its container).
- */
+/** Process limit per container, well above what any node needs. Guest kernel processes count towards it. */
 const MOST_PROCESSES = 1024;
 
-/** In what engines differ that speak the same API. */
+/** Differences between engines that implement the Docker API. */
 export interface Dialect {
-  /** It is podman. */
   readonly podman: boolean;
-  /** Each container has users of its own (Docker's userns-remap), and so no rights in the network of another one. */
+  /** Docker's userns-remap is enabled, so a container has no privileges in another container's network namespace. */
   readonly remaps: boolean;
-  /** Its machine confines containers by AppArmor, as Debian and Ubuntu do. */
+  /** The host confines containers with AppArmor, as Debian and Ubuntu do. */
   readonly apparmor: boolean;
-  /** The engine's runtime for containers, if it should not be the engine's default. */
+  /** The OCI runtime to use instead of the engine's default. */
   readonly runtime: string | undefined;
 }
 
 /**
- * Returns the request that creates a container without any right that it does not need. An attacker who takes
- * over the container stays in its network and its files.
+ * Builds a least-privilege container creation request, to confine a compromised container to its own network and files.
  */
 export function createOptions(spec: ContainerSpec, { podman, remaps, apparmor, runtime }: Dialect) {
   const { needs } = spec;
-  // The fabric wires the others: it keeps the engine's users, to whom its files and its shared folder do not belong.
+  // The fabric configures other containers' networks, so it stays in the host user namespace. There it does not own its
+  // files or its shared folder, hence DAC_OVERRIDE.
   const fabric = remaps && spec.shares !== undefined;
   const memory = needs.memoryMb * 1024 * 1024;
   return {
     ...(spec.name === '' ? {} : { name: spec.name }),
     Image: spec.image,
-    // `lab` wires the node itself. Without this the engine starts itself twice for each container, to set up nothing.
+    // lvslab sets up networking itself. Without NetworkDisabled, the engine needlessly re-executes itself twice per
+    // container.
     ...(spec.network === undefined ? { Hostname: spec.hostname, NetworkDisabled: true } : {}),
     Cmd: [...spec.command],
     Labels: { ...spec.labels },

@@ -6,7 +6,7 @@ import type { ImageSpec, ImageStore, OnBytes, StoredImage } from './image-store.
 import { FULL, isStatus } from './refusal.ts';
 import { credentialsFor } from './registry-login.ts';
 
-/** A line of an operation's progress. */
+/** One event in the progress stream of a pull, push or build. */
 interface Progress {
   readonly stream?: string;
   readonly error?: string;
@@ -21,7 +21,7 @@ type Call = <T>(work: () => Promise<T>) => Promise<T>;
 /** The images of a Docker engine. */
 export class DockerStore implements ImageStore {
   readonly #docker: Docker;
-  /** Turns an error of the engine into helpful words. */
+  /** Runs an API call and translates engine errors into Failures. */
   readonly #call: Call;
 
   constructor(docker: Docker, call: Call) {
@@ -95,7 +95,7 @@ export class DockerStore implements ImageStore {
   }
 
   async save(tags: readonly string[]): Promise<Readable> {
-    // @types/dockerode lacks it.
+    // getImages is missing from @types/dockerode.
     const docker = this.#docker as unknown as { getImages(options: { names: readonly string[] }): Promise<Readable> };
     return this.#call(() => docker.getImages({ names: tags }));
   }
@@ -123,7 +123,7 @@ export class DockerStore implements ImageStore {
       ),
     );
     const stream = await this.#call(() =>
-      // The host's network: a build must reach a package mirror that may only be known there.
+      // Use host networking, because the package mirror may only be reachable from the host.
       this.#docker.buildImage(context, {
         t: tag,
         labels: { ...labels },
@@ -134,13 +134,13 @@ export class DockerStore implements ImageStore {
       }),
     );
     await this.#follow(stream, ({ stream: text }) => {
-      // What a program of a build writes to its stderr comes coloured.
+      // The engine colours the stderr of build steps.
       const lines = stripVTControlCharacters(text ?? '').split('\n');
       for (const line of lines) if (line.trim() !== '') onLine(line);
     });
   }
 
-  /** Reads an operation's progress to its end; throws the error that it reports. */
+  /** Consumes a progress stream and throws any error it reports. */
   async #follow(stream: NodeJS.ReadableStream, onEvent: (event: Progress) => void = () => undefined): Promise<void> {
     await new Promise<void>((resolve, refuse) => {
       const reject = (error: Error) =>
@@ -157,7 +157,7 @@ export class DockerStore implements ImageStore {
   }
 }
 
-/** Returns name and version of a tag; a registry's port is part of the name. */
+/** Splits an image reference into repository and tag. A registry port is part of the repository. */
 function named(tag: string): { readonly repo: string; readonly tag: string } {
   const colon = tag.lastIndexOf(':');
   return colon > tag.lastIndexOf('/')
@@ -165,7 +165,7 @@ function named(tag: string): { readonly repo: string; readonly tag: string } {
     : { repo: tag, tag: 'latest' };
 }
 
-/** Returns what adds up the bytes of all layers of a transfer. */
+/** Returns a progress handler that sums the transferred bytes over all layers. */
 function bytesOf(word: string, onBytes: OnBytes | undefined): (event: Progress) => void {
   const layers = new Map<string, { done: number; total: number }>();
   return ({ id, status, progressDetail }) => {

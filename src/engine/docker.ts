@@ -37,7 +37,7 @@ interface ApiError {
   readonly message: string;
 }
 
-/** Returns the engine that the command `docker` would use (see whereIs). Sends nothing before it is used. */
+/** Creates a client for the engine that the `docker` CLI would use (see `resolveEngineEndpoint`). Connects lazily. */
 export function dockerEngine(): Engine {
   const where = whereIs(process.env);
   const { address = 'unix:///var/run/docker.sock' } = where;
@@ -49,7 +49,7 @@ export function dockerEngine(): Engine {
   }
 }
 
-/** Returns the options of an engine that its own library does not find by DOCKER_HOST; undefined if it does. */
+/** Builds the dockerode options. Returns undefined if dockerode finds the engine by itself, as with DOCKER_HOST. */
 function optionsFor({ address, keys }: Where, tunnel: SshTunnel | undefined): DockerOptions | undefined {
   if (tunnel) return { socketPath: tunnel.socket, protocol: 'http', host: undefined } as unknown as DockerOptions;
   if (address === undefined || process.env['DOCKER_HOST']) return undefined;
@@ -64,12 +64,12 @@ function optionsFor({ address, keys }: Where, tunnel: SshTunnel | undefined): Do
   return { ...at, ...file('ca'), ...file('cert'), ...file('key') };
 }
 
-/** Microseconds over which a CPU share is measured. */
+/** The period over which a CPU quota is enforced. */
 const CPU_PERIOD = 100_000;
-/** More processors than a machine has: no limit. crun refuses the -1 that stands for none. */
+/** Effectively unlimited. crun rejects the usual value, -1. */
 const ALL_CPUS = 1000;
 
-/** What the engine tells of a container, as far as it is read here. */
+/** The fields of a container event that lvslab uses. */
 const EVENT = z.object({ Action: z.string(), Actor: z.object({ ID: z.string() }) });
 
 /** Error codes of a failed connection: the system's (ECONNREFUSED) and those of Node's HTTP parser. */
@@ -77,7 +77,7 @@ const UNREACHED = /^(E[A-Z]+|HPE_\w+)$/;
 
 class DockerEngine implements Engine {
   readonly #docker: Docker;
-  /** Ends commands that still run: the engine does not end every command of a container that it removes. */
+  /** Aborts running commands on close. The engine does not always terminate the execs of a removed container. */
   readonly #closing = new AbortController();
   /** The owner of each container that was listed or created. */
   readonly #owners = new Map<string, Owner>();
@@ -97,7 +97,9 @@ class DockerEngine implements Engine {
     this.#execs = new Execs(docker, (work, container) => this.#call(work, container), this.#closing.signal);
   }
 
-  /** Turns an engine error, for a named container if any, and a failed connection into helpful words. */
+  /**
+   * Runs an API call and translates engine and connection errors into Failures, naming the container if one is given.
+   */
   async #call<T>(work: () => Promise<T>, container?: string): Promise<T> {
     await this.#tunnel?.open();
     try {
@@ -113,7 +115,6 @@ class DockerEngine implements Engine {
     }
   }
 
-  /** Stores the owner of a container. */
   #own(id: string, labels: Readonly<Record<string, string>>): void {
     const lab = labels[LABEL.lab];
     if (lab !== undefined) this.#owners.set(id, { lab, node: labels[LABEL.node] || undefined });
@@ -124,7 +125,7 @@ class DockerEngine implements Engine {
       const [version, info] = await Promise.all([this.#docker.version(), this.#docker.info()]);
       const podman = isPodman(version);
       return {
-        // podman makes up another one for each answer
+        // podman generates a new ID for every response
         id: podman ? `podman ${info.Name}` : String(info.ID),
         name: podman ? 'podman' : 'Docker',
         version: version.Version,
@@ -151,7 +152,7 @@ class DockerEngine implements Engine {
     }));
   }
 
-  /** Creates a container in the words of the engine that answers. */
+  /** Creates a container with options adapted to the connected engine. */
   async #create(spec: ContainerSpec): Promise<Docker.Container> {
     this.#dialect ??= await this.#call(async () => {
       const [version, info] = await Promise.all([this.#docker.version(), this.#docker.info()]);
@@ -228,7 +229,7 @@ class DockerEngine implements Engine {
     const quota = Math.max(1000, Math.round((share === 0 ? ALL_CPUS : share) * CPU_PERIOD));
     const container = this.#docker.getContainer(id);
     await this.#call(async () => {
-      // crun takes limits that are not given for none: it would write 0 bytes of memory (cgroup v1).
+      // crun treats omitted limits as zero and would set the memory limit to 0 bytes (cgroup v1).
       const { Memory, MemorySwap } = (await container.inspect()).HostConfig;
       await container.update({ CpuPeriod: CPU_PERIOD, CpuQuota: quota, Memory, MemorySwap });
     }, id);
@@ -316,7 +317,7 @@ class DockerEngine implements Engine {
         env: Object.fromEntries((config?.Env ?? []).map((line) => line.split(/=(.*)/s, 2) as [string, string])),
       }),
       (error: unknown) => {
-        if (isStatus(error, 400, 404)) return undefined; // 400: it is no name of an image
+        if (isStatus(error, 400, 404)) return undefined; // 400: invalid image reference
         throw error;
       },
     );
@@ -329,7 +330,6 @@ class DockerEngine implements Engine {
   }
 }
 
-/** Returns whether it is podman that speaks Docker's API. */
 function isPodman(version: Docker.DockerVersion): boolean {
   return (version.Components ?? []).some((c) => /podman/i.test(c.Name));
 }

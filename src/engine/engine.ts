@@ -8,14 +8,14 @@ export interface ContainerSpec {
   readonly name: string;
   readonly image: string;
   readonly hostname: string;
-  /** ID of a container whose network it shares, and whose host name it then has; none if it has a network of its own. */
+  /** ID of the container whose network namespace and hostname to share, if any. */
   readonly network?: string | undefined;
   readonly labels: Readonly<Record<string, string>>;
   readonly needs: ContainerNeeds;
   readonly command: readonly string[];
-  /** A folder outside the container's own files that other containers can read. */
+  /** Path of a volume that other containers can mount. */
   readonly shares?: string;
-  /** ID of a container whose shared folder it sees, read-only, at the same path. */
+  /** ID of a container whose volume is mounted read-only at the same path. */
   readonly looksInto?: string;
 }
 
@@ -27,25 +27,25 @@ export interface Container {
   /** `created`: never started; `going`: being removed. */
   readonly state: 'created' | 'running' | 'ended' | 'going';
   readonly running: boolean;
-  /** Seconds since 1970. */
+  /** Unix time. */
   readonly created: number;
 }
 
-/** The lane of commands that change nothing in a lab. */
+/** The lane (see `ExecOptions.lane`) for commands that do not modify the lab. */
 export const LOOK = 'look';
 
 export interface ExecOptions {
   readonly signal?: AbortSignal | undefined;
-  /** Its stdin, which ends after it; without it stdin stays open until the command ends. */
+  /** Data to write to stdin before closing it. If omitted, stdin stays open until the command exits. */
   readonly input?: Buffer | string;
-  /** Receives whole lines of stdout as they arrive. */
+  /** Called for each complete line of stdout. */
   readonly onLine?: (line: string) => void;
-  /** Milliseconds after which the command is abandoned and an Overrun is thrown; no limit if absent. */
+  /** Abandons the command with a CommandLimitError after this time. Defaults to no timeout. */
   readonly within?: number;
   /**
-   * The container's command server runs it, together with all commands of this lane; `commands` shows the lane. Without
-   * it, the command is one of the engine's own, which takes a tenth of a second of a processor, and whose output is
-   * complete even if the container ends.
+   * Name of the command server to run the command on. Commands in the same lane share one server per container, and the
+   * name appears in `listCommands`. If omitted, the command gets its own engine exec, which costs about 100 ms of CPU
+   * time but delivers the complete output even if the container exits.
    */
   readonly lane?: string;
 }
@@ -53,7 +53,7 @@ export interface ExecOptions {
 export interface StreamOptions {
   readonly tty?: boolean;
   readonly env?: readonly string[];
-  /** As in ExecOptions; for a command without terminal and environment of its own, whose stdin has nothing but an end. */
+  /** See `ExecOptions.lane`. Only for commands that need no terminal, environment or input. */
   readonly lane?: string;
 }
 
@@ -74,7 +74,7 @@ export interface ExecStream {
   readonly exit: Promise<number>;
 }
 
-/** What has happened to a container, or in it. */
+/** A container state change, or the start or exit of a command in the container. */
 export interface ContainerEvent {
   readonly id: string;
   readonly what: 'ended' | 'command' | 'other';
@@ -95,9 +95,9 @@ export interface EngineInfo {
   readonly memory: number;
 }
 
-/** A command printed more, or took longer, than the limit. */
+/** Thrown when a command exceeds its output limit or timeout. */
 export class Overrun extends Failure<'overrun'> {
-  /** What it did, in words that follow the command. */
+  /** A verb phrase that follows the command in a message, such as "timed out after 5 s". */
   readonly what: string;
 
   constructor(what: string) {
@@ -106,10 +106,9 @@ export class Overrun extends Failure<'overrun'> {
   }
 }
 
-/** The container engine, as far as lvslab uses it. One file implements it: docker.ts. */
+/** The container engine operations that lvslab uses. Implemented in docker.ts. */
 export interface Engine extends ImageInspector {
   readonly address: string;
-  /** How its images come and go. */
   readonly store: ImageStore;
   readonly swarm: Swarm;
   info(): Promise<EngineInfo>;
@@ -117,30 +116,30 @@ export interface Engine extends ImageInspector {
   list(label: string): Promise<readonly Container[]>;
   create(spec: ContainerSpec): Promise<string>;
   start(id: string): Promise<void>;
-  /** Ends a container at once, with its processes, but does not remove it. No error if it has ended. */
+  /** Kills a container without removing it. Does nothing if it has already exited. */
   kill(id: string): Promise<void>;
-  /** Waits until a container has ended or is gone; throws when aborted. */
+  /** Waits until a container exits or is removed. Throws when aborted. */
   ended(id: string, signal: AbortSignal): Promise<void>;
   /** Removes a container, running or not, and waits until it is gone; no error if it is gone already. */
   remove(id: string): Promise<void>;
   /**
-   * Calls back each time that a container with the label begins, ends, is removed, is paused or goes on, or that a command begins
-   * or ends in it; until the engine ends this. Throws when aborted.
+   * Reports when a container with the label starts, exits, is removed, paused or unpaused, and when a command starts or
+   * exits in it. Resolves when the engine closes the event stream. Throws when aborted.
    */
   follow(label: string, onEvent: (event: ContainerEvent) => void, signal: AbortSignal): Promise<void>;
   pause(id: string): Promise<void>;
   unpause(id: string): Promise<void>;
-  /** Limits a container to a share of a processor (0.05 is a twentieth); 0: no limit. */
+  /** Limits a container to a fraction of one CPU (0.05 is 5%). 0 removes the limit. */
   limitCpu(id: string, share: number): Promise<void>;
-  /** Returns whether a container runs, paused or not. */
+  /** Returns whether a container is running. A paused container counts as running. */
   runs(id: string): Promise<boolean>;
-  /** Returns the bytes of memory that the container uses, without page cache that can be dropped. */
+  /** Returns the container's memory usage, excluding reclaimable page cache. */
   memory(id: string): Promise<number>;
-  /** Returns the commands that run in a container in addition to its own, word by word; none if it is gone. */
+  /** Returns the argv of every exec running in a container, or an empty list if the container no longer exists. */
   commands(id: string): Promise<readonly (readonly string[])[]>;
   exec(id: string, command: readonly string[], options?: ExecOptions): Promise<ExecResult>;
   execStream(id: string, command: readonly string[], options?: StreamOptions): Promise<ExecStream>;
-  /** Returns the container's output so far, or follows it to its end. */
+  /** Streams the container's log. With `follow`, the stream stays open until the container exits. */
   logs(
     id: string,
     options: { follow: boolean; tail?: number; timestamps: boolean; signal?: AbortSignal },

@@ -8,30 +8,30 @@ import { type ExecOptions, type ExecResult, type ExecStream, Overrun, type Strea
 import { isStatus } from './refusal.ts';
 import { collect, unlessAborted } from './streams.ts';
 
-/** Turns an error of the engine, for a named container if any, into helpful words. */
+/** Runs an API call and translates engine errors into Failures, naming the container if one is given. */
 type Call = <T>(work: () => Promise<T>, container?: string) => Promise<T>;
 
-/** With NODE_DEBUG=lvslab, each command is on stderr as it begins: after the container's ID, as words on one line. */
+/** With NODE_DEBUG=lvslab, each command is logged to stderr with its container ID as it starts. */
 const debug = debuglog('lvslab');
 const trace = (id: string, command: readonly string[]) =>
   debug('%s %s', id.slice(0, 12), command.join(' ').replaceAll(/\s+/g, ' '));
 
-/** A command server of this process. */
+/** A command server started by this process. */
 interface Served {
   readonly server: CommandServer;
-  /** The process ID of the container's first process: after a restart it is another. */
+  /** PID of the container's init process, used to detect a restart. */
   readonly pid: number;
-  /** The engine's ID of the command that is the server. */
+  /** ID of the engine exec that runs the server. */
   readonly exec: string;
 }
 
-/** Runs commands in containers, as `Engine` describes it. */
+/** Implements the exec methods of `Engine`. */
 export class Execs {
   readonly #docker: Docker;
   readonly #call: Call;
-  /** Ends commands that still run: the engine does not end every command of a container that it removes. */
+  /** Aborts running commands on close. The engine does not always terminate the execs of a removed container. */
   readonly #closing: AbortSignal;
-  /** By container and lane. */
+  /** Keyed by container ID and lane. */
   readonly #servers = new Map<string, Promise<Served>>();
 
   constructor(docker: Docker, call: Call, closing: AbortSignal) {
@@ -92,7 +92,7 @@ export class Execs {
     }
   }
 
-  /** Starts a command, by the command server of its lane if it has one. */
+  /** Starts a command, using the command server if a lane is given. */
   async #start(id: string, command: readonly string[], { lane, input }: ExecOptions): Promise<Command> {
     const { stdin, stdout, stderr, exit } = await this.stream(
       id,
@@ -103,15 +103,15 @@ export class Execs {
     return { stdout, stderr, exit, release: () => stdin.end() };
   }
 
-  /** Returns a server that takes commands; undefined if the container cannot have one now, or its image has none. */
+  /** Returns a ready command server, or undefined if the container is not running or its image has none. */
   async #server(id: string, lane: string): Promise<CommandServer | undefined> {
-    // The engine refuses a command in a container that is paused or has ended. A server would not answer.
+    // The engine rejects an exec in a paused or exited container, whereas a command server would just hang.
     const { State } = await this.#call(() => this.#docker.getContainer(id).inspect(), id);
     if (!State.Running || State.Paused) return undefined;
     const key = `${id} ${lane}`;
     for (let known = this.#servers.get(key); known; known = this.#servers.get(key)) {
       const { server, pid } = await known;
-      // A container that has no server gets none while it runs: each trial would take its time.
+      // Do not retry a failed server until the container restarts, because every attempt is slow.
       if (pid === State.Pid && !(await server.ready)) return undefined;
       if (pid === State.Pid && server.open) return server;
       if (this.#servers.get(key) === known) this.#servers.delete(key);
@@ -155,7 +155,7 @@ export class Execs {
     );
   }
 
-  /** Starts a command that has been created, with its streams. */
+  /** Starts an exec and attaches to its streams. */
   async #attach(id: string, exec: Docker.Exec, tty: boolean): Promise<ExecStream> {
     const stream = await this.#call(
       () => exec.start({ hijack: true, stdin: true, Tty: tty, abortSignal: this.#closing }),
@@ -188,7 +188,7 @@ export class Execs {
     };
   }
 
-  /** Does what `#call` does; returns undefined if the object is gone. */
+  /** Like `#call`, but returns undefined on HTTP 404. */
   async #unlessGone<T>(work: () => Promise<T>): Promise<T | undefined> {
     return this.#call(work).catch((error: unknown) => {
       if (isStatus(error, 404)) return undefined;
@@ -197,7 +197,7 @@ export class Execs {
   }
 }
 
-/** Returns a command of a server with its streams; of its stdin, there is the end alone. */
+/** Adapts a command-server command to ExecStream. Its stdin can be closed but not written to. */
 function streamOf({ stdout, stderr, exit, release }: Command): ExecStream {
   const stdin = new Writable({
     write: (_chunk, _encoding, done) => done(new Error('a command of a lane reads nothing')),

@@ -4,14 +4,13 @@ import type { Lab } from '../model/lab.ts';
 import { containerName, unpackLab } from './labels.ts';
 import { whereIs } from './where.ts';
 
-/** Milliseconds in which the engine must have answered: a shell waits for it at each key. LAB_COMPLETION_MS changes it. */
+/** Kept short because shell completion blocks on it. Override with LAB_COMPLETION_MS. */
 const WITHIN_MS = 150;
-/** Maximum size of the engine's list, in bytes. */
 const MOST_BYTES = 32 * 1024 * 1024;
 
 /**
- * Returns the running labs, as far as the engine tells at once; none if it does not answer. It asks the engine without its
- * library, which takes longer to load than a shell may wait, and only at a socket or an address without TLS.
+ * Lists the running labs for shell completion, or returns an empty list if the engine does not respond in time. Uses
+ * plain HTTP because dockerode is too slow to load, so only Unix sockets and TCP without TLS are supported.
  */
 export async function glance(): Promise<readonly Lab[]> {
   try {
@@ -26,7 +25,7 @@ export async function glance(): Promise<readonly Lab[]> {
   }
 }
 
-/** What is used of a container in the engine's list (Docker Engine API, GET /containers/json). */
+/** The fields used from GET /containers/json (Docker Engine API). */
 interface Listed {
   readonly Names: readonly string[];
   readonly Labels: Readonly<Record<string, string>>;
@@ -36,7 +35,7 @@ function read(definition: string): readonly Lab[] {
   try {
     return [unpackLab(definition)];
   } catch {
-    return []; // another version made it
+    return []; // created by another version
   }
 }
 

@@ -16,9 +16,9 @@ import { FULL, Refusal } from './refusal.ts';
 type Note = (line: string) => void;
 
 const BASE_REFERENCE = 'debian:trixie-slim';
-/** What nobody reads in a container, left out as Debian's own slim images leave it out. */
+/** Documentation and locales, excluded as in Debian's slim images. */
 const UNREAD = ['doc', 'man', 'info', 'locale'].map((folder) => `/usr/share/${folder}/*`);
-/** What a container needs that only prints a file. */
+/** Enough for a container that only prints a file. */
 const NOTHING: ContainerNeeds = {
   capabilities: [],
   devices: [],
@@ -27,10 +27,10 @@ const NOTHING: ContainerNeeds = {
   memoryMb: 64,
 };
 
-/** What the engine itself prints in a build. */
+/** Matches build output that comes from the engine rather than from a build step. */
 const ENGINES_OWN = /^(Removing intermediate container| ---> |Step \d)/;
 
-/** Builds an image on the one below it, which the engine must have. Leaves no stage of the build behind. */
+/** Builds an image and removes its intermediate stages. The parent image must already exist. */
 export async function buildImage(engine: Engine, image: Image, note: Note, detail: Note): Promise<void> {
   const tag = imageTag(image);
   const base = image.on ? imageTag(image.on) : BASE_TAG;
@@ -51,7 +51,7 @@ export async function buildImage(engine: Engine, image: Image, note: Note, detai
   } catch (error) {
     if (full !== undefined) throw new Failure('disk-full', { said: full });
     if (error instanceof Failure && ['disk-full', 'engine-forbids'].includes(error.reason)) throw error;
-    // The engine tells the command that failed; what that said itself, the cause, is the last line before.
+    // The engine only reports which command failed. The cause is in that command's last line of output.
     const said = `${last}\n${(error as Error).message.trim()}`.trim();
     throw new Failure('image-not-built', { image: tag, said, own: image.brings !== undefined });
   } finally {
@@ -59,7 +59,7 @@ export async function buildImage(engine: Engine, image: Image, note: Note, detai
   }
 }
 
-/** Removes the stages that builds have left, by their label; returns the bytes of those that are gone. */
+/** Removes leftover build stages that have the label. Returns the number of bytes freed. */
 export async function removeStages(engine: Engine, stagesWith: string): Promise<number> {
   let bytes = 0;
   for (const stage of await engine.store.list({ unnamedWith: stagesWith }))
@@ -67,7 +67,7 @@ export async function removeStages(engine: Engine, stagesWith: string): Promise<
   return bytes;
 }
 
-/** Returns labels with the text of files of an image. */
+/** Reads label values from files inside an image. */
 async function labelsFrom(engine: Engine, tag: string, files: Readonly<Record<string, string>>) {
   const texts = Object.entries(files).map(async ([name, file]) => {
     const { stdout } = await engine.runOnce(tag, ['cat', file], NOTHING, { [LABEL.kind]: 'build' });
@@ -76,7 +76,7 @@ async function labelsFrom(engine: Engine, tag: string, files: Readonly<Record<st
   return Object.fromEntries(await Promise.all(texts));
 }
 
-/** Gives an image labels: only a build can. */
+/** Adds labels to an image, which requires another build. */
 async function label(engine: Engine, tag: string, labels: Readonly<Record<string, string>>): Promise<void> {
   const tar = pack();
   tar.entry({ name: 'Dockerfile' }, `FROM ${tag}\n`);
@@ -84,7 +84,7 @@ async function label(engine: Engine, tag: string, labels: Readonly<Record<string
   await engine.store.build(tar as unknown as Readable, { tag, labels, arguments: {} }, () => undefined);
 }
 
-/** Returns the files of an image as a tar. They are read as the engine takes them: a user's build can be larger than memory. */
+/** Creates the build context as a tar stream. Files are streamed because a custom build may not fit in memory. */
 function context(image: Image): Readable {
   const tar = pack();
   const send = async () => {
@@ -98,7 +98,7 @@ function context(image: Image): Readable {
   return tar as unknown as Readable;
 }
 
-/** Creates the base image: pulls Debian's own, or builds it from the Debian mirror. */
+/** Pulls the official Debian image as the base image, or falls back to building it from the Debian mirror. */
 export async function buildBase(engine: Engine, note: Note, detail: Note): Promise<void> {
   note(`pulling ${BASE_REFERENCE}`);
   try {
@@ -120,8 +120,8 @@ export async function buildBase(engine: Engine, note: Note, detail: Note): Promi
 }
 
 /**
- * Creates the root file system of a small Debian for a processor as a tar. Go and Debian name the usual processors alike. For one
- * that is not this machine's, its programs run under qemu-user-static.
+ * Writes a minimal Debian root file system to a tar file. Go and Debian use the same names for the common
+ * architectures. A foreign architecture runs under qemu-user-static.
  */
 async function mmdebstrap(tar: string, arch: string, detail: (line: string) => void): Promise<void> {
   const left = [...UNREAD.map((path) => `path-exclude=${path}`), 'path-include=/usr/share/doc/*/copyright'];

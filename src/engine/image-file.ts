@@ -9,10 +9,10 @@ import { noAccess } from '../own-file.ts';
 import type { Engine } from './engine.ts';
 import { BASE_TAG } from './images.ts';
 
-/** Bytes of the largest description of an image that is read. */
+/** Size limit for manifest and configuration files in an image archive. */
 const MOST_BYTES = 4 * 1024 * 1024;
 
-/** Writes images to a file, which is there whole or not at all. */
+/** Saves images to a file atomically. */
 export async function saveImages(engine: Engine, tags: readonly string[], file: string): Promise<void> {
   const part = `${file}.part`;
   try {
@@ -25,8 +25,9 @@ export async function saveImages(engine: Engine, tags: readonly string[], file: 
 }
 
 /**
- * Gives the engine the images of a file, and returns their tags. Throws, and loads nothing, if the file has an image that is
- * none of these, or that is not what its tag says: a load would give any name to any image.
+ * Loads an image archive into the engine and returns its tags. The archive is validated first, because loading can
+ * assign any tag to any image.
+ * @throws Failure if an image is not in `tags` or its digest label does not match its tag.
  */
 export async function loadImages(engine: Engine, tags: readonly string[], file: string): Promise<readonly string[]> {
   const found = await labelsIn(file).catch((error: unknown) => {
@@ -50,7 +51,7 @@ interface Described {
   readonly RepoTags: readonly string[] | null;
 }
 
-/** Returns the tags in a file of `docker save`, each with what the label of its image says. */
+/** Maps each tag in a `docker save` archive to the digest label of its image. */
 async function labelsIn(file: string): Promise<ReadonlyMap<string, string | undefined>> {
   const texts = new Map<string, string>();
   const tar = extract();
@@ -60,7 +61,7 @@ async function labelsIn(file: string): Promise<ReadonlyMap<string, string | unde
     content.pipe(
       new Writable({
         write: (chunk: Buffer, _, done) => {
-          // Layers are no text: what begins with a brace or bracket is a description.
+          // Skip binary layers. JSON metadata starts with a brace or a bracket.
           if (wanted && (chunks.length > 0 || chunk[0] === 0x7b || chunk[0] === 0x5b)) chunks.push(chunk);
           done();
         },

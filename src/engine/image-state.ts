@@ -8,7 +8,7 @@ export interface ImageState {
   readonly bytes: number;
 }
 
-/** Returns the base and these images, and whether the engine has them in the right version. */
+/** Reports whether the engine has the current version of the base image and of each given image. */
 export async function imageStates(engine: Engine, images: readonly Image[]): Promise<readonly ImageState[]> {
   const wanted = [
     { name: 'base', tag: BASE_TAG },

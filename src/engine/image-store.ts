@@ -1,6 +1,6 @@
 import type { Readable } from 'node:stream';
 
-/** What an image is built with, beside the files of its folder. */
+/** Options for building an image. */
 export interface ImageSpec {
   readonly tag: string;
   readonly labels: Readonly<Record<string, string>>;
@@ -8,42 +8,41 @@ export interface ImageSpec {
   readonly arguments: Readonly<Record<string, string>>;
 }
 
-/** An image that the engine has. */
+/** An image in the engine's local store. */
 export interface StoredImage {
   readonly id: string;
   readonly tags: readonly string[];
   readonly bytes: number;
-  /** Seconds since 1970. */
+  /** Unix time. */
   readonly created: number;
   readonly labels: Readonly<Record<string, string>>;
 }
 
-/** How much of a transfer is done, in bytes; the total grows while the engine learns of more layers. */
+/** Reports transfer progress in bytes. The total grows as the engine discovers more layers. */
 export type OnBytes = (done: number, total: number) => void;
 
-/** The images of the engine, and how they come and go. */
+/** Manages the engine's images. */
 export interface ImageStore {
-  /** Returns images by their names (`lvslab/*`), or those without a name that have a label. */
+  /** Lists images that match a reference (`lvslab/*`), or dangling images that have a label. */
   list(which: { readonly reference: string } | { readonly unnamedWith: string }): Promise<readonly StoredImage[]>;
   /** Returns IDs of the images from which containers were created, running or not. */
   used(): Promise<ReadonlySet<string>>;
-  /** Gives an image another name. */
+  /** Adds a tag to an image. */
   tag(reference: string, tag: string): Promise<void>;
   /**
-   * Takes a name from an image, or removes one by its ID, with those below it that have no name; the engine removes an
-   * image with its last name. Returns false if the engine refuses, because a container or another image needs it; no
-   * error if it is gone.
+   * Removes a tag, or an image by ID along with its untagged parents. Removing the last tag deletes the image. Returns
+   * false if a container or another image depends on it. A missing image is not an error.
    */
   remove(reference: string): Promise<boolean>;
-  /** Returns the digest that a name has in its registry; undefined if the registry does not have it. */
+  /** Looks up the digest of an image in its registry. Returns undefined if it is not found. */
   held(reference: string): Promise<string | undefined>;
   /** Pulls an image by its name, or by its digest (`name@sha256:...`), which the engine then verifies. */
   pull(reference: string, onBytes?: OnBytes): Promise<void>;
-  /** Pushes an image, and returns the digest that it has in its registry. */
+  /** Pushes an image and returns its registry digest. */
   push(reference: string, onBytes?: OnBytes): Promise<string>;
   /** Returns images as a tar (`docker save`). */
   save(tags: readonly string[]): Promise<Readable>;
-  /** Takes the images of such a tar (`docker load`), with their names. */
+  /** Loads images and their tags from a tar stream (`docker load`). */
   load(tar: Readable): Promise<void>;
   /** Creates an image from a root file system's tar. */
   importImage(tar: Readable, tag: string): Promise<void>;

@@ -4,42 +4,41 @@ import { join } from 'node:path';
 import { HOME } from '../home.ts';
 import { LABEL } from '../model/docker-labels.ts';
 
-/** The base of the images; pulled if a registry answers, else built from the Debian mirror. */
+/** The base image. Pulled if a registry is reachable, otherwise built from the Debian mirror. */
 export const BASE_TAG = 'lvslab/base:trixie';
 
-/** An image of the project: built from its folder in images/. */
+/** An lvslab image, built from its folder in images/. */
 export interface Image {
   readonly name: string;
-  /** The image on which it is built; the base if absent. */
+  /** Defaults to the base image. */
   readonly on?: Image;
   /**
-   * A folder of the user on this machine whose files become part of it, in `brought/` of the build, or one file, which gets
-   * the image's name there, or files by their names there: they are sent to the engine with the build, so that the engine
-   * may be another machine.
+   * User-supplied files to add to the build context under `brought/`: a folder, a single file (renamed to the image
+   * name), or a map from file name to path. They are uploaded with the build, so the engine can be remote.
    */
   readonly brings?: string | Readonly<Record<string, string>>;
-  /** Values of the `ARG` lines of its Dockerfile, beside BASE. Another value makes another image. */
+  /** Values for the Dockerfile's `ARG`s other than BASE. They affect the image tag. */
   readonly arguments?: Readonly<Record<string, string>>;
-  /** Files and folders of the project itself that become part of it, in `held/` of the build. */
+  /** Project files and folders to add to the build context under `held/`. */
   readonly holds?: readonly string[];
-  /** Programs of the user's are part of it that come from elsewhere than `brings`. */
+  /** Set if the image contains user-supplied programs from a source other than `customFiles`. */
   readonly own?: true;
-  /** Labels whose text is a file of the image, by the file's path: what only its build finds out. */
+  /** Labels known only after the build. Maps each label to the file in the image that holds its value. */
   readonly labels?: Readonly<Record<string, string>>;
 }
 
-/** What images with a build of the user's hold: it names the libraries that are missing. */
+/** The script that reports missing shared libraries in images with a custom build. */
 export const LACKS = ['images/check-libraries.sh'];
 
-/** The image of every node that needs no other. */
+/** The default image for nodes. */
 export const NODE: Image = {
   name: 'node',
   labels: { [LABEL.uml]: '/lab/uml-package', [LABEL.software]: '/lab/versions' },
 };
 
 /**
- * The image of the project's own command, in which a task of a job on many machines runs. What was pushed is recorded in
- * images/, too, but is no part of it: its own digest would be.
+ * The image that contains the lvslab CLI and runs the tasks of a distributed job. images/pushed.json is excluded,
+ * because the image would otherwise have to contain its own digest.
  */
 export const LAB: Image = {
   name: 'lab',
@@ -47,25 +46,25 @@ export const LAB: Image = {
 };
 
 /**
- * Returns an image with another one of the project's in it, below the user's files: they may be a stranger's, so no build runs a
- * program where they are.
+ * Inserts an image below any layers with user-supplied files. Those files may be untrusted, so no build step may run on
+ * top of them.
  */
 export function withBelow(image: Image, make: (on: Image) => Image): Image {
   return image.brings !== undefined && image.on ? { ...image, on: withBelow(image.on, make) } : make(image);
 }
 
-/** Returns whether programs of the user's own are part of an image: such an image is not for others. */
+/** Returns whether an image contains user-supplied programs and therefore must not be shared. */
 export function isOwn(image: Image): boolean {
   return image.brings !== undefined || image.own === true || (image.on !== undefined && isOwn(image.on));
 }
 
-/** Returns the files of an image's folder, and of those that the user brings, by their names in the build. */
+/** Lists all files of the build context, with their names in the context and their local paths. */
 export function filesIn(image: Image): readonly { readonly name: string; readonly path: string }[] {
   const own = filesOf(folderOf(image)).map((name) => ({ name, path: join(folderOf(image), name) }));
   return [...own, ...broughtBy(image), ...heldBy(image)];
 }
 
-/** Returns the project's own files that become part of an image, by their names in the build. */
+/** Lists the project files in an image's build context. */
 function heldBy({ holds = [] }: Image): readonly { readonly name: string; readonly path: string }[] {
   return holds
     .flatMap((held) => {
@@ -76,7 +75,7 @@ function heldBy({ holds = [] }: Image): readonly { readonly name: string; readon
     .map((file) => ({ name: `held/${file}`, path: join(HOME, file) }));
 }
 
-/** Returns the files below a folder of the project, by their paths in it. */
+/** Lists the files under a project folder, relative to the project root. */
 function allFiles(folder: string): string[] {
   return readdirSync(join(HOME, folder), { withFileTypes: true })
     .flatMap((e) => (e.isDirectory() ? allFiles(join(folder, e.name)) : e.isFile() ? [join(folder, e.name)] : []))
@@ -94,12 +93,12 @@ function filesOf(folder: string, below = ''): string[] {
     .sort();
 }
 
-/** Files of images' folders with their content, by folder; see contentOf. */
+/** File contents by image folder. See `readImageFiles`. */
 const contents = new Map<string, readonly (readonly [string, Buffer])[]>();
 
 /**
- * Returns the files of an image's folder with their content. They are read once until the program waits for the system: a lab
- * asks for the image of each of its nodes in one go.
+ * Reads the files in an image's folder. The result is cached for the current event loop turn, because a lab computes
+ * the image tags of all its nodes in a row.
  */
 function contentOf(image: Image): readonly (readonly [string, Buffer])[] {
   const folder = folderOf(image);
@@ -112,8 +111,8 @@ function contentOf(image: Image): readonly (readonly [string, Buffer])[] {
 }
 
 /**
- * Returns the tag of an image for the current content of its folder: other content has another tag. Of the user's files,
- * which are large, size and time of modification count.
+ * Computes the content-based tag of an image. User-supplied files can be large, so only their size, modification time
+ * and mode are hashed.
  */
 export function imageTag(image: Image): string {
   const hash = createHash('sha256');
@@ -129,24 +128,24 @@ export function imageTag(image: Image): string {
   return `lvslab/${image.name}:${hash.digest('hex').slice(0, 12)}`;
 }
 
-/** Returns the user's files that become part of an image, by their names in the build. */
+/** Lists the user-supplied files in an image's build context. */
 function broughtBy({ name, brings }: Image): readonly { readonly name: string; readonly path: string }[] {
   if (brings === undefined) return [];
   if (typeof brings !== 'string')
     return Object.entries(brings).map(([file, path]) => ({ name: `brought/${file}`, path }));
   if (!statSync(brings).isDirectory()) return [{ name: `brought/${name}`, path: brings }];
-  // A kernel's modules have links to its source: what is no file is left out.
+  // Kernel module trees contain symlinks to the source tree, so keep only regular files.
   return filesOf(brings)
     .map((file) => ({ name: `brought/${file}`, path: join(brings, file) }))
     .filter(({ path }) => statSync(path, { throwIfNoEntry: false })?.isFile());
 }
 
-/** Returns an image after those on which it is built. */
+/** Returns an image preceded by its ancestors. */
 function withLower(image: Image): readonly Image[] {
   return [...(image.on ? withLower(image.on) : []), image];
 }
 
-/** Returns images after those on which they are built, each once. */
+/** Returns the images and their ancestors without duplicates, parents first. */
 export function inOrder(images: readonly Image[]): readonly Image[] {
   return [...new Map(images.flatMap(withLower).map((image) => [imageTag(image), image])).values()];
 }

@@ -14,24 +14,23 @@ export function isFabric(container: Container): boolean {
 }
 
 /**
- * Returns the ID of the fabric that a container was created for (its own ID if it is a fabric): it identifies one of
- * several labs of the same name.
+ * Returns the ID of a container's fabric, or its own ID if it is the fabric. This distinguishes labs with the same
+ * name.
  */
 export function fabricOf(container: Container): string | undefined {
   return isFabric(container) ? container.id : container.labels[LABEL.fabric];
 }
 
-/** Packs the lab into a label's text. */
+/** Serializes a lab into a label value. */
 export function packLab(lab: Lab): string {
   return gzipSync(JSON.stringify(lab)).toString('base64');
 }
 
 /** Maximum size of a lab after unpacking; a lab of 300 nodes takes a megabyte. */
 const MOST_BYTES = 64 * 1024 * 1024;
-/** The lists that every lab has. */
 const LISTS = ['segments', 'nodes', 'services', 'snat', 'vrrp', 'ospf', 'scenario'] as const satisfies (keyof Lab)[];
 
-/** Returns the lab in a label's text. Throws if it is not one: another version, or another program, wrote it. */
+/** Deserializes a lab from a label value. Throws if another version or another program wrote the label. */
 export function unpackLab(text: string): Lab {
   const packed = gunzipSync(Buffer.from(text, 'base64'), { maxOutputLength: MOST_BYTES });
   const lab = JSON.parse(packed.toString('utf8')) as Lab | null;

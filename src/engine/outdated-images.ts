@@ -3,14 +3,13 @@ import type { Engine } from './engine.ts';
 import { removeStages } from './image-build.ts';
 import type { StoredImage } from './image-store.ts';
 
-/** What a removal of outdated images did. */
 export interface Pruned {
   readonly removed: readonly { readonly tag: string; readonly bytes: number }[];
-  /** Images that stay, and why. */
+  /** Outdated images that could not be removed. */
   readonly kept: readonly { readonly tag: string; readonly why: string }[];
 }
 
-/** Returns whether an image is what this version of the project would make, or is built on such an image with programs of the user's. */
+/** Returns whether an image belongs to this version of lvslab, or is a custom image based on one that does. */
 export function isCurrent(image: StoredImage, current: ReadonlySet<string>, all: readonly StoredImage[]): boolean {
   if (image.tags.some((tag) => current.has(tag))) return true;
   if (image.labels[LABEL.own] === undefined) return false;
@@ -20,8 +19,8 @@ export function isCurrent(image: StoredImage, current: ReadonlySet<string>, all:
 }
 
 /**
- * Removes images that another version of the project made: those whose label says so, and whose name is its own. An image
- * stays that a container uses, and one with programs of the user's that is built on a current image.
+ * Removes images built by other versions of lvslab, identified by a digest label that matches their tag. Keeps images
+ * that are in use and custom images based on a current image.
  */
 export async function pruneImages(engine: Engine, tags: readonly string[]): Promise<Pruned> {
   const current = new Set(tags);
@@ -29,7 +28,7 @@ export async function pruneImages(engine: Engine, tags: readonly string[]): Prom
   const used = await engine.store.used();
   const removed: { tag: string; bytes: number }[] = [];
   const kept: { tag: string; why: string }[] = [];
-  // The newest first: an image after those that are built on it.
+  // Newest first, so that children are removed before their parents.
   for (const image of [...all].sort((a, b) => b.created - a.created)) {
     const tag = image.labels[LABEL.digest] ?? '';
     if (!image.tags.includes(tag) || isCurrent(image, current, all)) continue;
@@ -40,7 +39,7 @@ export async function pruneImages(engine: Engine, tags: readonly string[]): Prom
   return { removed, kept };
 }
 
-/** Removes what builds left that were ended by force: of their stages, and of the image itself. Returns its bytes. */
+/** Removes dangling images left by killed builds. Returns the number of bytes freed. */
 export async function pruneStages(engine: Engine): Promise<number> {
   return (await removeStages(engine, LABEL.build)) + (await removeStages(engine, LABEL.digest));
 }

@@ -4,15 +4,15 @@ import type { Builds } from '../model/lab.ts';
 import { PROGRAM_VERSION } from '../model/words.ts';
 import type { Image } from './images.ts';
 
-/** Something of the user's own, and who names it: the beginning of a sentence that ends with what it is. */
+/** A user-specified value. `origin` starts a sentence that the value completes, such as "the lab file specifies". */
 export interface Named {
   readonly value: string;
   readonly by: string;
 }
 
 /**
- * Returns what is named in place of an image's own: by an environment variable, which a flag sets, or else by the lab
- * file; undefined if nothing is. A variable that is empty means the image's own, whatever the lab file names.
+ * Resolves the override for a bundled program. The environment variable (which the flag sets) takes precedence over the
+ * lab file, and an empty variable selects the bundled program. Returns undefined if there is no override.
  */
 export function ownNamed(variable: string, flag: string, inLab: string | undefined): Named | undefined {
   const value = process.env[variable];
@@ -21,12 +21,12 @@ export function ownNamed(variable: string, flag: string, inLab: string | undefin
   return inLab === undefined ? undefined : { value: inLab, by: 'the lab file names' };
 }
 
-/** Something in place of an image's own program: a build of the user's by its absolute path, or a version of Debian's. */
+/** A replacement for a bundled program: the absolute path of a custom build, or a Debian package version. */
 export interface Build extends Named {
   readonly version: boolean;
 }
 
-/** Returns what is named in place of an image's own program; see `ownNamed`. */
+/** Resolves the override for keepalived or FRR. See `resolveProgramOverride`. */
 export function ownBuild(program: 'keepalived' | 'frr', builds: Builds | undefined): Build | undefined {
   const named = ownNamed(`LAB_${program.toUpperCase()}`, `--${program}`, builds?.[program]);
   if (!named) return undefined;
@@ -35,7 +35,7 @@ export function ownBuild(program: 'keepalived' | 'frr', builds: Builds | undefin
     : { ...named, value: resolve(named.value), version: false };
 }
 
-/** Returns lines `NAME VERSION` of an image's programs with what a lab runs in place of them. */
+/** Applies a lab's overrides to an image's `NAME VERSION` lines. */
 export function withOwn(software: readonly string[], builds: Builds | undefined): readonly string[] {
   return software.map((line) => {
     const [name] = line.split(' ');
@@ -44,28 +44,30 @@ export function withOwn(software: readonly string[], builds: Builds | undefined)
   });
 }
 
-/** Returns the image with a program in the version that a Debian release carries, on another image. */
+/** Defines an image that installs a given version of a program from a Debian release. */
 export function debianImage(on: Image, program: 'keepalived' | 'frr', version: string): Image {
   return { name: 'debian', on, arguments: { PROGRAM: program, VERSION: version } };
 }
 
-/** Returns what is at a path: a file or a folder, links followed; undefined if it is neither. */
+/** Returns whether a path is a file or a folder, following symlinks, or undefined if it is neither. */
 export function kindAt(path: string): 'file' | 'folder' | undefined {
   const there = statSync(path, { throwIfNoEntry: false });
   return there?.isFile() ? 'file' : there?.isDirectory() ? 'folder' : undefined;
 }
 
-/** The name by which programs ask for a library: with its version, without the rest (`libfrr.so.0`). */
+/** Matches the soname of a shared library, such as `libfrr.so.0`. */
 const LIBRARY = /^lib.+\.so\.\d+$/;
-/** Maximum depth of folders below the one that the user names: an installed tree has 5. */
+/** Search depth limit. An installed tree is 5 levels deep. */
 const MOST_DEEP = 8;
-/** The first bytes of a program or library (elf(5)); a build has scripts of the same names beside its programs. */
+/** See elf(5). Distinguishes binaries from the wrapper scripts of the same name in a build tree. */
 const MAGIC = '\x7fELF';
 
-/** Files of a user's build by their names. */
+/** Paths of the files of a custom build, keyed by file name. */
 export type Built = Readonly<Record<string, string>>;
 
-/** Returns these programs, and the libraries, of a build, from wherever they are in a folder; the first found of each name. */
+/**
+ * Searches a folder recursively for the given programs and all shared libraries. The first match for each name wins.
+ */
 export function builtIn(folder: string, programs: readonly string[]): Built {
   const found: Record<string, string> = {};
   const look = (at: string, deep: number): void => {
@@ -86,7 +88,6 @@ export function builtIn(folder: string, programs: readonly string[]): Built {
   return found;
 }
 
-/** Returns whether a file is a program or library, and no script. */
 export function isProgram(path: string): boolean {
   const file = openSync(path, 'r');
   try {

@@ -6,18 +6,14 @@ import { pullImage, registryNamed } from './registry.ts';
 
 type Note = (line: string) => void;
 
-/** Where missing images come from, beside a build. */
 export interface Sources {
-  /** The registry; LAB_REGISTRY if absent. */
+  /** The registry to pull from. Defaults to LAB_REGISTRY. */
   readonly registry?: string | undefined;
   /** Receives every line of a build. */
   readonly detail?: Note;
 }
 
-/**
- * Makes those of the images ready that the engine lacks: pulls them, if a registry is named and has them, else builds them on
- * the images below them.
- */
+/** Pulls missing images from the configured registry if possible, and builds them otherwise. */
 export async function ensureImages(
   engine: Engine,
   images: readonly Image[],
@@ -44,10 +40,10 @@ export async function ensureImages(
   }
 }
 
-/** What makes each image ready in this process, the latest by its tag: labs that are tested side by side need the same ones. */
+/** The latest pull or build for each tag. Serializes the work when concurrent labs need the same image. */
 const making = new Map<string, Promise<void>>();
 
-/** Pulls an image; tells why it is not, if it is not. An image that is refused is built, as one that is not there. */
+/** Tries to pull an image. If it is unavailable or fails verification, logs the reason and returns false. */
 async function fromRegistry(engine: Engine, tag: string, registry: string, note: Note): Promise<boolean> {
   try {
     const why = await pullImage(engine, tag, registry, note);

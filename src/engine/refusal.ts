@@ -2,7 +2,8 @@ import { Failure } from '../failure.ts';
 import type { Facts, FailureReason, Owner } from '../failure-words.ts';
 
 /**
- * An error answer of the engine, in words of what it means for the lab: mostly, that a container is gone or has ended.
+ * An error response from the container engine, described in terms of the lab. Usually a container has exited or been
+ * removed.
  */
 export class Refusal<R extends FailureReason = FailureReason> extends Failure<R> {
   /** The HTTP status: 404 not found, 409 not in the right state. */
@@ -14,22 +15,20 @@ export class Refusal<R extends FailureReason = FailureReason> extends Failure<R>
   }
 }
 
-/**
- * The error message of the engine's client: `(HTTP code 409) container stopped/paused - Container ID is not running`.
- */
+/** Matches dockerode errors such as `(HTTP code 409) container stopped/paused - Container ID is not running`. */
 const ANSWER = /^\(HTTP code \d+\) (.*?) - (.*)$/s;
 
-/** What the system says, and so an engine or a program of a build, when a disk is full. */
+/** Matches the ENOSPC message in engine errors and build output. */
 export const FULL = /no space left on device/i;
 
-/** Returns the Refusal for an answer with a status and text, about a container of `owner` or about none. */
+/** Converts an error response to an EngineError. `owner` identifies the container involved, if any. */
 export function refusal(status: number, text: string, owner?: Owner): Refusal {
   const [, kind = '', words = text] = ANSWER.exec(text) ?? [];
   const said = words.trim() || kind.trim() || 'no reason given';
   const state = owner && stateBy(status, said);
   if (owner && state) return new Refusal(status, `container-${state}`, { owner });
   if (FULL.test(said)) return new Refusal(status, 'disk-full', { said });
-  // A proxy that guards the engine's socket answers with a page.
+  // A proxy that guards the engine socket responds with an HTML page.
   if (status === 403) return new Refusal(status, 'engine-forbids', { said: withoutTags(said), owner });
   return new Refusal(status, 'engine-refuses', { status, said, owner });
 }
@@ -40,7 +39,7 @@ const withoutTags = (text: string) =>
     .replace(/\s+/g, ' ')
     .trim();
 
-/** Returns the state of a container according to an answer about it. Covers the words of Docker and podman. */
+/** Infers a container's state from a Docker or podman error message. */
 function stateBy(status: number, said: string): 'paused' | 'going' | 'gone' | 'ended' | undefined {
   if (/\bis paused\b/i.test(said)) return 'paused';
   if (/marked for removal|removal .*in progress|being removed/i.test(said)) return 'going';
@@ -50,7 +49,7 @@ function stateBy(status: number, said: string): 'paused' | 'going' | 'gone' | 'e
   return undefined;
 }
 
-/** Returns whether an error is a Refusal with one of these HTTP statuses. */
+/** Returns whether an error is an EngineError with one of the given HTTP statuses. */
 export function isStatus(error: unknown, ...statuses: readonly number[]): error is Refusal {
   return error instanceof Refusal && statuses.includes(error.status);
 }

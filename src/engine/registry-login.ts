@@ -7,8 +7,8 @@ interface DockerConfig {
 }
 
 /**
- * Returns what Docker's own command knows of the registry of an image: the name and password that `docker login` wrote to
- * config.json ($DOCKER_CONFIG, or ~/.docker). None if it has none, or keeps them with a helper, which is not asked.
+ * Returns the credentials that `docker login` saved for an image's registry in config.json ($DOCKER_CONFIG or
+ * ~/.docker), if any. Credential helpers are not supported.
  */
 export function credentialsFor(reference: string): {
   readonly authconfig?: { readonly username: string; readonly password: string; readonly serveraddress: string };

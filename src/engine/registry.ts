@@ -9,13 +9,13 @@ import { BASE_TAG } from './images.ts';
 
 type Note = (line: string) => void;
 
-/** A registry as Docker names it: a host with a dot or a port, or localhost, and folders below it. */
+/** A registry in Docker's syntax: localhost or a host with a dot or a port, followed by an optional path. */
 const REGISTRY =
   /^(localhost|[a-z0-9][a-z0-9-]*(\.[a-z0-9-]+)+|[a-z0-9.-]+(?=:))(:\d{1,5})?(\/[a-z0-9]+([._-]+[a-z0-9]+)*)*$/;
 
 /**
- * Returns the registry that the user names, here or in LAB_REGISTRY; undefined if none. Throws a usage failure if it is no
- * name of a registry.
+ * Returns the given registry, which defaults to LAB_REGISTRY, or undefined if none is set.
+ * @throws Failure if the name is invalid.
  */
 export function registryNamed(given = process.env['LAB_REGISTRY']): string | undefined {
   if (!given) return undefined;
@@ -23,12 +23,15 @@ export function registryNamed(given = process.env['LAB_REGISTRY']): string | und
   return given;
 }
 
-/** Returns the file that records what was pushed: LAB_PUSHED, or the project's own. */
+/** Returns the path of the file that records the digests of pushed images. Override with LAB_PUSHED. */
 export function recordFile(): string {
   return process.env['LAB_PUSHED'] || join(HOME, 'images', 'pushed.json');
 }
 
-/** Returns the digests that images had in a registry when they were pushed, by their names there. Throws if the file is no record. */
+/**
+ * Reads the digests of pushed images, keyed by remote tag.
+ * @throws Failure if the file is unreadable or malformed.
+ */
 export function recorded(): Readonly<Record<string, string>> {
   const file = recordFile();
   let text: string;
@@ -42,12 +45,12 @@ export function recorded(): Readonly<Record<string, string>> {
     const found = JSON.parse(text) as Readonly<Record<string, string>>;
     if (Object.values(found).every((digest) => /^sha256:[0-9a-f]{64}$/.test(digest))) return found;
   } catch {
-    // It is told below.
+    // Reported below.
   }
   throw new Failure('no-image-record', { file, why: 'it is no list of tags and digests (sha256:...)' });
 }
 
-/** Writes the digest of an image that was pushed, in place of an earlier one of the same image for the same processor. */
+/** Records the digest of a pushed image, replacing any earlier entry for the same repository and architecture. */
 function record(pushed: string, digest: string): void {
   const kind = (name: string) => `${nameOf(name)} ${name.split('-').at(-1)}`;
   const others = Object.entries(recorded()).filter(([other]) => kind(other) !== kind(pushed));
@@ -57,19 +60,19 @@ function record(pushed: string, digest: string): void {
 
 const nameOf = (tag: string) => tag.split(':')[0] ?? tag;
 
-/** Returns the name of an image in registries: there is one for each processor (in Go's words), under a tag of its own. */
+/** Returns the tag used in registries: the local tag with the engine's architecture appended. */
 async function nameThere(engine: Engine, tag: string): Promise<string> {
   return `${tag}-${(await engine.info()).arch}`;
 }
 
-/** An image in a registry, for one processor (in Go's words). */
+/** An image in a registry, for one architecture (in GOARCH form). */
 export interface Pushed {
   readonly arch: string;
-  /** By its digest: so nobody else's image can be in its place. */
+  /** A reference by digest, so that the image cannot be substituted. */
   readonly image: string;
 }
 
-/** Returns where a registry has an image, once for each processor for which it was pushed, as `pushed` records. */
+/** Returns the registry reference of an image for each architecture recorded in `pushed`. */
 export function pushedFor(tag: string, registry: string, pushed: Readonly<Record<string, string>>): readonly Pushed[] {
   return Object.entries(pushed).flatMap(([name, digest]) =>
     name.startsWith(`${tag}-`)
@@ -78,7 +81,7 @@ export function pushedFor(tag: string, registry: string, pushed: Readonly<Record
   );
 }
 
-/** Pushes an image under its own tag with the engine's processor, and records the digest that it has there. */
+/** Pushes an image under its architecture-specific tag and records its digest. */
 export async function pushImage(engine: Engine, tag: string, registry: string, note: Note): Promise<void> {
   const name = await nameThere(engine, tag);
   const there = `${registry}/${name}`;
@@ -95,9 +98,9 @@ export async function pushImage(engine: Engine, tag: string, registry: string, n
 }
 
 /**
- * Pulls an image by its tag, if the registry has it as it was recorded when it was pushed. Returns why it does not come from
- * there, if it does not. Throws `image-refused` if the tag holds another image, or one that is not what its tag says: it is
- * not kept.
+ * Pulls an image and verifies it against the recorded digest. Returns undefined on success, or the reason why it is
+ * unavailable.
+ * @throws Failure `image-refused` if the digest or label does not match. The image is discarded.
  */
 export async function pullImage(
   engine: Engine,
@@ -133,14 +136,13 @@ export async function pullImage(
     await engine.store.tag(there, tag);
     return undefined;
   } finally {
-    await engine.store.remove(there); // with it goes an image that has no other name
+    await engine.store.remove(there); // also deletes the image if it was not tagged above
   }
 }
 
-/** Bytes of a transfer between two lines about it. */
 const STEP = 25e6;
 
-/** Returns what tells how much of a transfer is done, a line for each 25 MB. */
+/** Returns a callback that logs transfer progress every 25 MB. */
 function steps(what: string, note: Note): OnBytes {
   let last = 0;
   return (done, total) => {

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 
-/** What an engine says of itself (`docker info`), as far as its runtimes go; podman says none of it. */
+/** The runtime-related fields of `docker info`. podman omits them. */
 export interface RuntimesInfo {
   readonly DefaultRuntime?: string;
   readonly Runtimes?: object | null;
@@ -11,8 +11,8 @@ export interface RuntimesInfo {
 const ON_V2 = ['cpuset', 'cpu', 'blkio', 'memory', 'hugetlb', 'pids', 'rdma', 'misc'];
 
 /**
- * Returns whether cgroup v2 has no controller beside v1, by /proc/cgroups, which says so in a container, too, where the machine's
- * /sys/fs/cgroup is out of sight: hierarchy 0 is no v1 hierarchy (cgroups(7)). False if the table is empty.
+ * Returns whether /proc/cgroups shows every controller attached to a v1 hierarchy (non-zero ID, cgroups(7)). Unlike the
+ * host's /sys/fs/cgroup, this file is visible inside a container. Returns false for an empty table.
  */
 function allOnV1(table: string): boolean {
   const rows = table.split('\n').map((line) => line.split('\t'));
@@ -29,9 +29,9 @@ function readControllers(): string {
 }
 
 /**
- * Returns the runtime that starts containers with less work than the engine's default (docs/decisions.md); undefined if there is none.
- * With cgroup v1 crun starts nothing while v2 has a controller beside it ("cgroups in hybrid mode not supported"), which only an
- * engine on this machine lets us see.
+ * Returns a runtime that starts containers faster than the engine's default, if there is one (docs/decisions.md). On
+ * cgroup v1, crun fails if any controller is on v2 ("cgroups in hybrid mode not supported"), which can only be checked
+ * for a local engine.
  */
 export function quickRuntime(info: RuntimesInfo, address: string, controllers = readControllers): string | undefined {
   if (info.DefaultRuntime !== 'runc' || !info.Runtimes || !Object.hasOwn(info.Runtimes, 'crun')) return undefined;

@@ -2,15 +2,15 @@ import { randomUUID } from 'node:crypto';
 import { constants } from 'node:os';
 import type { Engine, ExecStream } from './engine.ts';
 
-/** A command that runs in a container, and to which signals can be sent. */
+/** A command running in a container that can receive signals. */
 export interface Signalled extends ExecStream {
-  /** Sends a signal; nothing happens if the command has just ended. */
+  /** Sends a signal. Does nothing if the command has already exited. */
   signal(signal: NodeJS.Signals): Promise<void>;
 }
 
 /**
- * Starts a command in a container, with a terminal of the type `term` if `tty` says so. The engine has no call for signals:
- * a second command in the same container finds the first one by its ID.
+ * Starts a command in a container, with a terminal of type `term` if `tty` is set. The engine API cannot signal an
+ * exec, so a second exec finds the process by its LAB_EXEC ID and signals it.
  */
 export async function startSignalled(
   engine: Engine,
@@ -22,7 +22,7 @@ export async function startSignalled(
   const run = await engine.execStream(container, argv, { tty, env: [`TERM=${term}`, `LAB_EXEC=${id}`] });
   const signal = async (name: NodeJS.Signals) => {
     const command = ['nodectl', 'signal', id, String(constants.signals[name])];
-    await engine.exec(container, command).catch(() => undefined); // it has just ended
+    await engine.exec(container, command).catch(() => undefined); // already exited
   };
   return { ...run, signal };
 }

@@ -5,14 +5,13 @@ import { join } from 'node:path';
 import { eventually } from '../eventually.ts';
 import { Failure } from '../failure.ts';
 
-/** Milliseconds in which the other machine has let us in: somebody may have to type a password. */
+/** Long enough for the user to type a password. */
 const WITHIN_MS = 60_000;
-/** Where the engine of the other machine listens, if the address does not say. */
 const STANDARD = '/var/run/docker.sock';
 
 /**
- * The socket of an engine on another machine, brought here by the user's own `ssh`: so keys, known hosts and settings are
- * those that the user has. All connections go through one, because a server refuses many new ones at once.
+ * Forwards a remote engine's socket with the system `ssh`, so the user's keys, known hosts and configuration apply. All
+ * requests share one SSH connection, because servers reject bursts of new connections.
  */
 export class SshTunnel {
   readonly #address: URL;
@@ -20,7 +19,7 @@ export class SshTunnel {
   readonly #remove = () => rmSync(this.#folder, { recursive: true, force: true });
   #child: ChildProcess | undefined;
   #opened: Promise<void> | undefined;
-  /** The socket on this machine; there when `open` has ended. */
+  /** The local socket path. It exists once `open` has resolved. */
   readonly socket = join(this.#folder, 'docker.sock');
 
   /** `address`: ssh://[USER@]HOST[:PORT][/PATH/OF/ITS/SOCKET]. */
@@ -29,7 +28,10 @@ export class SshTunnel {
     process.once('exit', this.#remove);
   }
 
-  /** Connects, unless the connection stands. Throws a Failure with what `ssh` says if it cannot. */
+  /**
+   * Connects if not already connected.
+   * @throws Failure with the `ssh` error message.
+   */
   open(): Promise<void> {
     this.#opened ??= this.#connect();
     return this.#opened;
@@ -41,7 +43,7 @@ export class SshTunnel {
     const options = ['-T', '-o', 'ExitOnForwardFailure=yes', '-L', `${this.socket}:${socket}`];
     if (username !== '') options.push('-l', decodeURIComponent(username));
     if (port !== '') options.push('-p', port);
-    // `cat` ends with its input, and the connection with it: also if this process is killed.
+    // `cat` exits when stdin closes, so the connection closes even if this process is killed.
     const child = spawn('ssh', [...options, '--', hostname, 'cat'], { stdio: ['pipe', 'ignore', 'pipe'] });
     this.#child = child;
     let said = '';
@@ -58,7 +60,7 @@ export class SshTunnel {
       this.#opened = undefined;
       rmSync(this.socket, { force: true });
     });
-    child.stdin.on('error', () => undefined); // it has ended, which `close` tells
+    child.stdin.on('error', () => undefined); // handled by the `close` listener
     const there = await eventually(() => (ended || existsSync(this.socket) ? !ended : undefined), {
       within: WITHIN_MS,
       every: 20,

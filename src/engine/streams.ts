@@ -3,8 +3,8 @@ import { type Engine, Overrun } from './engine.ts';
 import { eachLine } from './line-reader.ts';
 
 /**
- * Returns the result of work, or throws the abort's reason as soon as it is aborted: the engine may never answer for a
- * container that is being removed.
+ * Awaits `work`, but throws as soon as the signal aborts. The engine may never respond for a container that is being
+ * removed.
  */
 export async function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   if (!signal) return work;
@@ -21,15 +21,12 @@ export async function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | u
   }
 }
 
-/**
- * Maximum output of a command that is read as a whole, and maximum length of a line. Programs in a node are the user's,
- * and may print without end.
- */
+/** Limits on buffered output. Nodes run user programs, which may print indefinitely. */
 const MOST_BYTES = 32 * 1024 * 1024;
 
 /**
- * Reads a stream to its end as text; `onLine` receives whole lines as they arrive. Throws an Overrun at more than 32
- * MB.
+ * Reads an entire stream as text, calling `onLine` for each line as it arrives.
+ * @throws CommandLimitError if the output exceeds 32 MB.
  */
 export async function collect(stream: Readable, onLine?: (line: string) => void): Promise<string> {
   const chunks: Buffer[] = [];
@@ -43,7 +40,7 @@ export async function collect(stream: Readable, onLine?: (line: string) => void)
   return Buffer.concat(chunks).toString('utf8');
 }
 
-/** Returns what a container has written so far, each line with the engine's time before it if `timestamps` is true. */
+/** Returns a container's log so far, optionally with the engine's timestamp on each line. */
 export async function logText(
   engine: Engine,
   container: string,
@@ -54,7 +51,10 @@ export async function logText(
   return text;
 }
 
-/** Returns the payloads of the engine's multiplexed log format: an 8-byte head with the length, then the bytes. */
+/**
+ * Extracts the payloads from the engine's multiplexed log format, in which each follows an 8-byte header with its
+ * length.
+ */
 export function frames(data: Buffer): Buffer[] {
   const out: Buffer[] = [];
   for (let at = 0; at + 8 <= data.length; ) {

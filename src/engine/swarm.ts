@@ -9,34 +9,33 @@ import { isStatus } from './refusal.ts';
 export interface SwarmNode {
   readonly id: string;
   readonly name: string;
-  /** Whether it answers and takes tasks. */
+  /** Whether the node is reachable and accepts tasks. */
   readonly ready: boolean;
   readonly down: boolean;
   readonly cpus: number;
   readonly memoryMb: number;
 }
 
-/** A text that only those tasks can read that are given it. */
+/** A Swarm secret, readable only by the tasks it is assigned to. */
 export interface SwarmSecret {
   readonly id: string;
   readonly name: string;
 }
 
-/** A service that runs each of its tasks to its end. */
+/** A Swarm job: a service whose tasks run to completion. */
 export interface JobSpec {
   readonly name: string;
   readonly image: string;
   readonly command: readonly string[];
   readonly env: Readonly<Record<string, string>>;
   readonly labels: Readonly<Record<string, string>>;
-  /** How many tasks there are, and how many at once; absent: one on each machine. */
+  /** If omitted, one task runs on each node. */
   readonly tasks?: { readonly all: number; readonly atOnce: number };
-  /** What the scheduler keeps free for each task. */
+  /** Resources reserved for each task. */
   readonly reserves?: { readonly cpus: number; readonly memoryMb: number };
-  /** A volume of each machine, for captures. */
+  /** Name of a node-local volume for packet captures. */
   readonly volume?: string | undefined;
   readonly secret?: SwarmSecret | undefined;
-  /** The IDs of machines that get none of the tasks. */
   readonly without: readonly string[];
 }
 
@@ -44,17 +43,17 @@ export interface JobSpec {
 export interface SwarmTask {
   readonly id: string;
   readonly service: string;
-  /** From 0; 0 in services of one task on each machine. */
+  /** Zero-based. Always 0 in a global job. */
   readonly slot: number;
   readonly node: string | undefined;
   readonly state: string;
-  /** Whether the scheduler will not run it any further. */
+  /** Whether the task is in a terminal state. */
   readonly over: boolean;
-  /** Why it is in this state, as the engine says; empty if it says nothing. */
+  /** The engine's explanation of the state. May be empty. */
   readonly why: string;
 }
 
-/** A job that a swarm knows. */
+/** An existing Swarm job. */
 export interface SwarmJob {
   readonly id: string;
   readonly labels: Readonly<Record<string, string>>;
@@ -62,9 +61,8 @@ export interface SwarmJob {
   readonly secret: SwarmSecret | undefined;
 }
 
-/** States from which a task does not come back. */
 const OVER = ['complete', 'failed', 'rejected', 'shutdown', 'orphaned', 'remove'];
-/** Nanoseconds of a task's end: it takes its lab down. */
+/** Gives a stopping task time to tear down its lab. */
 const GRACE_NS = 90e9;
 const SOCKET = '/var/run/docker.sock';
 /** Where a task finds the volume for captures. */
@@ -103,10 +101,10 @@ interface ApiService {
 
 type Call = <T>(work: () => Promise<T>) => Promise<T>;
 
-/** The swarm to which an engine belongs. Only a manager of a swarm has it. */
+/** Client for the Swarm API. The engine must be a swarm manager. */
 export class Swarm {
   readonly #docker: Docker;
-  /** Turns an error of the engine into helpful words. */
+  /** Runs an API call and translates engine errors into Failures. */
   readonly #call: Call;
 
   constructor(docker: Docker, call: Call) {
@@ -114,7 +112,7 @@ export class Swarm {
     this.#call = call;
   }
 
-  /** Throws why the engine cannot hand out tasks, if it cannot. */
+  /** @throws Failure if the engine is not a manager of an active swarm. */
   async mustManage(): Promise<void> {
     const { Swarm: swarm } = (await this.#call(() => this.#docker.info())) as {
       Swarm?: { LocalNodeState?: string; ControlAvailable?: boolean };
@@ -168,7 +166,7 @@ export class Swarm {
       },
       Mode: tasks ? { ReplicatedJob: { MaxConcurrent: tasks.atOnce, TotalCompletions: tasks.all } } : { GlobalJob: {} },
     };
-    // The types of the library are older than jobs.
+    // The dockerode typings predate Swarm jobs.
     const create = service as unknown as Docker.CreateServiceOptions;
     const made = (await this.#call(() => this.#docker.createService(create))) as unknown as {
       readonly id?: string;
@@ -178,7 +176,7 @@ export class Swarm {
   }
 
   /**
-   * Keeps a text for tasks. What is in the environment of a task stays in its container, which a swarm leaves on the machine.
+   * Creates a secret. An environment variable would remain readable in the stopped containers that Swarm leaves behind.
    */
   async createSecret(name: string, text: string, labels: Readonly<Record<string, string>>): Promise<SwarmSecret> {
     const secret = { Name: name, Labels: labels, Data: Buffer.from(text).toString('base64') };
@@ -186,7 +184,7 @@ export class Swarm {
     return { id, name };
   }
 
-  /** Removes a secret that no service has any more; no error if it is gone already. */
+  /** Removes an unused secret. Does nothing if it no longer exists. */
   async removeSecret({ id }: SwarmSecret): Promise<void> {
     await this.#gone(() => this.#docker.getSecret(id).remove());
   }
@@ -228,7 +226,7 @@ export class Swarm {
       }));
   }
 
-  /** Follows what the tasks of a service print, from the beginning, until the stream ends or is aborted. */
+  /** Streams the stdout of a service's tasks from the beginning, until the stream ends or is aborted. */
   async follow(service: string, onLine: (line: string) => void, signal: AbortSignal): Promise<void> {
     const stream = (await this.#call(() =>
       this.#docker.getService(service).logs({ stdout: true, stderr: false, follow: true, timestamps: false }),
@@ -248,7 +246,7 @@ export class Swarm {
     }
   }
 
-  /** Removes a service, and lets its tasks end; no error if it is gone already. */
+  /** Removes a service, which stops its tasks. Does nothing if it no longer exists. */
   async remove(service: string): Promise<void> {
     await this.#gone(() => this.#docker.getService(service).remove());
   }

@@ -1,12 +1,11 @@
 import { eventually } from '../eventually.ts';
 import { Failure } from '../failure.ts';
 
-/** Milliseconds in which an engine that is started again answers. */
 const BACK_MS = 60_000;
 
 /**
- * Does work that must not be left out because the engine is being started again: tries once more until it answers. Throws
- * `no-engine` if it does not in time, and other errors at once.
+ * Retries `work` while the engine is unreachable, for operations that must survive an engine restart.
+ * @throws Failure `no-engine` on timeout. Other errors are rethrown immediately.
  */
 export async function whenBack(work: () => Promise<unknown>, within = BACK_MS): Promise<void> {
   let gone: unknown;

@@ -4,22 +4,22 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { Failure } from '../failure.ts';
 
-/** Where an engine is: its address, and the folder with ca.pem, cert.pem and key.pem if it speaks TLS. */
+/** The address of an engine and, for TLS, the folder with ca.pem, cert.pem and key.pem. */
 export interface Where {
   /** Such as unix:///var/run/docker.sock, tcp://HOST:PORT or ssh://USER@HOST; undefined: the default socket. */
   readonly address: string | undefined;
-  /** Absent if DOCKER_HOST names the engine: then DOCKER_CERT_PATH does. */
+  /** Not set for DOCKER_HOST, where DOCKER_CERT_PATH applies instead. */
   readonly keys?: string;
 }
 
-/** What is used of a context's meta.json (docker context export). */
+/** The fields used from a context's meta.json (docker context export). */
 interface Meta {
   readonly Endpoints?: { readonly docker?: { readonly Host?: string } };
 }
 
 /**
- * Returns where the engine is, as the command `docker` finds it: DOCKER_HOST, else the context that DOCKER_CONTEXT names,
- * else the one that `docker context use` has chosen.
+ * Locates the engine in the same order as the `docker` CLI: DOCKER_HOST, DOCKER_CONTEXT, then the context selected with
+ * `docker context use`.
  */
 export function whereIs(env: NodeJS.ProcessEnv): Where {
   if (env['DOCKER_HOST']) return { address: env['DOCKER_HOST'] };
@@ -38,6 +38,6 @@ function read<T>(file: string): T | undefined {
   try {
     return JSON.parse(readFileSync(file, 'utf8')) as T;
   } catch {
-    return undefined; // it is not there, or not Docker's
+    return undefined; // missing or malformed
   }
 }

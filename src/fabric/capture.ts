@@ -5,28 +5,28 @@ import type { Packet } from '../net/packet.ts';
 import { parsePacket } from '../net/parse-packet.ts';
 import { type Frame, PcapReader } from '../net/pcap.ts';
 
-/** Receives a capture's bytes as they arrive: the pcap file that is kept as evidence. */
+/** Receives raw pcap data as it arrives, so that it can be saved as evidence. */
 export type KeepBytes = (segment: string, bytes: Buffer) => void;
 
 /**
- * Number of packets held at once with which captures end: nearly twice those of the longest step that was seen (dr-ospf
- * on a busy machine: 333,000 in 49 s); a loop produces them in seconds.
+ * Capturing stops above this many buffered packets. It is nearly twice the most observed in one step (333,000 in 49 s
+ * for dr-ospf on a busy machine), but a forwarding loop reaches it in seconds.
  */
 const MOST_PACKETS = 600_000;
 
 /**
- * Captured bytes per frame, and kibibytes for frames that wait to be read. Without the first limit, each waiting frame
- * takes the space of the longest possible frame, and a busy machine loses those that arrive meanwhile.
+ * tcpdump's snapshot length and buffer size. Without a snapshot length, every queued frame reserves space for the
+ * largest possible frame, and a busy machine drops packets.
  */
 const FRAME_BYTES = 2048;
 const BUFFER_KIB = 8192;
 
-/** Longest time for a capture to start or to end, in milliseconds. */
+/** Timeout for starting, flushing or stopping a capture. */
 const DEADLINE_MS = 10_000;
 
 /**
- * All wires of a lab, captured in its fabric: every frame that enters a segment, once, from the time when `openWire`
- * returns. Frames are parsed as they arrive; times are from the engine's wall clock.
+ * Captures all segments of a lab from inside the fabric. Once `startPacketCapture` returns, every frame that enters a
+ * segment is recorded exactly once. Frames are parsed on arrival and timestamped with the engine's wall clock.
  */
 export class Wire {
   /** Each segment's packets, ordered by time, from its own capture. */
@@ -34,7 +34,7 @@ export class Wire {
   #count = 0;
   readonly #captures: ExecStream[] = [];
   readonly #segments: string[] = [];
-  /** The highest mark that each segment's capture has shown. */
+  /** The highest marker frame ID captured on each segment. */
   readonly #newestMark = new Map<string, number>();
   #marks = 0;
   #flooded = false;
@@ -46,26 +46,26 @@ export class Wire {
     this.#most = most;
   }
 
-  /** Whether a capture has ended, by itself or by `close`: what follows is not seen. */
+  /** Whether any tcpdump process has exited, in which case later packets are missing. */
   get ended(): boolean {
     return this.#ended;
   }
 
-  /** Returns all packets at or after a time (microseconds) that are not forgotten, ordered by time. */
+  /** Returns the buffered packets captured at or after `timeUs`, in time order. */
   since(at: number): readonly Packet[] {
     const parts = [...this.#packets.values()].map((packets) => packets.slice(firstAt(packets, at)));
     return parts.reduce(merged, []);
   }
 
-  /** Forgets the packets before a time (microseconds); the kept bytes still have them. */
+  /** Drops older packets from memory. They remain in the saved pcap data. */
   forget(before: number): void {
     for (const [segment, packets] of this.#packets) this.#packets.set(segment, packets.slice(firstAt(packets, before)));
     this.#count = [...this.#packets.values()].reduce((sum, packets) => sum + packets.length, 0);
   }
 
   /**
-   * Sends a mark on every segment and waits until each capture has shown it: then all earlier packets have been read.
-   * Returns the reason, in words, if that fails or takes longer than `within` milliseconds.
+   * Sends a marker frame on every segment and waits for it to be captured, which proves that all earlier packets have
+   * been read. Returns an error message on failure or timeout.
    */
   async catchUp(
     engine: Engine,
@@ -87,7 +87,7 @@ export class Wire {
     return undefined;
   }
 
-  /** The time of the newest frame, in microseconds; 0 before the first. */
+  /** The timestamp of the latest frame, or 0 if there is none. */
   get newest(): number {
     return Math.max(0, ...[...this.#packets.values()].map((packets) => packets.at(-1)?.at ?? 0));
   }
@@ -105,7 +105,7 @@ export class Wire {
       '--tether',
       '--',
       'tcpdump',
-      // it keeps its user: the fabric has no right to change it
+      // Stay root: the fabric does not have the capability to switch users.
       ...['-Z', 'root'],
       ...['-i', segment],
       '-U',
@@ -125,7 +125,7 @@ export class Wire {
       try {
         frames = reader.push(chunk);
       } catch {
-        said += chunk.toString(); // here the engine reports why a command does not start
+        said += chunk.toString(); // not pcap data: the engine reports start-up errors on stdout
         return;
       }
       keep(segment, chunk);
@@ -165,8 +165,8 @@ export class Wire {
   }
 
   /**
-   * Ends the captures; the stored bytes are then complete. Returns how many frames were lost because the machine was
-   * too busy to read them. Waits for nothing once the fabric is gone (`gone`).
+   * Stops capturing and flushes the pcap data. Returns the number of packets dropped by the kernel. Stops waiting if
+   * the lab is removed.
    */
   async close(gone?: AbortSignal): Promise<number> {
     for (const capture of this.#captures) capture.stdin.end();
@@ -179,7 +179,7 @@ export class Wire {
   }
 }
 
-/** Returns the packets of two segments in one list; each is ordered by time, and so is that. */
+/** Merges two lists that are sorted by time. */
 function merged(some: Packet[], others: Packet[]): Packet[] {
   if (some.length === 0) return others;
   const all: Packet[] = [];
@@ -203,23 +203,25 @@ function firstAt(packets: readonly Packet[], at: number): number {
   return low;
 }
 
-/** How wires are captured. */
 export interface Listening {
   readonly signal?: AbortSignal;
   /** Aborted when the lab is removed. */
   readonly gone?: AbortSignal;
-  /** The words of a filter (pcap-filter(7)); every frame if absent. Marks pass only without one. */
+  /** A pcap-filter(7) expression as arguments. Marker frames are only captured without a filter. */
   readonly filter?: readonly string[];
-  /** Number of packets held at once with which captures end. */
+  /** Capturing stops when more packets than this are buffered. */
   readonly most?: number;
 }
 
-/** Returns whether a command of a fabric captures every frame of a wire, as tests and measurements do. */
+/** Returns whether a fabric command is an unfiltered capture, as started by tests and measurements. */
 export function capturesAll(command: readonly string[]): boolean {
   return command.includes('tcpdump') && command.includes(String(BUFFER_KIB)) && command.at(-1) === '-';
 }
 
-/** Starts to capture every segment; returns when all captures listen. If one cannot start, none stays. */
+/**
+ * Starts capturing on every segment and waits until all captures are listening. If one fails to start, stops the
+ * others.
+ */
 export async function openWire(
   engine: Engine,
   fabric: string,

@@ -5,8 +5,8 @@ import { portName } from '../model/port-name.ts';
 import type { NodeFile } from '../nodes/part.ts';
 
 /**
- * A bridge does not forward link-local frames; this bit lets those of LACP (01:80:c2:00:00:02) pass. A segment without
- * a subnet is a wire, and a wire carries everything.
+ * Bridges do not forward link-local frames by default. This bit lets LACP (01:80:c2:00:00:02) through on segments
+ * without a subnet, which model a direct link.
  */
 const LACP = 4;
 
@@ -16,7 +16,7 @@ const LACP = 4;
  */
 const FIRST_NETNS = 100;
 
-/** A node to be wired: the token by which the fabric identifies it, and its files by their path in the node. */
+/** A node to connect, with the token that identifies it to the fabric and the files to install, keyed by path. */
 export interface WireTarget {
   readonly node: LabNode;
   readonly token: string;
@@ -58,7 +58,7 @@ export function linkBatch(
   return `${lines.join('\n')}\n`;
 }
 
-/** Returns the words of `ip link` that give a wire the MTU of its segment; none if it has its usual one. */
+/** Returns the `ip link` MTU option for a segment, or an empty string for the default MTU. */
 function sizeOf(lab: Lab, segment: string): string {
   const mtu = lab.segments.find((s) => s.name === segment)?.mtu;
   return mtu === undefined ? '' : ` mtu ${mtu}`;
@@ -71,7 +71,7 @@ export const WIRE: readonly string[] = ['nodectl', 'connect'];
 export const LINKS_FOLLOW = '-- links';
 
 /**
- * Returns the input of the wiring command; `deadlineMs` limits the whole run, until each node has reported its state.
+ * Builds the stdin of the wiring command. `timeoutMs` covers the entire run, until every node has reported its state.
  */
 export async function wiringJob(
   lab: Lab,
@@ -89,10 +89,13 @@ export async function wiringJob(
   return Buffer.concat([Buffer.from(`${lines.join('\n')}\n`), batch, ...tars]);
 }
 
-/** What a node's first process needs to put a file in place: it has no right to read what its owner cannot. */
+/** A node's init process cannot bypass permissions, so it can only install files that their owner can read. */
 const READABLE = 0o400;
 
-/** Packs files as a tar of paths from the root; lab's own scripts are executable, the user's files keep their mode. */
+/**
+ * Packs files into a tar archive relative to the root. Generated scripts are executable, and user files keep their
+ * mode.
+ */
 async function tarOf(files: Readonly<Record<string, NodeFile>>): Promise<Buffer> {
   const tar = pack();
   for (const [path, file] of Object.entries(files)) {
@@ -113,8 +116,8 @@ interface Link {
 }
 
 /**
- * Returns what is wrong with the wires, from the fabric's `ip -json link`: ports that are missing, on the wrong
- * segment, or without a carrier (their far end is down). Empty if all match the lab.
+ * Compares the fabric's `ip -json link` output with the lab. Returns a message for each port that is missing, on the
+ * wrong segment, or without carrier.
  */
 export function verifyWiring(nodes: readonly LabNode[], json: string): readonly string[] {
   const links = new Map((JSON.parse(json) as Link[]).map((l) => [l.ifname, l]));

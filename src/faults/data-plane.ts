@@ -5,8 +5,8 @@ import type { Lab } from '../model/lab.ts';
 import { nodeOf } from '../model/lookup.ts';
 
 /**
- * Returns the data plane of the director that a fault hits, if the fault's program is it: the program without which the
- * director leaves VRRP and OSPF by itself.
+ * Returns the director's data plane if the fault targets that program. Without it, the director drops out of VRRP and
+ * OSPF.
  */
 export function dataPlaneOf(lab: Lab, fault: Fault): DataPlane | undefined {
   const dataPlane = planeOf(lab, fault);
@@ -14,8 +14,8 @@ export function dataPlaneOf(lab: Lab, fault: Fault): DataPlane | undefined {
 }
 
 /**
- * Returns how long the director that a fault cuts off takes to notice that its cable is back, if something looks after the ports
- * of its data plane; undefined if it sees the card's carrier at once.
+ * Returns how long the targeted director takes to detect a restored link, if its data plane ports are monitored.
+ * Returns undefined if it sees the carrier immediately.
  */
 export function noticesCable(lab: Lab, fault: Fault): DataPlane['noticed'] {
   return planeOf(lab, fault)?.noticed;

@@ -17,21 +17,24 @@ export function programsOn(lab: Lab, node: LabNode): readonly string[] {
 }
 
 /**
- * Returns why a fault meets no program, in words: the lab starts none of that name on its node, and nobody else does there;
- * undefined if it may meet one.
+ * Returns an error message if the fault targets a program that neither lvslab nor a user command can have started on
+ * the node.
  */
 export function missesProgram(lab: Lab, { kind, node: name, program }: Fault): string | undefined {
   if (program === undefined || program === KERNEL) return undefined;
   const node = nodeOf(lab, name);
   const own = programsOn(lab, node);
   if (own.includes(program)) return undefined;
-  // Only the node's own programs can be stopped in order.
+  // Only supervised programs can be stopped gracefully.
   if (kind !== 'stop' && (node.setup !== undefined || isCommanded(node, lab.scenario))) return undefined;
   const there = own.length === 0 ? 'none' : own.join(', ');
   return `the lab starts no program "${program}" on ${name}${didYouMean(program, own) || `; there: ${there}`}`;
 }
 
-/** Returns the fault of a lab that a text describes. Throws a usage failure if it describes none. */
+/**
+ * Parses a fault specification and validates it against the lab.
+ * @throws Failure if it is invalid.
+ */
 export function faultIn(lab: Lab, text: string): Fault {
   const parsed = parseFault(text, lab);
   if (!parsed.ok) throw new Failure('invalid-fault', { mistake: parsed.error });
@@ -40,7 +43,7 @@ export function faultIn(lab: Lab, text: string): Fault {
   return parsed.value;
 }
 
-/** Returns every fault of a kind that a lab can have: the parser of faults says which are valid. */
+/** Lists every valid fault of one kind by generating candidates and filtering them through the parser. */
 export function faultsOfKind(lab: Lab, kind: FaultKind): readonly string[] {
   const { amount } = faults[kind];
   const vips = amount && amount.standard === undefined ? [...new Set(lab.services.map((s) => s.vip))] : [];
@@ -55,7 +58,7 @@ export function everyFault(lab: Lab): readonly string[] {
   return (Object.keys(faults) as FaultKind[]).flatMap((kind) => faultsOfKind(lab, kind));
 }
 
-/** Returns everything at which a fault of a node may be aimed. */
+/** Lists the possible fault targets on a node. */
 function aimsAt(lab: Lab, node: LabNode): readonly string[] {
   const segments = [...new Set(node.interfaces.map((i) => i.segment))];
   return [

@@ -23,40 +23,33 @@ export interface Amount {
   readonly expects: string;
   /** The default value; without one, the value is required. */
   readonly standard?: string;
-  /** What stands for it in the syntax, if it is no amount. */
+  /** The placeholder shown in usage text. Defaults to AMOUNT. */
   readonly called?: string;
-  /** Returns whether a text is a valid value. */
   readonly fits: (text: string) => boolean;
 }
 
 /**
- * The effect of a fault on a director's adverts of one VRRP instance; split: they continue, and another member does not
- * hear them.
+ * The effect of a fault on a director's adverts for one VRRP instance. `split` means that they continue but another
+ * member does not receive them.
  */
 export type Adverts = 'go on' | 'stop' | 'resign' | 'split';
 
 /**
- * The effect of a fault on a director's OSPF neighbours: the director stays, falls silent, falls silent while its BFD
- * continues, or tells them that it leaves.
+ * What a director's routing neighbours observe during a fault: no change, silence, silence while BFD stays up, or an
+ * explicit withdrawal.
  */
 export type Routing = 'stays' | 'silent' | 'silent beside BFD' | 'notified';
 
 /**
- * The effect of a fault on a real server, as seen by health checks and clients: it keeps its connections, refuses, does
- * not answer, or accepts connections and does not answer on them; open: no configured timer limits the effect.
+ * How a real server appears to health checks and clients during a fault: it `keeps` its connections, `refuses` them, is
+ * `silent`, or `accepts` them without responding. `open` means that no configured timer bounds the effect.
  */
 export type Serving = 'keeps' | 'refuses' | 'silent' | 'accepts' | 'open';
 
-/**
- * The time of a fault in microseconds of the engine's wall clock, taken where the fault is injected, immediately before
- * it.
- */
+/** Microseconds on the engine's wall clock, read at the injection point immediately before the fault is injected. */
 export type Stamp = number;
 
-/**
- * The times between which a change to a running lab took effect, in microseconds of the engine's wall clock: a busy
- * machine may take seconds to carry out a command that it has begun.
- */
+/** The interval within which a change took effect. On a busy machine, a command can take seconds to complete. */
 export interface Span {
   readonly at: Stamp;
   readonly done: Stamp;
@@ -66,48 +59,46 @@ export interface Span {
 export interface FaultStory {
   readonly aim: Aim;
   readonly amount?: Amount;
-  /** The only programs that it can hit, all of them on directors; any program of any node if absent. */
+  /** Restricts the fault to these programs on directors. By default it can target any program on any node. */
   readonly programs?: readonly string[];
   /** A line for `lab fault --help`. */
   readonly summary: string;
-  /** Returns the words for the active and for the healed fault. */
+  /**
+   * Describes the injection and the recovery as clauses that can follow "when": "lb1 is killed", "lb1 is restarted".
+   */
   readonly words: (fault: Fault) => readonly [made: string, healed: string];
-  /** Returns the netem arguments for its node's wires, if it shapes what the node sends. */
+  /** Returns the netem arguments, for faults that shape a node's outgoing traffic. */
   readonly netem?: (amount: string) => string;
   /** Returns its effect on the adverts that its node sends. */
   readonly adverts: (fault: Fault, vrrp: VrrpInstance, lab: Lab) => Adverts;
-  /** Whether cards at the other end of its node's wires lose their carrier too, where a wire has two ends. */
+  /** Whether the peer on a point-to-point link also loses carrier. */
   readonly darkens?: true;
   /** Returns its effect on an OSPF domain in which its node announces VIPs. */
   readonly routing: (fault: Fault, domain: Domain, lab: Lab) => Routing;
   /** Returns its effect on its node as a real server. */
   readonly serving: (fault: Fault) => Serving;
-  /** Why not one request may be lost because of the fault, or of its end; absent if some may. */
+  /** If set, injecting or healing the fault must not lose any request, for this reason. */
   readonly spares?: string;
-  /**
-   * If its node is a director that is no instance's best member, the fault does not make it master: clients notice
-   * nothing.
-   */
+  /** Whether injecting the fault on a backup director leaves it a backup, so that clients are unaffected. */
   readonly sparesBackup: boolean;
   /**
-   * Whether the best director may send no announcement after this fault is healed: another master yields to its first
-   * advert, and unless the best director receives an advert in turn, it does not know that there was another master,
-   * and has no reason for a gratuitous ARP.
+   * Whether the preferred director may send no gratuitous ARP after the fault is healed. The interim master yields on
+   * its first advert, so it may never learn that there was another master.
    */
   readonly returnsUnaware: (fault: Fault, lab: Lab) => boolean;
   /**
-   * Whether its node, if it was master before, is still master in its own eyes when the fault is healed: nothing of it has
-   * ended, and it has noticed nothing.
+   * Whether a master still considers itself master when the fault is healed, because it kept running and detected
+   * nothing.
    */
   readonly staysMaster: (fault: Fault, lab: Lab) => boolean;
   /**
-   * The effect on its whole node. If the node ends, other faults on it end too; if the node does not run, this is
-   * intended, and says nothing about this machine.
+   * The effect on the node as a whole. `ends` also clears the node's other faults. A stall caused by the fault is
+   * intentional and does not indicate an overloaded host.
    */
   readonly node: (fault: Fault) => 'runs' | 'stalls' | 'ends';
 }
 
-/** An active fault, with its kind. */
+/** An active fault and the definition of its kind. */
 export interface Standing {
   readonly fault: Fault;
   readonly story: FaultStory;

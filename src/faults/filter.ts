@@ -6,10 +6,10 @@ import { script } from '../shell.ts';
 import type { Stamp } from './fault.ts';
 import { places } from './server.ts';
 
-/** The treatment of segments to a real server's ports: refuse all of them, or drop those with payload. */
+/** What to do with TCP segments sent to a real server's ports: reset them all, or drop those with a payload. */
 type What = 'reset' | 'silence';
 
-/** Filters segments to a real server's ports, in its own kernel, and verifies the filter. */
+/** Installs and verifies a filter on a real server's ports, using nftables or falling back to tc. */
 export async function filter(hand: Hand, { kind, node, text }: Fault, what: What): Promise<Stamp> {
   const ports = [
     ...new Set(places(hand.lab, node).flatMap(({ service, real }) => servedPorts(service, real).map(String))),

@@ -7,25 +7,25 @@ import { parseFault } from './parse.ts';
 import { endedAgain } from './program.ts';
 import { putBack, renew } from './standing.ts';
 
-/** Milliseconds in which the commands of a change must end after the process that started them was killed. */
+/** How long to wait for commands left running by a killed process. */
 const ENDING_MS = 20_000;
 
-/** Something that `healAll` did, in words; `at`: when, in microseconds of the engine's wall clock. */
+/** A progress message from `healAll`. `timeUs` is on the engine's wall clock. */
 export interface Healed {
   readonly text: string;
   readonly at?: number;
 }
 
-/** Returns whether there is something to heal: a fault that was injected, or a node or program that ended by itself. */
+/** Returns whether there may be something to heal: an injected fault, or a node or program that exited on its own. */
 async function isActive(hand: Hand, fault: Fault): Promise<boolean> {
   const injected = (await noted(hand)).some((change) => 'fault' in change && change.fault === fault.text);
   return injected || fault.program !== undefined || hand.running.nodes.get(fault.node)?.running !== true;
 }
 
 /**
- * Heals one fault, or, without one, undoes all changes in the lab's journal, the newest first, including temporary
- * changes of a test that was killed. A change that cannot be undone does not keep the others from being undone. Tells
- * each thing that was done. Throws what could not be undone.
+ * Heals the requested fault or, if none is given, undoes the entire journal in reverse order, including changes left by
+ * a killed test. Continues after errors and reports each action.
+ * @throws Failure listing the changes that could not be undone.
  */
 export async function healAll(
   hand: Hand,
@@ -59,7 +59,7 @@ export async function healAll(
     signal.throwIfAborted();
     if ((await attempt(change)) !== undefined) failed.push(change);
   }
-  // A change may have failed for lack of a node that was restarted after it.
+  // Retry, because an undo may have needed a node that has since been restarted.
   const left: string[] = [];
   for (const change of failed) left.push(...[(await attempt(change)) ?? []].flat());
   // The other active faults of the node are injected again after its restart.

@@ -8,8 +8,8 @@ import type { Service } from '../model/service.ts';
 import { formatMs } from '../net/duration.ts';
 
 /**
- * Returns whether clients stay with a real server that a health check has found dead: it keeps a place with weight 0
- * (inhibit), and persistence goes on leading there. Whether the client is one of them is chance.
+ * Returns whether persistence keeps sending clients to a failed real server that stays in the table with weight 0
+ * (inhibit).
  */
 export function keepsDeadClients(lab: Lab, { health, persistence }: Service): boolean {
   return (
@@ -23,7 +23,7 @@ export function refusedBudget(health: HealthTimes): Budget {
   return { ms: removalBudget(health), words };
 }
 
-/** Returns how long a health check may take to remove a server that does not answer. */
+/** Returns how long a health check may take to remove an unresponsive server. */
 export function silentBudget(health: HealthTimes): Budget {
   const { ms, words } = refusedBudget(health);
   const waits = health.retry + 1;
@@ -34,8 +34,8 @@ export function silentBudget(health: HealthTimes): Budget {
 }
 
 /**
- * Returns the longest time that a stopped program can stay in the table, in milliseconds: a whole interval until the
- * next check, then the retries. Its host refuses at once, so the connect timeout plays no part.
+ * Returns how long a stopped server can stay in the table: one full interval plus the retries. The host refuses
+ * connections immediately, so the connect timeout does not apply.
  */
 export function removalBudget(health: HealthTimes): number {
   return health.every + health.retry * health.pause;

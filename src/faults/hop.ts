@@ -16,8 +16,8 @@ interface Names {
 }
 
 /**
- * Returns the names of a hop's devices. No node or segment has a `~` in its name; the card's index among all cards
- * keeps the names short enough for devices.
+ * Generates device names for a hop. `~` cannot clash with node or segment names, and using the interface's index keeps
+ * the names within the length limit.
  */
 function namesOf(hand: Hand, node: LabNode, card: Interface): Names {
   const port = portName(node.name, node.interfaces.indexOf(card));
@@ -27,9 +27,9 @@ function namesOf(hand: Hand, node: LabNode, card: Interface): Names {
 }
 
 /**
- * Inserts a kernel that has netem into the wire between a node and its segment: everything that the node sends passes
- * through it. Throws CannotObserve if none boots here. The wire stays intact until the hop is ready; an existing hop is
- * removed first.
+ * Inserts a hop, a small guest kernel running netem, between a node and its segment. Replaces any existing hop. The
+ * link stays up until the hop is ready.
+ * @throws ObservationError if no guest kernel is available.
  */
 export async function putHop(hand: Hand, node: LabNode, card: Interface, netem: string): Promise<void> {
   const [hop] = [...runningKernels(hand.running).values()].flatMap((name) => kernels[name].hop ?? []);
@@ -44,7 +44,7 @@ export async function putHop(hand: Hand, node: LabNode, card: Interface, netem: 
   await hand.runInFabric(script('hop', 'insert', folder, ...ends, netem, hop.init, ...boot));
 }
 
-/** Removes a hop from a wire; does no harm if there is none. */
+/** Removes the hop from a link, if there is one. */
 export async function takeHop(hand: Hand, node: LabNode, card: Interface): Promise<void> {
   const { port, bridge, nodeEnd, segmentEnd, folder } = namesOf(hand, node, card);
   await hand.runInFabric(script('hop', 'remove', folder, port, card.segment, bridge, nodeEnd, segmentEnd));

@@ -22,7 +22,7 @@ import { starve } from './kinds/starve.ts';
 import { stop } from './kinds/stop.ts';
 import { withdraw } from './kinds/withdraw.ts';
 
-/** All kinds of faults. */
+/** The definition of every fault kind. */
 export const faults: Readonly<Record<FaultKind, FaultStory>> = {
   kill,
   stop,

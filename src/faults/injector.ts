@@ -4,11 +4,11 @@ import type { Stamp, Standing } from './fault.ts';
 
 /** Injects and heals one kind of fault in a running lab. */
 export interface FaultInjector {
-  /** Injects the fault beside the active ones, and verifies its effect. Throws CannotObserve if there is none. */
-  inject(hand: Hand, fault: Fault, beside: readonly Standing[]): Promise<Stamp>;
   /**
-   * Heals the fault and keeps the active ones beside it; does no harm if it is not active. `bootDeadline` in
-   * milliseconds.
+   * Injects the fault alongside the other active faults.
+   * @throws ObservationError if it has no effect.
    */
+  inject(hand: Hand, fault: Fault, beside: readonly Standing[]): Promise<Stamp>;
+  /** Heals the fault, leaving the other active faults in place. Safe to call if it is not active. */
   heal(hand: Hand, fault: Fault, beside: readonly Standing[], bootDeadline: number): Promise<Stamp>;
 }

@@ -4,28 +4,28 @@ import type { Lab } from '../model/lab.ts';
 import type { VrrpInstance } from '../model/vrrp.ts';
 import type { Adverts, Routing } from './fault.ts';
 
-/** Returns in words which wires a fault hits. */
+/** Describes the links that a fault targets: "lb1 on lan". */
 export function where({ node, segments }: Fault): string {
   return `${node} on ${segments.join(' and ')}`;
 }
 
 /**
- * Returns the effect of a dead wire on an instance's adverts, as its backups see it: they take over only if they hear none of any
- * instance of its sync group.
+ * Returns the effect of a blocked link on an instance's adverts. Backups only take over if adverts stop for every
+ * instance in the sync group.
  */
 export function overWires(fault: Fault, vrrp: VrrpInstance, { vrrp: all }: Pick<Lab, 'vrrp'>): Adverts {
   const group = all.filter((v) => v === vrrp || (v.sync !== undefined && v.sync === vrrp.sync));
   return group.every((v) => fault.segments.includes(v.segment)) ? 'stop' : 'go on';
 }
 
-/** Returns the effect of a dead wire on a director in an OSPF domain. */
+/** Returns the effect of a failed link on a director in a routing domain. */
 export function overWiresTo(fault: Fault, domain: Domain): Routing {
   return fault.segments.some((s) => domain.segments.includes(s)) ? 'silent' : 'stays';
 }
 
 /**
- * Returns the effect of a dead wire that the node notices: instances that track it, or are in a sync group with such an
- * instance, stop too.
+ * Returns the effect of carrier loss on an instance's adverts. Instances that track the link stop too, along with their
+ * sync groups.
  */
 export function seenDead(fault: Fault, vrrp: VrrpInstance, all: readonly VrrpInstance[]): Adverts {
   const hit = (v: VrrpInstance) =>
@@ -35,7 +35,7 @@ export function seenDead(fault: Fault, vrrp: VrrpInstance, all: readonly VrrpIns
   return group.some(hit) ? 'stop' : 'go on';
 }
 
-/** Returns the fault that cuts one wire of a node. */
+/** Creates a fault that cuts one link of a node. */
 export function cutOf(node: string, segment: string): Fault {
   return { text: `cut:${node}@${segment}`, kind: 'cut', node, segments: [segment] };
 }

@@ -9,55 +9,56 @@ import type { VrrpInstance, VrrpMember } from '../model/vrrp.ts';
 import { dataPlaneOf, noticesCable } from './data-plane.ts';
 import { faults } from './index.ts';
 
-/** An instance that moves to another director because of a fault. */
+/** The expected failover of a VRRP instance during a fault. */
 export interface Move {
   readonly vrrp: VrrpInstance;
   readonly from: LabNode;
   readonly to: LabNode;
-  /** Other directors that are as good as the next master, or as soon there: one of them may take over as well. */
+  /** Other directors that may take over instead, because their priority or timer is about the same. */
   readonly or: readonly LabNode[];
-  /** Whether the master is master again after the fault is healed. */
+  /** Whether the original master takes over again after the fault is healed. */
   readonly returns: boolean;
-  /** Whether the master still sends adverts when the fault is healed, until it hears those of a better one. */
+  /** Whether the original master still sends adverts after the fault is healed, until it hears a preferred master. */
   readonly yields: boolean;
-  /** Whether the master's keepalived starts anew when the fault is healed. */
+  /** Whether the original master's keepalived restarts when the fault is healed. */
   readonly starts: boolean;
-  /** The master resigns (an advert of priority 0): no backup waits for its silence. */
+  /** The master sends a priority 0 advert, so the backups do not wait for the master down interval. */
   readonly resigned: boolean;
-  /** The master's own program that is hit, and that the master itself must notice; absent if it is none. */
+  /** Set if the fault targets the master's data plane, whose failure the master must detect itself. */
   readonly dataPlane?: DataPlane;
-  /** How long the master takes to notice that its cable is back; absent if it sees that at once, or if no cable was cut. */
+  /** How long the master takes to detect the restored link. Absent if detection is immediate or no link was cut. */
   readonly cable?: DataPlane['noticed'];
 }
 
 /**
- * Returns whether a director is still master in its own eyes when a fault is healed in which another member has taken over:
- * it could only not be heard.
+ * Returns whether a director still considers itself master when the fault is healed, because it was merely unreachable.
  */
 function isStillMaster(lab: Lab, fault: Fault, vrrp: VrrpInstance): boolean {
   const { adverts, staysMaster } = faults[fault.kind];
   return adverts(fault, vrrp, lab) !== 'resign' && staysMaster(fault, lab);
 }
 
-/** Returns whether the keepalived that a fault hits starts anew when the fault is healed. */
+/** Returns whether healing the fault restarts keepalived. */
 export function startsAnew(lab: Lab, fault: Fault, vrrp: VrrpInstance): boolean {
   const ends = fault.program !== undefined || faults[fault.kind].node(fault) === 'ends';
   return ends && !isStillMaster(lab, fault, vrrp);
 }
 
-/** Milliseconds by which a machine may carry out one of two timers late. */
+/** Timers that expire closer together than this may fire in either order. */
 const SAME_MS = 100;
 
 /**
- * Returns whether a backup may take over as well as the best one: its priority is the same, or nobody preempts and its timer
- * ends so soon after the other's (the skew, RFC 5798 §6.1) that chance decides.
+ * Returns whether another backup may take over instead of the preferred one: either their priorities are equal, or
+ * preemption is off and their skew times (RFC 5798 §6.1) are close enough to race.
  */
 function isAsSoon({ preempt, version, advert }: VrrpInstance, best: VrrpMember, other: VrrpMember): boolean {
   const later = ((best.priority - other.priority) / 256) * (version === 3 ? advert : 1000);
   return later === 0 || (!preempt && later < SAME_MS);
 }
 
-/** Returns whether a director leaves an instance because it is at the other end of a cable that a fault cuts. */
+/**
+ * Returns whether a director leaves an instance because it is the peer on a point-to-point link that the fault cuts.
+ */
 function isDarkened(lab: Lab, fault: Fault, vrrp: VrrpInstance, other: string): boolean {
   if (!faults[fault.kind].darkens || !nodeOf(lab, other).carrier) return false;
   const segments = fault.segments.filter((s) => isCable(lab, s, [fault.node, other]));
@@ -65,8 +66,8 @@ function isDarkened(lab: Lab, fault: Fault, vrrp: VrrpInstance, other: string): 
 }
 
 /**
- * Returns the instances that leave their master because of a fault, and the next master of each. The master is the best
- * director; of several that are equal it is the one that the fault hits, which is made master before.
+ * Predicts which VRRP instances fail over during a fault, and to which director. The master is the director with the
+ * highest priority. In a tie it is the fault's target, which is made master beforehand.
  */
 export function movesOf(lab: Lab, fault: Fault): readonly Move[] {
   return lab.vrrp.flatMap((vrrp): Move[] => {
@@ -78,8 +79,8 @@ export function movesOf(lab: Lab, fault: Fault): readonly Move[] {
     if (adverts !== 'stop' && adverts !== 'resign') return [];
     const dataPlane = dataPlaneOf(lab, fault);
     const cable = faults[fault.kind].darkens ? noticesCable(lab, fault) : undefined;
-    // A director that starts anew is a backup first, and preempts only a lower priority; between two masters the higher
-    // priority wins, of equal ones the higher address (RFC 5798 §6.4.3).
+    // A restarted director begins as a backup and only preempts a lower priority. Between two masters, the higher
+    // priority wins, then the higher address (RFC 5798 §6.4.3).
     const still = isStillMaster(lab, fault, vrrp);
     const returns = still
       ? vrrp.members.indexOf(best) < vrrp.members.indexOf(successor)
@@ -101,7 +102,10 @@ export function movesOf(lab: Lab, fault: Fault): readonly Move[] {
   });
 }
 
-/** Returns the instances that have no master while a fault is active: their only director stops, or both do with their cable. */
+/**
+ * Returns the instances left without a master during a fault, because their only director fails or both lose their
+ * shared link.
+ */
 export function orphanedBy(lab: Lab, fault: Fault): readonly VrrpInstance[] {
   return lab.vrrp.filter(
     (vrrp) =>
@@ -110,12 +114,12 @@ export function orphanedBy(lab: Lab, fault: Fault): readonly VrrpInstance[] {
   );
 }
 
-/** Returns the directors of which one takes an instance over. */
+/** Returns the directors that may take over an instance. */
 export function successorsOf({ to, or = [] }: Pick<Move, 'to'> & Partial<Pick<Move, 'or'>>): readonly LabNode[] {
   return [to, ...or];
 }
 
-/** Returns the instances that get two masters through a fault, because neither hears the other. */
+/** Returns the instances that end up with two masters because the fault blocks adverts between them. */
 export function splitBy(lab: Lab, fault: Fault): readonly VrrpInstance[] {
   return lab.vrrp.filter((vrrp) => faults[fault.kind].adverts(fault, vrrp, lab) === 'split');
 }
@@ -126,18 +130,18 @@ export interface Withdrawal {
   readonly from: string;
   /** The neighbours are notified; otherwise they must notice the silence. */
   readonly notified: boolean;
-  /** BFD detects it, or is notified that its session has ended: not if the routing program is only stopped. */
+  /** Whether BFD detects the failure or is notified of it. False if the routing daemon is merely suspended. */
   readonly seenByBfd: boolean;
-  /** The director's own program that is hit, and that the director itself must notice; absent if it is none. */
+  /** Set if the fault targets the director's data plane, whose failure the director must detect itself. */
   readonly dataPlane?: DataPlane;
-  /** The services of which the director loses its quorum, and whose VIPs it therefore takes off; none if absent. */
+  /** The services whose VIPs the director removes because they lose quorum, if any. */
   readonly quorum?: readonly Service[];
 }
 
 /**
- * Returns the services of a domain of which a director loses its quorum, because a fault cuts it off from all their real
- * servers. Only if it then takes off every VIP of the domain is it known what the routers see: the command that runs
- * without a quorum names the VIP.
+ * Returns the services that lose quorum because a fault cuts the director off from all their real servers. The effect
+ * on routing is only predictable if the quorum-down commands remove every VIP of the domain, so the list is empty
+ * otherwise.
  */
 function quorumLost(lab: Lab, fault: Fault, domain: Domain): readonly Service[] {
   const story = faults[fault.kind];
@@ -152,12 +156,12 @@ function quorumLost(lab: Lab, fault: Fault, domain: Domain): readonly Service[] 
   return services.every((s) => lost.some(({ vip }) => vip === s.vip)) ? lost : [];
 }
 
-/** Returns the card of a node on the subnet of an address, if any. */
+/** Finds the node's interface on the same subnet as an address. */
 function cardTo(node: LabNode, address: string): Interface | undefined {
   return node.interfaces.find((i) => i.name === linkTo(node, address)?.name);
 }
 
-/** Returns the directors that leave domains because of a fault. */
+/** Predicts the route withdrawals that a fault causes. */
 export function withdrawalsOf(lab: Lab, fault: Fault): readonly Withdrawal[] {
   return domainsIn(lab).flatMap((domain): Withdrawal[] => {
     if (!domain.members.includes(fault.node)) return [];

@@ -1,16 +1,15 @@
 import type { Amount, FaultStory } from './fault.ts';
 
-/** The definition of a kind of fault that shapes what a node sends. */
 interface Shaping {
   readonly summary: string;
   readonly amount: Amount;
-  /** The effect in words, with `%` in place of the amount. */
+  /** Completes "traffic from NODE on SEGMENT ...". `%` stands for the amount. */
   readonly word: string;
   /** Returns the arguments for netem (tc-netem(8)). */
   readonly netem: (amount: string) => string;
 }
 
-/** Returns a kind of fault that shapes what a node sends. */
+/** Defines a fault that shapes a node's outgoing traffic. */
 export function shaping({ summary, amount, word, netem }: Shaping): FaultStory {
   return {
     aim: 'wires',

@@ -9,12 +9,13 @@ import { reconcile, runningKernels, startedBy } from '../plan/reconcile.ts';
 import { shell } from '../shell.ts';
 import type { Stamp } from './fault.ts';
 
-/** Milliseconds in which a node's first process must end on request, and the engine must see this. */
+/** How long to wait for the engine to report that a node's init process has exited. */
 const END_MS = 5000;
 
 /**
- * Has the engine do something to a node. Throws CannotObserve where it has no means to: one that a user runs without root,
- * with cgroup version 1, can neither pause nor slow a container.
+ * Runs an engine operation that implements a fault.
+ * @throws ObservationError if the engine does not support it. A rootless engine on cgroup v1 can neither pause nor
+ * throttle a container.
  */
 export async function byEngine<T>(node: string, work: () => Promise<T>): Promise<T> {
   try {
@@ -25,9 +26,8 @@ export async function byEngine<T>(node: string, work: () => Promise<T>): Promise
 }
 
 /**
- * Kills a node at once, with its kernel, as a power cut would: its first process ends, and everything else with it. The
- * time is taken in the node, immediately before; the engine's own call was observed to take effect a quarter of a
- * second late.
+ * Simulates a power failure by terminating the node's init process. The timestamp is read inside the node just before,
+ * because the engine's kill call was observed to take effect 250 ms late.
  */
 export async function killNode(hand: Hand, node: string): Promise<Stamp> {
   const container = hand.containerOf(node);
@@ -49,14 +49,16 @@ export async function killNode(hand: Hand, node: string): Promise<Stamp> {
   return at;
 }
 
-/** Takes the cards of a node away that shares the network of a container of the user: that container runs on. */
+/**
+ * Deletes the interfaces of a node that shares its network with a user's container, since that container keeps running.
+ */
 async function cutOff(hand: Hand, name: string): Promise<void> {
   const node = nodeOf(hand.lab, name);
   if (node.container === undefined) return;
   for (const i of node.interfaces.keys()) await hand.runInFabric(['ip', 'link', 'del', portName(name, i)]);
 }
 
-/** Shuts a node down: its programs are asked to end, in their order, and then the node ends. */
+/** Stops a node's programs gracefully, in order, and then kills the node. */
 export async function stopNode(hand: Hand, node: string): Promise<Stamp> {
   const programs = (await hand.run(node, ['svc', 'status'])).split('\n').flatMap((l) => l.split(' ')[0] || []);
   const stamps: Stamp[] = [];
@@ -65,7 +67,7 @@ export async function stopNode(hand: Hand, node: string): Promise<Stamp> {
   return Math.min(...stamps);
 }
 
-/** Starts nodes that have ended and reconnects their wires. Returns the time at which they are ready. */
+/** Restarts and reconnects the nodes that have exited. Returns the time at which they are ready. */
 export async function revive(hand: Hand, bootDeadline: number): Promise<Stamp> {
   const options = { emit: () => undefined, signal: hand.signal };
   const { running, unfinished, hold } = await takeTurn(hand.engine, hand.running.name, {

@@ -7,7 +7,6 @@ import { announcedBy } from './announcements.ts';
 import type { Aim, FaultStory } from './fault.ts';
 import { faults } from './index.ts';
 
-/** The syntax of each aim. */
 const FORMS: Readonly<Record<Aim, string>> = {
   node: 'NODE',
   program: 'NODE/PROGRAM',
@@ -36,7 +35,8 @@ function amountForm(amount: FaultStory['amount']): string {
 const TEXT = /^([a-z]+):([a-z0-9-]+)(?:\+([a-z0-9-]+))?(?:\/([\w.-]+))?(?:@([a-z0-9-]+))?(?:=(\S+))?$/;
 
 /**
- * Parses a fault such as `kill:lb1` or `loss:lb1@lan=10%`, against the lab's nodes. Fails with the mistake, in words.
+ * Parses a fault such as `kill:lb1` or `loss:lb1@lan=10%` and validates it against the lab. Returns an error message on
+ * failure.
  */
 export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | 'ospf' | 'bgp'>): Result<Fault, string> {
   const { nodes, services } = lab;

@@ -6,17 +6,17 @@ import { daemonOf } from '../nodes/domain.ts';
 import { dataPlaneOf } from './data-plane.ts';
 import type { Adverts, Routing } from './fault.ts';
 
-/** The program name for a node's own kernel, which is a program in its container. */
+/** The program name that refers to a node's guest kernel, which runs as a process in its container. */
 export const KERNEL = 'kernel';
 
-/** Returns the fault that asks a program of a node to end. */
+/** Creates a fault that stops a program gracefully. */
 export function stopOf(node: string, program: string): Fault {
   return { text: `stop:${node}/${program}`, kind: 'stop', node, program, segments: [] };
 }
 
 /**
- * Returns the effect on adverts when a program of a director has ended or is stopped: for keepalived or the kernel, the
- * given effect; for the director's data plane, the other one: keepalived notices that it is gone, or cannot send without it.
+ * Returns the effect on adverts when a director's program exits or hangs. `direct` applies to keepalived and the
+ * kernel. `dataPlane` applies if keepalived monitors the data plane; otherwise it simply cannot send.
  */
 export function advertsOf(
   lab: Lab,
@@ -40,9 +40,9 @@ export function isWholeNode({ program: name }: Fault): boolean {
 }
 
 /**
- * Returns what neighbours notice when a program of a director has ended or is stopped: for keepalived or the kernel,
- * that the node is silent; for a routing program of the domain, the given effect, as FRR's daemons of OSPF say no
- * goodbye; without its data plane, the director withdraws, or is silent.
+ * Returns what routing neighbours observe when a director or one of its programs exits or hangs. A failed node goes
+ * silent. A routing daemon has `daemonEffect`, since FRR's OSPF daemons do not notify their neighbours. Without its
+ * data plane, the director withdraws its routes or goes silent.
  */
 export function routingOf(lab: Lab, fault: Fault, domain: Domain, program: Routing): Routing {
   if (isWholeNode(fault)) return 'silent';
@@ -50,6 +50,6 @@ export function routingOf(lab: Lab, fault: Fault, domain: Domain, program: Routi
   if (dataPlane) return dataPlane.noticed ? 'notified' : 'silent';
   const daemon = daemonOf(domain);
   if (fault.program !== daemon) return fault.program === 'zebra' && !isBgp(domain) ? program : 'stays';
-  // The kernel closes the connections of a bgpd that has ended.
+  // When bgpd exits, the kernel closes its connections.
   return isBgp(domain) && program === 'silent' ? 'notified' : program;
 }

@@ -8,10 +8,9 @@ import type { Stamp, Standing } from './fault.ts';
 import { revive } from './node.ts';
 import { isWholeNode, KERNEL, target } from './program-effects.ts';
 
-/** Milliseconds in which a program must show the effect of a signal. */
 const DEADLINE_MS = 5000;
 
-/** Returns how to run commands beside a program, and the name of its processes. */
+/** Returns a function that runs commands where the program runs, and the program's process name. */
 function where(
   hand: Hand,
   node: string,
@@ -22,7 +21,7 @@ function where(
     : [(command) => hand.timed(node, command), name];
 }
 
-/** Continues every existing process of a program. */
+/** Sends SIGCONT to all processes of a program. */
 export async function goOn(hand: Hand, { node, program: name = '' }: Fault): Promise<Stamp> {
   if (name === KERNEL && kernelOf(hand, node) === undefined) return hand.now();
   const [run, file] = where(hand, node, name);
@@ -37,7 +36,10 @@ function kernelOf(hand: Hand, node: string): string | undefined {
   return kernels[runningKernels(hand.running).get(node) ?? PLAIN].process;
 }
 
-/** Returns the program of a node's own kernel in its container. Throws CannotObserve if the node has none. */
+/**
+ * Returns the process name of a node's guest kernel.
+ * @throws ObservationError if it has none.
+ */
 function processOf(hand: Hand, node: string): string {
   const process = kernelOf(hand, node);
   if (process === undefined) throw noKernel(node);
@@ -45,8 +47,8 @@ function processOf(hand: Hand, node: string): string {
 }
 
 /**
- * Shell: sends a signal to every process of a program. Before a kill, all processes are stopped: a parent that lives a
- * moment longer than its child starts another one (keepalived does), which then has no parent.
+ * Signals all processes of a program. They are suspended before SIGKILL, because a parent such as keepalived could
+ * otherwise respawn a child and leave it orphaned.
  */
 const SIGNAL = '[ $1 != KILL ] || kill -s STOP $(pidof $2); kill -s $1 $(pidof $2)';
 
@@ -78,12 +80,13 @@ export async function signalTo(
   return at;
 }
 
-/** The message of `svc start` about a program that ended after its start. */
+/** What `svc start` prints when a program exits during start-up. */
 const ENDED = 'the service exited before it was ready';
 
 /**
- * Starts a node or program again. A program that ends at once counts as started: the checks judge the consequences.
- * Throws CannotObserve if it cannot be started.
+ * Restarts a node or program. A program that exits immediately counts as started, and the checks evaluate the
+ * consequences.
+ * @throws ObservationError if it cannot be started.
  */
 export async function again(hand: Hand, fault: Fault, _: readonly Standing[], bootDeadline: number): Promise<Stamp> {
   if (isWholeNode(fault)) return revive(hand, bootDeadline);
@@ -94,7 +97,7 @@ export async function again(hand: Hand, fault: Fault, _: readonly Standing[], bo
   return at;
 }
 
-/** Returns how a program ended that was started again, in words; undefined if it runs. */
+/** Returns a message if a restarted program has exited again. */
 export async function endedAgain(hand: Hand, fault: Fault): Promise<string | undefined> {
   if (isWholeNode(fault)) return undefined;
   const { stdout } = await hand.tryRun(fault.node, ['svc', 'status', fault.program ?? '']);

@@ -5,12 +5,12 @@ import { takers } from '../model/turn.ts';
 import { faults } from './index.ts';
 import { KERNEL } from './program-effects.ts';
 
-/** Returns whether a fault leaves its node as a real server as it is: it hits a program that does not serve. */
+/** Returns whether a fault targets a program that is not involved in serving the service. */
 export function sparesServer(service: Service, { program }: Fault): boolean {
   return program !== undefined && program !== KERNEL && program !== appOf(service).program;
 }
 
-/** Returns whether a fault takes the only real server of a service that gets connections, and no sorry server answers. */
+/** Returns whether a fault disables the only active real server of a service that has no sorry server. */
 export function takesLast(service: Service, fault: Fault): boolean {
   const servers = takers(service);
   const isOnly = servers.length > 0 && servers.every((r) => r.node === fault.node);

@@ -10,8 +10,8 @@ import { faults } from './index.ts';
 import type { FaultInjector } from './injector.ts';
 
 /**
- * Returns the netem arguments for a wire that several faults shape: the newest of each kind counts. Empty if there is
- * none.
+ * Combines the active shaping faults on a link into netem arguments. The latest fault of each kind wins. Returns an
+ * empty string if there are none.
  */
 export function netemOf(standing: readonly Standing[], node: string, segment: string): string {
   const own = standing.filter(({ fault }) => fault.node === node && fault.segments.includes(segment));
@@ -22,21 +22,21 @@ export function netemOf(standing: readonly Standing[], node: string, segment: st
   return words.length > 0 ? `netem limit 10000 ${words.join(' ')}` : '';
 }
 
-/** Shapes what a node sends according to all faults that remain active, on the wires of one of them. */
+/** Applies all active shaping faults to the links that the given fault targets. */
 async function shape(hand: Hand, { node: name, segments }: Fault, standing: readonly Standing[]): Promise<Stamp> {
   const at = await hand.now();
   const node = nodeOf(hand.lab, name);
   for (const card of node.interfaces.filter((i) => segments.includes(i.segment))) {
     const netem = netemOf(standing, name, card.segment);
     const own = await shapeInside(hand, name, card, netem);
-    // A node's own kernel has netem; the engine's kernel may lack it.
+    // Guest kernels have netem, but the host kernel may not.
     if (netem !== '' && !own) await putHop(hand, node, card, netem);
     else await takeHop(hand, node, card);
   }
   return at;
 }
 
-/** Shapes in the node's own network stack. Returns whether that works. */
+/** Configures netem in the node's network stack. Returns false if that fails. */
 async function shapeInside(hand: Hand, node: string, { name }: Interface, netem: string): Promise<boolean> {
   if (netem === '') {
     await hand.run(node, shell('tc qdisc del dev $1 root 2> /dev/null || true', name));

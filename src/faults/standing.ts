@@ -7,26 +7,32 @@ import { faults } from './index.ts';
 import { faultInjectors } from './injectors/index.ts';
 import { parseFault } from './parse.ts';
 
-/** Injects a fault, which stays in the lab's journal until it is healed. Throws CannotObserve if it has no effect. */
+/**
+ * Injects a fault and records it in the journal until it is healed.
+ * @throws ObservationError if it has no effect.
+ */
 export async function inject(hand: Hand, fault: Fault): Promise<Stamp> {
   return hand.changes.make([healing(fault, UNDO_MS)], (steady, others) =>
     faultInjectors[fault.kind].inject(steady, fault, withStories(faultsOf(hand, others))),
   );
 }
 
-/** Heals a fault, also one injected by another process or before an abort; `bootDeadline` in milliseconds. */
+/** Heals a fault, even one injected by another process or before an abort. */
 export async function heal(hand: Hand, fault: Fault, bootDeadline: number): Promise<Stamp> {
   const [at = 0] = await hand.changes.undo([healing(fault, bootDeadline)], bootDeadline);
   return at;
 }
 
-/** Returns between which times a change took effect that was just made in a lab. */
+/** Awaits a change and returns the interval within which it took effect. */
 export async function spanOf(hand: Hand, change: Promise<Stamp>): Promise<Span> {
   const at = await change;
   return { at, done: Math.max(at, await hand.now()) };
 }
 
-/** Undoes any change in the lab's journal. Throws CannotObserve for a fault that this lab does not have. */
+/**
+ * Undoes a journal entry of any kind.
+ * @throws ObservationError if it names a fault that is not valid for this lab.
+ */
 export async function putBack(hand: Hand, change: Change, bootDeadline: number): Promise<Stamp> {
   if ('fault' in change) {
     const [fault] = faultsOf(hand, [change]);
@@ -38,7 +44,7 @@ export async function putBack(hand: Hand, change: Change, bootDeadline: number):
   return at;
 }
 
-/** Injects again the other active faults of a node that has restarted. Returns these faults. */
+/** Re-injects the active faults of a restarted node and returns them. */
 export async function renew(hand: Hand, node: string): Promise<readonly Fault[]> {
   const own = (await standing(hand)).filter((f) => f.node === node);
   for (const fault of own) await inject(hand, fault);
@@ -50,7 +56,7 @@ export async function standing(hand: Hand): Promise<readonly Fault[]> {
   return faultsOf(hand, await noted(hand));
 }
 
-/** Returns a fault as a change, and how to undo it beside the faults that are then active. */
+/** Wraps a fault as a change whose undo preserves the other faults active at that time. */
 function healing(fault: Fault, bootDeadline: number) {
   return {
     change: { fault: fault.text },

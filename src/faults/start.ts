@@ -6,8 +6,7 @@ import { faults } from './index.ts';
 import { heal, renew, standing } from './standing.ts';
 
 /**
- * Starts a lab, or its missing parts, as `bringUp` does. A fault that had ended a node is over once the node runs again; its
- * other active faults are injected again.
+ * Like `bringUp`, but also clears the faults that had killed a restarted node and re-injects its other active faults.
  */
 export async function startLab(engine: Engine, lab: Lab, options: UpOptions): Promise<Up> {
   const up = await bringUp(engine, lab, options);

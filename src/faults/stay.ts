@@ -4,8 +4,8 @@ import type { Hand } from '../plan/hand.ts';
 import { inject } from './standing.ts';
 
 /**
- * Injects a fault that stays after this process, and returns its time in microseconds of the engine's wall clock; undoes it
- * if the hand's signal is aborted meanwhile.
+ * Injects a fault that outlives this process, and returns the injection time in microseconds on the engine's wall
+ * clock. Undoes the fault if the executor is aborted in the meantime.
  */
 export async function injectToStay(hand: Hand, fault: Fault): Promise<number> {
   const { signal } = hand;

@@ -9,12 +9,11 @@ import { runningKernels } from '../plan/reconcile.ts';
 import { shell } from '../shell.ts';
 import type { Stamp } from './fault.ts';
 
-/** Shell: sets ports up or down. */
 const SET = 'state=$1; shift; for port; do ip link set $port $state; done';
 
 /**
- * Cuts the wires of a node on segments, or reconnects them. The fabric forwards no frame; if a guest kernel's card has
- * a plug, the plug is pulled at both ends, so that bonds and VRRP see the loss of carrier.
+ * Cuts or restores a node's links on the given segments. Where a guest kernel supports it, also changes the carrier at
+ * both ends, so that bonds and VRRP detect the change.
  */
 export async function wires(
   hand: Hand,
@@ -31,7 +30,7 @@ export async function wires(
   const own = ends.filter((e) => e.node.name === node);
   const ports = own.map((e) => e.port);
   const { at } = await hand.timedInFabric(shell(SET, state, ...ports));
-  // On a wire with two ends the other end loses its carrier too; on a segment with more, only the port goes down.
+  // On a point-to-point link the peer loses carrier too. On a shared segment, only this port goes down.
   const dark = ends.filter(
     (e) => e.node.name === node || ends.filter((o) => o.card.segment === e.card.segment).length === 2,
   );
@@ -44,12 +43,12 @@ export async function wires(
     .split('\n')
     .map((flags) => (Number(flags) & 1) === 1);
   if (up.some((u) => u !== (to === 'mended'))) throw new CannotObserve(`the wires of ${node} are not ${to}`);
-  // A wire whose plug is out is still dead when the fabric's port is up.
+  // A link is not restored until the guest has carrier, even if the fabric port is up.
   const each = own.map((e) => plugged.find((p) => p.end === e)?.at ?? at);
   return to === 'mended' ? Math.min(...each) : at;
 }
 
-/** Pulls the plug of a card or puts it in, if the node's kernel has the card and it has one; returns when. */
+/** Sets the carrier of an interface and returns the time, or undefined if the node's kernel does not control it. */
 async function plug(hand: Hand, name: string, card: Interface, state: 'up' | 'down'): Promise<Stamp | undefined> {
   const node = nodeOf(hand.lab, name);
   if (!stackOf(hand.lab, node).cards) return undefined;
@@ -84,7 +83,7 @@ export async function rules(hand: Hand, fault: Fault, lines: readonly string[]):
   return at;
 }
 
-/** Removes the rules of a fault, if the fabric has them; returns when. */
+/** Removes a fault's nftables rules, if any, and returns the time of removal. */
 export async function lift(hand: Hand, fault: Fault): Promise<Stamp> {
   return (await hand.timedInFabric(shell('nft delete table bridge $1 2>/dev/null || true', tableOf(fault)))).at;
 }

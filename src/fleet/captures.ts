@@ -5,35 +5,42 @@ import { Failure } from '../failure.ts';
 import { copyRestricted } from '../permissions.ts';
 import { type Environment, Store, storeEnvironment } from './store.ts';
 
-/** Where tasks keep whole captures: in a volume of each machine, or in a store, with the environment that leads to it. */
+/**
+ * Where tasks save full packet captures: a volume on each machine, or an object store described by environment
+ * variables.
+ */
 export interface Captures {
   readonly volume?: string | undefined;
   readonly store?: Readonly<Record<string, string>>;
 }
 
 /**
- * Returns where the tasks of a job keep whole captures, as `where` says: an address of a store, or a volume. Throws a usage
- * failure if the store cannot be used like this.
+ * Interprets `target` as an object store URL or a volume name.
+ * @throws Failure if the store is misconfigured.
  */
 export function capturesOn(where: string | undefined, job: string): Captures {
   const store = where === undefined ? undefined : storeEnvironment(where, job);
   return store ? { store } : { volume: where };
 }
 
-/** Milliseconds in which the captures of a lab are kept. */
+/** Time allowed for saving all of a lab's captures. */
 const KEEP_MS = 300_000;
 
-/** Where a task keeps whole captures. */
+/** A destination for full packet captures. */
 export interface Place {
-  /** Returns where those of a lab are, in words. */
+  /** Describes where a lab's captures are saved. */
   readonly of: (lab: string) => string;
-  /** Keeps a file of a folder there. Throws a Failure if it is refused. */
+  /**
+   * Saves one file.
+   * @throws Failure if it cannot be saved.
+   */
   readonly keep: (folder: string, name: string, lab: string, signal: AbortSignal) => Promise<void>;
 }
 
 /**
- * Returns the place that LAB_CAPTURES names, an S3-compatible store or a folder of this machine; undefined if it is not set.
- * LAB_STORE is a file that has the variables for a store, as JSON. Throws a usage failure if they name a store in a wrong way.
+ * Returns the S3-compatible store or local folder specified by LAB_CAPTURES, if set. LAB_STORE may point to a JSON file
+ * that supplies the variables instead.
+ * @throws Failure if the store is misconfigured.
  */
 export function placeIn(given: Environment, machine: string): Place | undefined {
   const file = given['LAB_STORE'];
@@ -63,15 +70,15 @@ export function placeIn(given: Environment, machine: string): Place | undefined 
   };
 }
 
-/** What became of the captures of a lab, in words. */
+/** The outcome of saving a lab's captures, with a message for the user. */
 export interface Kept {
   readonly text: string;
   readonly refused: boolean;
 }
 
 /**
- * Keeps the whole captures in a report’s folder. A place that refuses them is told, and changes no verdict. Returns undefined if
- * there are none. `within`: milliseconds.
+ * Saves the captures found in a report folder, or returns undefined if there are none. A failure is reported but does
+ * not affect the verdict.
  */
 export async function keepCaptures(
   folder: string,

@@ -9,8 +9,8 @@ import type { INode } from 'kubernetes-models/v1';
 import { Failure } from '../failure.ts';
 
 /**
- * Runs the proxy until this process is gone, however it ends: then `cat` has no input any more. Ctrl-C in a terminal does not reach
- * the proxy, because the job is still to be cancelled through it.
+ * Runs the proxy until this process exits for any reason, which closes the input of `cat`. The proxy is detached so
+ * that it survives Ctrl-C and can still be used to cancel the job.
  */
 const PROXY = `exec 3<&0
 kubectl proxy --unix-socket="$1" &
@@ -18,12 +18,11 @@ proxy=$!
 (cat <&3; kill $proxy) > /dev/null 2>&1 &
 wait $proxy`;
 
-/** Milliseconds in which the cluster answers. */
 const WITHIN_MS = 60_000;
 
-/** The refusal of a request, in the cluster's words. */
+/** A failed API request, with the cluster's error message. */
 export class Refused extends Error {
-  /** The HTTP status; 0 if no answer came. */
+  /** The HTTP status, or 0 if there was no response. */
   readonly status: number;
 
   constructor(status: number, said: string) {
@@ -32,17 +31,17 @@ export class Refused extends Error {
   }
 }
 
-/** Returns the Failure that stands for a refusal, which a command ends with; any other error as it is. */
+/** Converts an API error to a user-facing Failure. Other errors are returned unchanged. */
 export function asFailure(error: unknown): unknown {
   if (!(error instanceof Refused)) return error;
   const { status, message: said } = error;
-  // What the proxy answers when the cluster does not is 502.
+  // The proxy returns 502 when the cluster does not respond.
   return status === 0 || status >= 500 ? new Failure('no-cluster', { said }) : new Failure('cluster-forbids', { said });
 }
 
 /**
- * The Kubernetes cluster that the user's `kubectl` speaks to, and the namespace of its context. One `kubectl proxy` stands between:
- * so keys, plugins for logins and proxies are those that the user has.
+ * A client for the cluster and namespace of the current `kubectl` context. Requests go through `kubectl proxy`, so the
+ * user's credentials, auth plugins and proxy settings apply.
  */
 export class Cluster {
   readonly #folder = mkdtempSync(join(tmpdir(), 'lvslab-kubectl-'));
@@ -57,7 +56,10 @@ export class Cluster {
     this.#proxy = spawn('sh', ['-c', PROXY, 'sh', this.#socket], { stdio: 'pipe', detached: true });
   }
 
-  /** Connects. Throws a Failure if there is no `kubectl`, or if no cluster answers it. */
+  /**
+   * Connects to the cluster.
+   * @throws Failure if `kubectl` is missing or the cluster does not respond.
+   */
   static async open(): Promise<Cluster> {
     const view = ['config', 'view', '--minify', '--output', 'jsonpath={..namespace}'];
     const { error, stdout } = spawnSync('kubectl', view, { encoding: 'utf8' });
@@ -73,19 +75,21 @@ export class Cluster {
     }
   }
 
-  /** Returns objects of a kind in the namespace, by a label; `kind` such as `pods`. */
+  /** Lists the objects in the namespace that match a label selector. */
   async list<T>(kind: Kind, label: string): Promise<readonly T[]> {
     const query = `?labelSelector=${encodeURIComponent(label)}`;
     return (await this.#ask<{ readonly items: readonly T[] }>('GET', `${this.#path(kind)}${query}`)).items;
   }
 
-  /** Returns the names of the machines with these labels that take any pod; undefined if the user may not see them. */
+  /**
+   * Returns the names of the schedulable nodes with these labels. Undefined if the user is not allowed to list nodes.
+   */
   async machines(labels: Readonly<Record<string, string>> = {}): Promise<readonly string[] | undefined> {
     const selector = Object.entries(labels).map((pair) => pair.join('='));
     const path = `/api/v1/nodes?labelSelector=${encodeURIComponent(selector.join(','))}`;
     try {
       const { items } = await this.#ask<{ readonly items: readonly Required<INode>[] }>('GET', path);
-      // Machines of the control plane are ready, and have a taint that keeps pods away.
+      // Control plane nodes are Ready but tainted.
       const takesPods = ({ spec: { unschedulable, taints = [] }, status }: Required<INode>) =>
         !unschedulable &&
         taints.every((t) => t.effect === 'PreferNoSchedule') &&
@@ -97,13 +101,13 @@ export class Cluster {
     }
   }
 
-  /** Makes an object, and returns its ID; only tries whether the cluster would, with `try`. */
+  /** Creates an object and returns its UID. */
   async create(kind: Kind, object: object, options: { readonly try?: boolean } = {}): Promise<string> {
     const path = `${this.#path(kind)}${options.try ? '?dryRun=All' : ''}`;
     return (await this.#ask<{ readonly metadata: { readonly uid: string } }>('POST', path, object)).metadata.uid;
   }
 
-  /** Removes an object, and the pods that it made; none is no mistake. */
+  /** Deletes an object and its pods. A missing object is not an error. */
   async remove(kind: Kind, name: string): Promise<void> {
     const how = { ...{ apiVersion: 'v1', kind: 'DeleteOptions' }, propagationPolicy: 'Background' };
     await this.#ask('DELETE', `${this.#path(kind)}/${name}`, how).catch((error: unknown) => {
@@ -111,7 +115,7 @@ export class Cluster {
     });
   }
 
-  /** Reads what a container of a pod prints, from its first line to its last. */
+  /** Streams a container's log from the beginning until it ends. */
   async follow(pod: string, container: string, onLine: (line: string) => void, signal: AbortSignal): Promise<void> {
     const path = `${this.#path('pods')}/${pod}/log?follow=true&container=${container}`;
     const answer = await this.#send('GET', path, undefined, signal);
@@ -124,7 +128,6 @@ export class Cluster {
     this.#remove();
   }
 
-  /** Waits until the proxy listens. */
   async #listens(): Promise<void> {
     const { stdout, stderr } = this.#proxy;
     if (!stdout || !stderr) throw new Error('kubectl has no output');
@@ -142,7 +145,10 @@ export class Cluster {
     return `${KINDS[kind]}/namespaces/${this.#namespace}/${kind}`;
   }
 
-  /** Sends a request and reads its answer. Throws a Refused, also if no answer comes. */
+  /**
+   * Sends a request and parses the response.
+   * @throws KubernetesApiError on any failure, including a timeout.
+   */
   async #ask<T>(method: string, path: string, body?: object): Promise<T> {
     try {
       return JSON.parse(await text(await this.#send(method, path, body, AbortSignal.timeout(WITHIN_MS)))) as T;
@@ -151,7 +157,10 @@ export class Cluster {
     }
   }
 
-  /** Sends a request; throws what the cluster says if it refuses it. */
+  /**
+   * Sends a request.
+   * @throws KubernetesApiError if the response has an error status.
+   */
   async #send(method: string, path: string, body: object | undefined, signal: AbortSignal): Promise<IncomingMessage> {
     const content = body === undefined ? '' : JSON.stringify(body);
     const headers = { 'content-type': 'application/json', 'content-length': Buffer.byteLength(content) };
@@ -166,12 +175,12 @@ export class Cluster {
   }
 }
 
-/** The kinds of objects that jobs are made of, and where the API has them. */
+/** The API base path of each resource kind that jobs use. */
 const KINDS = { jobs: '/apis/batch/v1', pods: '/api/v1', secrets: '/api/v1' } as const;
 
 type Kind = keyof typeof KINDS;
 
-/** Returns the message of a refusal, which is a Status object or plain text. */
+/** Extracts the message from an error body, which is a Status object or plain text. */
 function messageIn(said: string): string {
   try {
     return (JSON.parse(said) as { readonly message?: string }).message ?? said;

@@ -7,7 +7,7 @@ import type { Report } from '../report/report-types.ts';
 import { visibleJson } from '../visible.ts';
 import { type From, type Heard, LineReader, type Message, unpackFile } from './lines.ts';
 
-/** A try of a task, as far as it is known. */
+/** Everything received so far from one attempt at a task. */
 interface Try {
   readonly from: From;
   machine: string;
@@ -15,21 +15,21 @@ interface Try {
   readonly files: Map<string, string>;
 }
 
-/** A task that has its verdict. */
+/** A task that has produced a verdict. */
 export interface Settled extends Kept {
   readonly task: number;
   readonly machine: string;
   readonly events: readonly Event[];
 }
 
-/** A file in a report's folder: no path, and nothing hidden. */
+/** Rejects paths and hidden files. */
 const FILE = /^[A-Za-z0-9_][A-Za-z0-9._-]{0,120}$/;
-/** The name of a lab, which is that of its folder. */
+/** Lab names are validated because they become folder names. */
 const LAB = /^[a-z][a-z0-9-]{0,60}$/;
 
 /**
- * Collects what the tasks of a job say, from their output in any order. A task that is started twice counts once: its first
- * verdict. Writes the report of each into a folder of its own, below `folder`.
+ * Collects the output of a job's tasks, in any order, and writes each report to a subfolder of `folder`. If a task runs
+ * twice, its first verdict is used.
  */
 export class Collector {
   readonly #reader = new LineReader();
@@ -43,14 +43,14 @@ export class Collector {
   #job: string | undefined;
   #names: readonly string[] = [];
 
-  /** `onSettled`: receives each task when it has its verdict. */
+  /** `onCompleted` is called as each task produces its verdict. */
   constructor(folder: string, job?: string, onSettled: (settled: Settled) => void = () => undefined) {
     this.#folder = folder;
     this.#job = job;
     this.#onSettled = onSettled;
   }
 
-  /** Takes a line; returns the task that it settles, if it settles one. Lines of other jobs are left out. */
+  /** Processes an output line and returns the task it completes, if any. Lines from other jobs are ignored. */
   line(text: string): Settled | undefined {
     const heard = this.#reader.read(text);
     if (!heard) return undefined;
@@ -58,17 +58,17 @@ export class Collector {
     return heard.from.job === this.#job ? this.#hear(heard) : undefined;
   }
 
-  /** The job whose tasks were heard. */
+  /** The ID of the job being collected. */
   get job(): string | undefined {
     return this.#job;
   }
 
-  /** The names of all tasks of the job, as the tasks themselves say. */
+  /** The names of all tasks in the job, as reported by the tasks. */
   get names(): readonly string[] {
     return this.#names;
   }
 
-  /** The numbers of all tasks of the job: those that are named, and those that were heard. */
+  /** The indexes of all tasks that were listed or have produced output. */
   get tasks(): readonly number[] {
     const heard = [...this.#tries.values()].map(({ from }) => from.task);
     return [...new Set([...this.#names.keys(), ...heard])].sort((a, b) => a - b);
@@ -79,18 +79,18 @@ export class Collector {
     return this.#settled;
   }
 
-  /** Why tasks could not be done, as the last try of each says. */
+  /** The latest error from each task that could not run. */
   get unable(): ReadonlyMap<number, string> {
     return this.#unable;
   }
 
-  /** Returns the machines that cannot run the lab of a task, each with the reason; none if it has a verdict. */
+  /** Maps each machine that cannot run a task to the reason. Empty once the task has a verdict. */
   refusals(task: number): ReadonlyMap<string, string> {
     const refusals = this.#settled.has(task) ? [] : (this.#refusals.get(task) ?? []);
     return new Map(refusals.map(({ one, report }) => [one.machine, report.error ?? 'it cannot run there']));
   }
 
-  /** Settles a task that no machine can run: its lab is skipped, with the reason of each. */
+  /** Marks a task that no machine can run as skipped, with each machine's reason. */
   skip(task: number): Settled | undefined {
     const last = this.#refusals.get(task)?.at(-1);
     if (!last || this.#settled.has(task)) return undefined;
@@ -98,7 +98,7 @@ export class Collector {
     return this.#settle(last.one, { ...last.report, error });
   }
 
-  /** What was tested more than once, and whose captures were not kept, in words. */
+  /** Messages about duplicate runs and captures that could not be saved. */
   get notes(): readonly string[] {
     return this.#notes;
   }

@@ -3,18 +3,18 @@ import { join } from 'node:path';
 import { PcapReader, pcapOf } from '../net/pcap.ts';
 import type { Report } from '../report/report-types.ts';
 
-/** Maximum size of a file that a task sends, in bytes: a capture is reduced before. */
+/** Size limit for each file that a task sends. Captures are filtered before it applies. */
 const MOST_BYTES = 4 * 1024 * 1024;
 
-/** A file of a report's folder, as it is sent. */
+/** A report file that a task sends to the collector. */
 export interface SentFile {
   readonly name: string;
   readonly bytes: Buffer;
 }
 
 /**
- * Returns the files of a report's folder as a task sends them: of captures only the frames that checks name, so that the
- * report's page shows them; of others what is not too large. Results and events are told by themselves.
+ * Collects the report files to send, skipping any that are too large. Captures are reduced to the frames that checks
+ * refer to, which the HTML report displays. Results and events are sent separately.
  */
 export function filesToSend(folder: string, report: Report): readonly SentFile[] {
   const sentAlone = ['results.json', 'junit.xml', 'events.ndjson'];
@@ -27,13 +27,13 @@ export function filesToSend(folder: string, report: Report): readonly SentFile[]
     });
 }
 
-/** Returns the times of the frames of a segment that checks name, in microseconds. */
+/** Returns the timestamps of the frames on a segment that checks refer to. */
 function timesIn(report: Report, segment: string): ReadonlySet<number> {
   const refs = report.results.flatMap((r) => r.frames ?? []);
   return new Set(refs.filter((ref) => ref.segment === segment).map((ref) => ref.timeUs));
 }
 
-/** Returns a capture with those of its frames that were captured at these times, in microseconds. */
+/** Returns a pcap containing only the frames with these timestamps. */
 export function namedFrames(capture: Buffer, times: ReadonlySet<number>): Buffer {
   if (capture.length === 0) return capture;
   return pcapOf(new PcapReader().push(capture).filter(({ at }) => times.has(at)));

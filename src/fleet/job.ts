@@ -8,53 +8,53 @@ import { DRIVERS, KERNEL_CHOICES, PROGRAM_VERSION } from '../model/words.ts';
 const carried = z.union([z.literal(''), z.string().regex(PROGRAM_VERSION)]);
 
 const task = z.object({
-  /** What names the lab: a folder of labs/. */
+  /** The lab to test: a folder in labs/. */
   argument: z.string(),
   /** Its name in reports. */
   name: z.string().regex(/^[a-z][a-z0-9-]{0,60}$/),
-  /** The combination of a matrix, in words. */
+  /** A description of the matrix combination. */
   cell: z.string().exactOptional(),
   kernel: z.enum(KERNEL_CHOICES).exactOptional(),
   driver: z.enum(DRIVERS).exactOptional(),
   qemu: z.string().exactOptional(),
-  /** Versions that Debian carries; empty for the image's own program. */
+  /** Debian package versions. An empty string selects the version in the image. */
   keepalived: carried.exactOptional(),
   frr: carried.exactOptional(),
 });
 
 const job = z.object({
   version: z.literal(1),
-  /** Five letters and digits that no other job of the same machines has. */
+  /** Five letters and digits, unique within the cluster. */
   id: z.string().regex(/^[a-z0-9]{5}$/),
   tasks: z.array(task).min(1).readonly(),
-  /** How each lab is tested, as the flags of `lab test` say. */
+  /** The `lab test` options applied to every lab. */
   how: z.object({
     timeout: z.number(),
     retries: z.number().exactOptional(),
     bail: z.boolean().exactOptional(),
     grep: z.string().exactOptional(),
   }),
-  /** The registry from which a machine takes images that it lacks. */
+  /** The registry from which machines pull missing images. */
   registry: z.string().exactOptional(),
-  /** The digests that images have there: what `lab images push` recorded. */
+  /** The image digests recorded by `lab images push`. */
   pushed: z.record(z.string(), z.string()).exactOptional(),
 });
 
-/** One lab, or a lab with one combination of a matrix: what one task of a scheduler tests. */
+/** The unit of scheduling: one lab, or one matrix combination of a lab. */
 export type Task = z.infer<typeof task>;
 
-/** Labs that several machines test, a task for each, in the order in which they start. */
+/** A test run distributed over several machines. Tasks are listed in start order. */
 export type Job = z.infer<typeof job>;
 
-/** Returns a name for a new job. */
+/** Generates a random job ID. */
 export function newId(): string {
   const letters = 'abcdefghijkmnpqrstuvwxyz23456789';
   return Array.from(crypto.getRandomValues(new Uint8Array(5)), (n) => letters[n % letters.length]).join('');
 }
 
 /**
- * Returns tasks in the order in which they start: the longest first, by recorded durations (milliseconds by the name of the
- * lab). One without a duration counts as the longest: it must not be the one that everything waits for in the end.
+ * Sorts tasks by recorded duration, longest first. Tasks with no recorded duration go first, so that they cannot hold
+ * up the end of the job.
  */
 export function longestFirst(tasks: readonly Task[], durations: ReadonlyMap<string, number>): readonly Task[] {
   const of = ({ name, argument }: Task) => durations.get(name) ?? durations.get(argument) ?? Number.POSITIVE_INFINITY;
@@ -63,8 +63,8 @@ export function longestFirst(tasks: readonly Task[], durations: ReadonlyMap<stri
 }
 
 /**
- * Returns the image of the command in a job's registry; that for the caller's own processor if it was pushed for several.
- * Undefined if the job has no registry, or if the image was not pushed.
+ * Finds the CLI image in the job's registry, preferring the local architecture. Undefined if there is no registry or
+ * the image was not pushed.
  */
 export function taskImage({ registry, pushed = {} }: Job): Pushed | undefined {
   const all = registry === undefined ? [] : pushedFor(imageTag(LAB), registry, pushed);
@@ -74,7 +74,7 @@ export function taskImage({ registry, pushed = {} }: Job): Pushed | undefined {
 
 const PACKED = 'gz:';
 
-/** Packs a job into text for an environment variable: one may hold 128 kB. */
+/** Compresses a job to fit in an environment variable, which is limited to 128 kB. */
 export function packJob(value: Job): string {
   return PACKED + gzipSync(JSON.stringify(value)).toString('base64');
 }
@@ -82,7 +82,10 @@ export function packJob(value: Job): string {
 /** Maximum size of a job after unpacking, in bytes. */
 const MOST_BYTES = 8 * 1024 * 1024;
 
-/** Reads a job: packed, or JSON. Throws a usage failure if it is something else. */
+/**
+ * Parses a job from JSON or from the output of `packJob`.
+ * @throws Failure if the job is invalid.
+ */
 export function parseJob(text: string): Job {
   let value: unknown;
   try {
@@ -99,14 +102,13 @@ export function parseJob(text: string): Job {
   throw new Failure('no-job', { why: `${issue?.path.join('.') || 'its content'}: ${issue?.message ?? 'unknown'}` });
 }
 
-/** Variables by which schedulers number the tasks of an array from 0, in the order in which they are asked. */
+/** Variables in which schedulers pass a zero-based task index, in order of precedence. */
 const FROM_ZERO = ['LAB_TASK', 'JOB_COMPLETION_INDEX', 'SLURM_ARRAY_TASK_ID', 'NOMAD_ALLOC_INDEX'] as const;
 
 /**
- * Returns which tasks of a job a process tests, by what its scheduler says in the environment: one task, of those that
- * LAB_TASKS lists if it is set; or with GitLab's `parallel`, every n-th. Throws a usage failure if there is no such task.
- *
- * Swarm fills LAB_SLOT in, with a node's name in place of 0.
+ * Returns the tasks assigned to this process by the scheduler's environment variables: a single task, or every nth task
+ * with GitLab's `parallel`. LAB_TASKS, if set, lists the candidates. For slot 0, Swarm sets LAB_SLOT to a node name.
+ * @throws Failure if the index is missing or out of range.
  */
 export function tasksOf(env: Readonly<Record<string, string | undefined>>, count: number): readonly number[] {
   const listed = env['LAB_TASKS'] ? env['LAB_TASKS'].split(',').map(Number) : [...Array(count).keys()];
@@ -124,27 +126,26 @@ function inRange(name: string, index: number | undefined, given: string, count: 
   throw new Failure('no-such-task', { name, given, count });
 }
 
-/** Longest name of a running lab. */
 const LONGEST_NAME = 41;
 
-/** Returns the name under which a task's lab runs on its engine: no other try has it, no other job, and no user. */
+/** Builds a lab name that cannot collide with other attempts, other jobs or a user's labs. */
 export function copyName(id: string, task: Task, tried: string): string {
   const mark = `-job-${id}${tried.slice(0, 2)}`;
   return `${task.name.slice(0, LONGEST_NAME - mark.length)}${mark}`;
 }
 
-/** Returns the job to which a running lab belongs, by its name; undefined if to none. */
+/** Extracts the job ID from a running lab's name, if it belongs to a job. */
 export function jobOf(lab: string): string | undefined {
   return /-job-([a-z0-9]{5})[a-z0-9]{2}$/.exec(lab)?.[1];
 }
 
-/** Milliseconds in which a machine has looked at itself, with a pull of all images. */
+/** Time allowed for a machine's preflight check, including pulling all images. */
 export const LOOK_MS = 600_000;
 
 /**
- * Returns whether a running lab was left by a job that is over. `age`: that of its newest container, in milliseconds; `alive`:
- * the jobs that were there when somebody began to look. A job that another user starts meanwhile is not among them, so only
- * what is older than any look counts.
+ * Returns whether a running lab was left behind by a finished job. `ageMs` is the age of its newest container.
+ * `activeJobs` misses any job started since the preflight began, so labs younger than the preflight timeout are never
+ * orphans.
  */
 export function isOrphan(lab: string, age: number, alive: readonly string[]): boolean {
   const of = jobOf(lab);

@@ -6,19 +6,19 @@ import type { Captures } from './captures.ts';
 import { type Job, packJob } from './job.ts';
 import type { Moved, Room } from './run.ts';
 
-/** Whose engine a task on Kubernetes uses: one of its own pod, which must be privileged, or the node's. */
+/** Whether a task uses a privileged Docker sidecar or the node's Docker socket. */
 export type EngineOf = 'sidecar' | 'socket';
 
 /** How a job runs on Kubernetes. */
 export interface OnKubernetes {
-  /** The image of the command. */
+  /** The CLI image. */
   readonly image: Pushed;
   readonly engine: EngineOf;
-  /** What the scheduler keeps free for each task. */
+  /** Resources reserved for each task. */
   readonly room: Room;
-  /** How many tasks run at once, at most. */
+  /** Maximum number of concurrent tasks. */
   readonly atOnce: number;
-  /** Where whole captures are kept: `volume` is a claim of the namespace, and what `store` has is in a Secret (storeOf). */
+  /** Where full captures are saved. `volume` names a PersistentVolumeClaim, and `store` is passed in a Secret. */
   readonly captures?: Captures;
 }
 
@@ -45,30 +45,32 @@ export interface IndexedJob extends IJob {
 export const JOB_LABEL = 'lvslab/job';
 /** The container of a pod that tests the lab. */
 export const TASK = 'task';
-/** The engine beside a task. */
+/** The Docker sidecar image. */
 const ENGINE_IMAGE = 'docker:28-dind';
-/** How often an index is tried again. */
+/** Retries per index. */
 const RETRIES = 2;
-/** Seconds in which a task that is told to end takes its lab down. */
+/** Time for a terminating task to tear down its lab. */
 const GRACE = 90;
-/** Seconds after which the cluster removes a job that has ended. */
+/** How long the cluster keeps a finished job. */
 const KEPT = 86_400;
-/** Seconds after which the tasks of a machine that does not answer are given to others. */
+/** How long a node may be unreachable before its tasks are rescheduled. */
 const SILENT = 30;
 
-/** The variables with a job, and with the numbers of those of its tasks that an Indexed Job has. */
+/** Environment variables for the packed job and for the subset of tasks that an Indexed Job runs. */
 export const JOB = 'LAB_JOB';
 const TASKS = 'LAB_TASKS';
 
 /**
- * Returns the Indexed Job of a job, for Kubernetes 1.29 or newer. An index that fails is tried again; what tasks print are
- * their results.
+ * Builds the Indexed Job for a job (Kubernetes 1.29 or newer). Failed indexes are retried, and tasks report results on
+ * stdout.
  */
 export function indexedJob(job: Job, how: OnKubernetes): IndexedJob {
   return jobOf(`lvslab-${job.id}`, job.id, { count: job.tasks.length, atOnce: how.atOnce }, podSpec(job, how));
 }
 
-/** Returns the Indexed Job of tasks that machines have refused; `first`: that of all tasks, `number`: how many there are. */
+/**
+ * Builds a follow-up Indexed Job that avoids the machines which rejected its tasks. `sequence` makes the name unique.
+ */
 export function movedJob(first: IndexedJob, { tasks, without }: Moved, number: number): IndexedJob {
   const { spec } = first.spec.template;
   const id = first.metadata.labels[JOB_LABEL] ?? '';
@@ -86,12 +88,12 @@ export function movedJob(first: IndexedJob, { tasks, without }: Moved, number: n
   );
 }
 
-/** Returns the name of the Secret with what leads to the store of a job's captures. */
+/** Returns the name of the Secret that holds a job's object store settings. */
 export function storeOf(job: string): string {
   return `lvslab-${job}`;
 }
 
-/** Returns that Secret. It goes with the Indexed Job, which has this `uid`. */
+/** Builds the object store Secret. It is owned by the Indexed Job with this `uid` and deleted with it. */
 export function storeSecret({ metadata }: IndexedJob, uid: string, store: Readonly<Record<string, string>>): ISecret {
   const { name, labels } = metadata;
   const ownerReferences = [{ ...{ apiVersion: 'batch/v1', kind: 'Job' }, name, uid }];
@@ -102,25 +104,25 @@ export function storeSecret({ metadata }: IndexedJob, uid: string, store: Readon
   };
 }
 
-/** Returns the tasks of an Indexed Job by their index; `count`: how many the whole job has. */
+/** Maps an Indexed Job's indexes to task numbers. `count` is the total number of tasks. */
 export function tasksIn({ spec }: IndexedJob, count: number): readonly number[] {
   const listed = spec.template.spec.containers[0].env.find(({ name }) => name === TASKS)?.value;
   return listed === undefined ? [...Array(count).keys()] : listed.split(',').map(Number);
 }
 
-/** Returns whether the labs of an Indexed Job run in the engines of the machines, where they stay if a task is killed. */
+/** Returns whether labs run in the host's engine, where they outlive a killed task. */
 export function usesMachines({ spec }: IndexedJob): boolean {
   return spec.template.spec.initContainers === undefined;
 }
 
-/** Returns a pod that removes from a machine what killed tasks of a job left there. */
+/** Builds a pod that cleans up after a job's killed tasks on one machine. */
 export function sweepPod({ metadata, spec }: IndexedJob, machine: string, number: number): IndexedPod {
   const { spec: pod } = spec.template;
   const [task] = pod.containers;
   return {
     ...{ apiVersion: 'v1', kind: 'Pod' },
     metadata: { name: `${metadata.name}-sweep-${number}`, labels: metadata.labels },
-    // The Secret of the job's captures is gone with the job, and without it the pod would never begin.
+    // The Secret was deleted with the job, and a pod that refers to it would never start.
     spec: {
       ...pod,
       nodeName: machine,
@@ -129,7 +131,7 @@ export function sweepPod({ metadata, spec }: IndexedJob, machine: string, number
   };
 }
 
-/** Returns a pod as an Indexed Job makes them. */
+/** Builds a standalone pod from an Indexed Job's template. */
 export function firstPod({ metadata, spec }: IndexedJob): IndexedPod {
   return { ...{ apiVersion: 'v1', kind: 'Pod' }, metadata, spec: spec.template.spec };
 }
@@ -167,7 +169,8 @@ function withEnv(spec: PodSpec, name: string, value: string): PodSpec {
 
 function podSpec(job: Job, { image: { image, arch }, engine, room, captures = {} }: OnKubernetes): PodSpec {
   const requests = { cpu: `${Math.round(room.cpus * 1000)}m`, memory: `${room.memoryMb}Mi` };
-  // The labs run in the engine: of its own pod, or of the machine, where the task stands for them.
+  // Resources are requested for the sidecar, which runs the lab. With the host engine, the task requests them on the
+  // lab's behalf.
   const sidecar = engine === 'sidecar';
   const { volume, store } = captures;
   const task = {
@@ -193,7 +196,7 @@ function podSpec(job: Job, { image: { image, arch }, engine, room, captures = {}
   const own: IContainer = {
     name: 'engine',
     image: ENGINE_IMAGE,
-    // An init container that stays: the pod ends with its task.
+    // A native sidecar, so the pod finishes when the task does.
     restartPolicy: 'Always',
     args: ['dockerd', '--host=unix:///engine/docker.sock'],
     securityContext: { privileged: true },

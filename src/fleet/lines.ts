@@ -6,24 +6,24 @@ import { REPORT } from '../report/read.ts';
 import type { Report } from '../report/report-types.ts';
 import { visibleJson } from '../visible.ts';
 
-/** What a task says on its standard output, for the process that collects the output of all tasks. */
+/** A message that a task writes to stdout for the collector. */
 export type Message =
-  /** The task begins; `names`: the names of all tasks of the job, from 0. */
+  /** The task has started. `names` lists all tasks in the job by index. */
   | { readonly type: 'begin'; readonly machine: string; readonly names: readonly string[] }
   | { readonly type: 'event'; readonly at: string; readonly event: Event }
-  /** A file of the report's folder, packed. */
+  /** A compressed report file. */
   | { readonly type: 'file'; readonly name: string; readonly gz: string }
   /**
-   * The task's verdict; nothing follows. `cannot`: this machine cannot run the lab, and another one may; `unkept`: why whole
-   * captures are not where they were to be kept.
+   * The final message, with the verdict. `cannot` means that this machine cannot run the lab but another might.
+   * `unkept` explains why full captures were not saved.
    */
   | { readonly type: 'end'; readonly report: Report; readonly cannot?: true; readonly unkept?: string }
-  /** The task could not be done, and why; nothing follows. */
+  /** The final message of a task that could not run. */
   | { readonly type: 'unable'; readonly why: string }
-  /** What a machine has, before anything starts. */
+  /** The result of a machine's preflight check. */
   | { readonly type: 'machine'; readonly machine: string; readonly version: string; readonly lacks: readonly string[] };
 
-/** What a message has at least; the rest is as its writer left it. */
+/** Validates the required fields. Other fields are passed through unchecked. */
 const shape = z.discriminatedUnion('type', [
   z.object({ type: z.literal('begin'), machine: z.string(), names: z.array(z.string()) }),
   z.object({ type: z.literal('event'), at: z.string(), event: z.object({ type: z.string() }) }),
@@ -33,11 +33,11 @@ const shape = z.discriminatedUnion('type', [
   z.object({ type: z.literal('machine'), machine: z.string(), version: z.string(), lacks: z.array(z.string()) }),
 ]);
 
-/** Whose message it is: the task of a job, and which of its tries. */
+/** Identifies the sender of a message. */
 export interface From {
   readonly job: string;
   readonly task: number;
-  /** Tells apart the processes that try the same task. */
+  /** Distinguishes attempts at the same task. */
   readonly try: string;
 }
 
@@ -46,7 +46,7 @@ export interface Heard {
   readonly message: Message;
 }
 
-/** A line on the wire: a message, or a part of one. Loggers cut lines of more than 16 kB. */
+/** One output line, carrying a message or a chunk of one. Log drivers split lines longer than 16 kB. */
 interface Line extends From {
   readonly lvslab: 1;
   readonly seq: number;
@@ -55,10 +55,10 @@ interface Line extends From {
   readonly text: string;
 }
 
-/** Characters of a message in one line: with what JSON adds they stay below 16 kB. */
+/** Characters per chunk, chosen to stay below 16 kB after JSON escaping. */
 const PART = 5000;
 
-/** Returns what writes messages of a task as lines. */
+/** Returns a function that writes each message as one or more lines. */
 export function lineWriter(from: From, write: (line: string) => void): (message: Message) => void {
   let seq = 0;
   return (message) => {
@@ -73,12 +73,12 @@ export function lineWriter(from: From, write: (line: string) => void): (message:
   };
 }
 
-/** Parts of one message, and pieces that one may have at most. */
+/** Maximum number of chunks per message. */
 const MOST_PARTS = 20_000;
 
 /**
- * Reads lines of any number of tasks, in any order, and as often as they come: each message is given once. Lines of
- * something else are left out.
+ * Reassembles messages from the output of any number of tasks. Lines may be reordered or repeated, and each message is
+ * delivered once. Unrelated lines are ignored.
  */
 export class LineReader {
   readonly #open = new Map<string, { readonly parts: string[]; left: number }>();
@@ -107,7 +107,7 @@ export class LineReader {
   }
 }
 
-/** Returns the job to which a line belongs; undefined for a line of something else. */
+/** Returns the job ID of a protocol line, or undefined for any other line. */
 export function jobIn(text: string): string | undefined {
   return parse(text)?.job;
 }

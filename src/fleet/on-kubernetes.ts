@@ -20,34 +20,32 @@ import {
 import { endingOf, hasStarted, indexesIn, isOver, isStranded, machineOf, type Pod, waitsFor } from './pods.ts';
 import { elsewhere, movedText, type Run, SILENT_MS, stillWithout } from './run.ts';
 
-/** How patiently a job is followed, in milliseconds. */
+/** Intervals and timeouts for following a job. */
 export interface Patience {
-  /** Between two looks. */
   readonly poll: number;
-  /** Between the end of a pod and its last line, and until what a pod waits for is worth a word. */
+  /** How long to wait for a finished pod's last output, and before reporting that a pod is blocked. */
   readonly settle: number;
-  /** For which a pod may wait for a part, such as its image. */
+  /** How long a pod may wait for a dependency, such as its image. */
   readonly part: number;
 }
 
 const PATIENCE: Patience = { poll: 1000, settle: 5000, part: 120_000 };
-/** Milliseconds in which cancelled tasks have taken their labs down. */
+/** Time allowed for cancelled tasks to tear down their labs. */
 const CANCEL_MS = 120_000;
 
-/** Where the cluster says to which index of which Job a pod belongs. */
+/** Prefix of the labels that give a pod's Job and index. */
 const BATCH = 'batch.kubernetes.io';
 const NO_VERDICT = 'its task ended without a verdict';
 
-/** An Indexed Job, with what has come of its indexes. */
 interface Found extends IndexedJob {
   readonly status?: { readonly failedIndexes?: string };
 }
 
-/** What is known of the job while it is followed. */
+/** State shared while following a job. */
 interface Following {
   readonly collector: Collector;
   readonly signal: AbortSignal;
-  /** Why tasks have no verdict and get none. */
+  /** Tasks that will never have a verdict, with the reason. */
   readonly given: Map<number, string>;
 }
 
@@ -59,15 +57,15 @@ export class KubernetesRun implements Run {
   readonly #label: string;
   readonly #patience: Patience;
   readonly #first: IndexedJob;
-  /** The pods whose output is read, or was. */
+  /** Active and finished log readers, by pod name. */
   readonly #reading = new Map<string, Promise<void>>();
-  /** When a pod was first seen to be over, or to wait for something. */
+  /** When each pod was first observed as finished or blocked. */
   readonly #since = new Map<string, number>();
   /** Pods that will have no verdict. */
   readonly #over = new Set<string>();
-  /** Why the newest try of a task has no verdict, while the cluster may try it again. */
+  /** Why a task's latest attempt failed, while the cluster may still retry it. */
   readonly #retried = new Map<number, string>();
-  /** Tasks that a machine has refused, and that no other one has got yet. */
+  /** Tasks that a machine rejected and that have not been reassigned yet. */
   readonly #refused = new Set<number>();
   readonly #said = new Set<string>();
   /** Whether a task ended without a verdict, and may have left its lab. */
@@ -83,12 +81,12 @@ export class KubernetesRun implements Run {
   }
 
   /**
-   * Applies the job. `store`: what leads to the store of its captures. Throws a Failure if the cluster refuses it, or its pods:
-   * then nothing is left of it.
+   * Submits the job. `store` holds the object store settings for captures.
+   * @throws Failure if the cluster rejects the job or its pods. Nothing is left behind.
    */
   async start(store?: Readonly<Record<string, string>>): Promise<void> {
     try {
-      // Of a job whose pods it refuses the cluster says nothing but an event.
+      // Dry-run a pod first, because the cluster reports a Job's rejected pods only as events.
       await this.#cluster.create('pods', firstPod(this.#first), { try: true }).catch((error: unknown) => {
         if (!(error instanceof Refused && /cannot create resource "pods"/.test(error.message))) throw error;
       });
@@ -100,7 +98,7 @@ export class KubernetesRun implements Run {
     }
   }
 
-  /** Makes the Secret for which the pods wait. */
+  /** Creates the Secret that the pods need in order to start. */
   async #keepStore(uid: string, store: Readonly<Record<string, string>>): Promise<void> {
     try {
       await this.#cluster.create('secrets', storeSecret(this.#first, uid, store));
@@ -110,7 +108,7 @@ export class KubernetesRun implements Run {
     }
   }
 
-  /** Takes up a job that another call has applied; undefined if the cluster has none of that name. */
+  /** Attaches to a previously submitted job. Returns undefined if it does not exist. */
   static async attach(
     cluster: Cluster,
     id: string,
@@ -153,7 +151,7 @@ export class KubernetesRun implements Run {
     return collector.settled.has(task) || given.has(task);
   }
 
-  /** Returns the tasks of an Indexed Job by their index, without those that have moved to a later one. */
+  /** Maps an Indexed Job's indexes to tasks, with undefined for tasks reassigned to a later Job. */
   #tasksOf(job: IndexedJob, jobs: readonly IndexedJob[]): readonly (number | undefined)[] {
     const all = (one: IndexedJob) => tasksIn(one, this.#job.tasks.length);
     const numberOf = ({ metadata: { name } }: IndexedJob) =>
@@ -162,7 +160,7 @@ export class KubernetesRun implements Run {
     return all(job).map((task) => (moved.has(task) ? undefined : task));
   }
 
-  /** Looks at the job once: reads what new pods print, and does what is to be done for tasks without a verdict. */
+  /** Polls once, starting log readers for new pods and handling tasks that ended without a verdict. */
   async #look(on: Following): Promise<void> {
     const jobs = await this.#cluster.list<Found>('jobs', this.#label);
     if (jobs.length === 0) throw new Failure('job-gone', { job: this.#job.id });
@@ -184,7 +182,7 @@ export class KubernetesRun implements Run {
     if (this.#refused.size > 0) await this.#elsewhere(jobs.length, on);
   }
 
-  /** Finds out whether a pod will have no verdict; `isLast`: whether the cluster has given its index up. */
+  /** Detects a pod that will not produce a verdict. `isLast` means that the cluster will not retry its index. */
   #judge(pod: Pod, task: number | undefined, { isLast }: { readonly isLast: boolean }, on: Following): void {
     const { name } = pod.metadata;
     if (task === undefined || this.#isDone(task, on) || this.#over.has(name)) return;
@@ -196,7 +194,7 @@ export class KubernetesRun implements Run {
     else this.#lose(task, `${machineOf(pod)}: ${why}`, { again }, on);
   }
 
-  /** Says that a try of a task has no verdict; it is the last one, unless the cluster tries it `again`. */
+  /** Reports an attempt without a verdict, and abandons the task unless it will be retried. */
   #lose(task: number, why: string, { again }: { readonly again: boolean }, { given }: Following): void {
     const name = this.#job.tasks[task]?.name ?? '';
     this.#lost = true;
@@ -205,14 +203,14 @@ export class KubernetesRun implements Run {
     else given.set(task, why);
   }
 
-  /** Ends the wait for another try of a task: the cluster may count the last one only after its pod was seen to have ended. */
+  /** Stops waiting for a retry. The cluster may mark an index as failed some time after its last pod finishes. */
   #giveUp(task: number | undefined, pods: readonly Pod[], on: Following): void {
     if (task === undefined || this.#isDone(task, on) || pods.some((p) => !this.#over.has(p.metadata.name))) return;
     const why = this.#retried.get(task);
     if (why !== undefined) this.#lose(task, why, { again: false }, on);
   }
 
-  /** Returns why the cluster has ended a pod, or why it does not begin; undefined as long as it may have a verdict. */
+  /** Returns why a pod was terminated or cannot start. Undefined while it may still produce a verdict. */
   #trouble(pod: Pod): string | undefined {
     if (isOver(pod)) return this.#isDrained(pod) ? endingOf(pod) : undefined;
     const waits = waitsFor(pod);
@@ -226,12 +224,11 @@ export class KubernetesRun implements Run {
     return since > this.#patience.part ? waits.part : undefined;
   }
 
-  /** Returns whether a pod has ended, and its last lines are here. */
+  /** Returns whether a pod has finished and its remaining output has had time to arrive. */
   #isDrained(pod: Pod): boolean {
     return isOver(pod) && this.#for(pod) > this.#patience.settle;
   }
 
-  /** Returns for how long a pod has been as it is, in milliseconds. */
   #for({ metadata: { name } }: Pod): number {
     const since = this.#since.get(name) ?? performance.now();
     this.#since.set(name, since);
@@ -244,7 +241,7 @@ export class KubernetesRun implements Run {
     this.#note(text);
   }
 
-  /** Reads what a pod prints, again if the connection breaks: the collector takes each line once. */
+  /** Streams a pod's log, reconnecting on errors. The collector ignores repeated lines. */
   async #read(pod: Pod, { collector, signal }: Following): Promise<void> {
     const { name } = pod.metadata;
     let hasVerdict = false;
@@ -255,7 +252,7 @@ export class KubernetesRun implements Run {
     while (!signal.aborted) {
       try {
         await this.#cluster.follow(name, TASK, onLine, signal);
-        // When the pod's machine breaks the connection, the cluster ends the output as if it were whole: the next look reads anew.
+        // If the node drops the connection, the stream ends as if it were complete. Let the next poll reopen it.
         if (!hasVerdict && !isOver(pod)) this.#reading.delete(name);
         return;
       } catch (error) {
@@ -266,7 +263,7 @@ export class KubernetesRun implements Run {
     }
   }
 
-  /** Gives labs to machines that have not refused them yet; a lab that no other machine may have is skipped. */
+  /** Reassigns tasks to machines that have not rejected them, and skips those with no machine left. */
   async #elsewhere(jobs: number, { collector }: Following): Promise<void> {
     const machines = await this.#cluster.machines(this.#first.spec.template.spec.nodeSelector);
     const moved = elsewhere([...this.#refused], collector, machines ?? []);
@@ -293,7 +290,9 @@ export class KubernetesRun implements Run {
     return left && usesMachines(this.#first) ? [...troubles, ...(await this.#sweep(machines))] : troubles;
   }
 
-  /** Waits until the job has no pods any more, but for those of machines that do not answer. Returns what stays, in words. */
+  /**
+   * Waits until the job's pods are deleted, except on unreachable machines. Returns a message for each remaining pod.
+   */
   async #gone(): Promise<readonly string[]> {
     const there = async () =>
       (await this.#cluster.list<Pod>('pods', this.#label)).filter((p) => !isStranded(p, Date.now()));
@@ -304,7 +303,7 @@ export class KubernetesRun implements Run {
     );
   }
 
-  /** Has machines remove what is left of the job in their engines. Returns what is wrong, in words. */
+  /** Removes the job's leftover labs from each machine's engine and returns any problems. */
   async #sweep(machines: readonly string[]): Promise<readonly string[]> {
     const all = machines.map((machine, i) => ({ machine, pod: sweepPod(this.#first, machine, i) }));
     for (const { pod } of all) await this.#cluster.create('pods', pod);
@@ -320,7 +319,6 @@ export class KubernetesRun implements Run {
   }
 }
 
-/** Returns the index of a Job to which a pod belongs. */
 function indexOf({ metadata }: Pod): number {
   return Number(metadata.labels[`${BATCH}/job-completion-index`]);
 }

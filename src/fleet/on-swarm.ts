@@ -20,20 +20,20 @@ import { elsewhere, movedText, type Room, type Run, SILENT_MS, stillWithout } fr
 
 /** Labels of a job's services. */
 const JOB_LABEL = 'lvslab.job';
-/** What a service of a job does: `run` tests labs; others look at machines before, and remove what is left after. */
+/** A service's action: `run` tests labs, `look` is the preflight check and `sweep` cleans up. */
 const DOES_LABEL = 'lvslab.does';
 
-/** How often a task is given, at most: a lab that takes every machine with it must not go round for ever. */
+/** Limits attempts so that a lab which crashes its machine is not retried forever. */
 const TRIES = 3;
 const POLL_MS = 500;
-/** Milliseconds between the end of a task and its last line. */
+/** How long to wait for a finished task's last output. */
 const DRAIN_MS = 5000;
-/** Milliseconds in which cancelled tasks have taken their labs down. */
+/** Time allowed for cancelled tasks to tear down their labs. */
 const CANCEL_MS = 120_000;
 
 type Note = (text: string) => void;
 
-/** Returns how many tasks machines bear at once. */
+/** Returns how many tasks the nodes can run concurrently. */
 export function roomFor(nodes: readonly Pick<SwarmNode, 'cpus' | 'memoryMb'>[], { cpus, memoryMb }: Room): number {
   return nodes.reduce((sum, n) => sum + Math.floor(Math.min(n.cpus / cpus, n.memoryMb / memoryMb) + 1e-9), 0);
 }
@@ -49,12 +49,12 @@ export class SwarmRun implements Run {
   readonly #job: Job;
   readonly #note: Note;
   readonly #captures: Captures;
-  /** What only tasks with labs may know: the way to the store for captures. */
+  /** The object store settings and credentials. Only tasks that run labs receive them. */
   #secret: SwarmSecret | undefined;
-  /** The services that run tasks, the oldest first, each with the tasks that it has by slot. */
+  /** Maps each service, oldest first, to its tasks by slot. */
   readonly #services = new Map<string, readonly number[]>();
   readonly #tries = new Map<number, number>();
-  /** When a task was first seen to be over without a verdict. */
+  /** When each task was first observed to have finished without a verdict. */
   readonly #overSince = new Map<string, number>();
   readonly #lost = new Set<string>();
   #atOnce = 1;
@@ -67,7 +67,7 @@ export class SwarmRun implements Run {
     this.#captures = captures;
   }
 
-  /** The image in which tasks run: that of the registry, or the one that each machine must have. */
+  /** The task image from the registry, or else a local image that every machine must already have. */
   get #image(): string {
     return taskImage(this.#job)?.image ?? imageTag(LAB);
   }
@@ -92,8 +92,8 @@ export class SwarmRun implements Run {
   }
 
   /**
-   * Lets every machine look at itself: whether it has the images, and whether an ended job left labs there, which are
-   * removed. Throws if a machine cannot take tasks, before anything starts.
+   * Checks that every machine has the required images, and removes labs left by finished jobs.
+   * @throws Failure if any machine cannot run tasks.
    */
   async look(signal: AbortSignal): Promise<readonly SwarmNode[]> {
     const ready = (await this.#swarm.nodes()).filter((n) => n.ready);
@@ -103,7 +103,7 @@ export class SwarmRun implements Run {
     return ready;
   }
 
-  /** Runs a command of the job once on each machine; returns what is wrong, a line for each machine with trouble. */
+  /** Runs an action once on each machine and returns a message for each problem. */
   async #onEach(
     does: 'preflight' | 'cleanup',
     env: Record<string, string>,
@@ -147,7 +147,7 @@ export class SwarmRun implements Run {
     return [...wrong, ...busy];
   }
 
-  /** Reads what a service prints, again whenever the stream ends: the reader gives each line once. */
+  /** Streams a service's logs and reconnects whenever the stream ends. Lines may be repeated. */
   async #reread(service: string, signal: AbortSignal, onLine: (line: string) => void): Promise<void> {
     while (!signal.aborted) {
       await this.#swarm.follow(service, onLine, signal).catch(() => undefined);
@@ -155,7 +155,7 @@ export class SwarmRun implements Run {
     }
   }
 
-  /** Gives all tasks to the scheduler: so many at once, with so much room for each. */
+  /** Submits all tasks, reserving `resources` for each. */
   async start(atOnce: number, room: Room): Promise<void> {
     this.#atOnce = atOnce;
     this.#room = room;
@@ -185,7 +185,7 @@ export class SwarmRun implements Run {
     }
   }
 
-  /** Returns what tasks have that keep captures. */
+  /** Returns the volume or secret, and the environment, that tasks need to save captures. */
   async #keeping(): Promise<Pick<JobSpec, 'volume' | 'secret' | 'env'>> {
     const { volume, store } = this.#captures;
     const { id } = this.#job;
@@ -228,13 +228,12 @@ export class SwarmRun implements Run {
     }
   }
 
-  /** Returns how the scheduler sees the job's tasks, and the machines. */
   async #seen(): Promise<Seen> {
     const [tasks, nodes] = await Promise.all([this.#swarm.tasks([...this.#services.keys()]), this.#swarm.nodes()]);
     return { tasks, nodes };
   }
 
-  /** Gives again what ended without a verdict, and elsewhere what a machine cannot run. */
+  /** Retries tasks that ended without a verdict and reassigns those that a machine rejected. */
   async #again(
     { tasks, nodes, open }: Seen & { readonly open: readonly number[] },
     collector: Collector,
@@ -247,7 +246,7 @@ export class SwarmRun implements Run {
       const task = this.#services.get(t.service)?.[t.slot];
       if (task === undefined || !open.includes(task) || this.#lost.has(t.id)) continue;
       const [newest] = [...this.#services].findLast(([, all]) => all.includes(task)) ?? [];
-      if (t.service !== newest) continue; // an earlier caller has given it again
+      if (t.service !== newest) continue; // Already resubmitted by an earlier invocation.
       const down = t.node !== undefined && nodes.find((n) => n.id === t.node)?.down !== false;
       if (!down && !t.over) continue;
       if (collector.refusals(task).has(nameOf(t.node))) {
@@ -257,7 +256,7 @@ export class SwarmRun implements Run {
       }
       const since = this.#overSince.get(t.id) ?? performance.now();
       this.#overSince.set(t.id, since);
-      if (!down && performance.now() - since < DRAIN_MS) continue; // its last lines may be on their way
+      if (!down && performance.now() - since < DRAIN_MS) continue; // Its last output may still arrive.
       this.#lost.add(t.id);
       const why = down
         ? 'the machine went down'
@@ -277,13 +276,13 @@ export class SwarmRun implements Run {
         again.push(task);
       }
     }
-    // A machine that cannot run a task is none for its next try, if there is another one.
+    // Avoid the machines where tasks just failed, if others are available.
     const bad = [...new Set(lost.flatMap(({ node }) => node ?? []))];
     const others = nodes.filter((n) => n.ready && !bad.includes(n.id));
     if (again.length > 0) await this.#give(again, others.length > 0 ? bad : []);
   }
 
-  /** Gives labs to machines that have not refused them yet; a lab that all have refused is skipped. */
+  /** Reassigns tasks to machines that have not rejected them, and skips those with no machine left. */
   async #elsewhere(refused: readonly number[], collector: Collector, nodes: readonly SwarmNode[]): Promise<void> {
     const ready = nodes.filter((n) => n.ready).map((n) => n.name);
     for (const { tasks, without } of elsewhere(refused, collector, ready)) {
@@ -295,7 +294,7 @@ export class SwarmRun implements Run {
     }
   }
 
-  /** Takes up a job that another process has started; undefined if the swarm has none of that name. */
+  /** Attaches to a job started by another process. Returns undefined if it does not exist. */
   static async attach(
     swarm: Swarm,
     id: string,
@@ -318,7 +317,7 @@ export class SwarmRun implements Run {
     return { run, job };
   }
 
-  /** Waits until the job's tasks have ended: each takes its lab down. Then every machine removes what is left. */
+  /** Waits for the tasks to tear down their labs, then removes any leftovers from every machine. */
   async end({ brokenOff }: { readonly brokenOff: boolean }): Promise<readonly string[]> {
     const troubles = await this.#remove([...this.#services.keys()]).finally(() => this.#forget());
     if (!brokenOff && this.#lost.size === 0) return troubles;
@@ -331,8 +330,8 @@ export class SwarmRun implements Run {
   }
 
   /**
-   * Removes services, and waits until their tasks have ended on every machine that is not down. Returns the machines on which
-   * they have not, in words.
+   * Removes services and waits for their tasks to stop on all reachable machines. Returns a message for each machine
+   * that is still busy.
    */
   async #remove(services: readonly string[]): Promise<readonly string[]> {
     for (const id of services) await this.#swarm.remove(id);

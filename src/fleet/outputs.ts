@@ -6,9 +6,9 @@ import { Collector } from './collect.ts';
 import { jobIn } from './lines.ts';
 
 /**
- * Reads what the tasks of one job printed, from files in any order; a file may have the output of several tasks. The reports
- * are written below `folder`. A task of the job that has no verdict is among the missing, with the reason. Throws a Failure
- * if a file has no line of the job.
+ * Reads a job's saved task output and writes the reports under `folder`. Files may be in any order and contain several
+ * tasks. Tasks without a verdict are returned in `missing`.
+ * @throws Failure if a file is unreadable or has no output from the job.
  */
 export async function readOutputs(files: readonly string[], folder: string): Promise<Merged> {
   const collector = new Collector(folder);

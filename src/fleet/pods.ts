@@ -1,32 +1,31 @@
 import type { IPod } from 'kubernetes-models/v1';
 import { type ObjectIdentity, TASK } from './kubernetes.ts';
 
-/** A pod, as the cluster describes it. */
+/** The fields of a Kubernetes Pod that are used here. */
 export interface Pod {
   readonly metadata: NonNullable<IPod['metadata']> & ObjectIdentity;
   readonly spec: Pick<NonNullable<IPod['spec']>, 'nodeName'>;
   readonly status: NonNullable<IPod['status']>;
 }
 
-/** Returns the machine on which a pod is. */
+/** Returns the name of the node that a pod is scheduled on. */
 export function machineOf({ spec }: Pod): string {
   return spec.nodeName ?? 'no machine';
 }
 
-/** Returns whether the task of a pod has printed something, or may have. */
+/** Returns whether the task container has started and may have produced output. */
 export function hasStarted({ status: { containerStatuses = [] } }: Pod): boolean {
   const state = containerStatuses.find((c) => c.name === TASK)?.state;
   return state?.running !== undefined || state?.terminated !== undefined;
 }
 
-/** Returns whether a pod has ended, or was given up by the cluster. */
+/** Returns whether a pod has finished or is being deleted. */
 export function isOver({ metadata, status }: Pod): boolean {
   return status.phase === 'Succeeded' || status.phase === 'Failed' || metadata.deletionTimestamp !== undefined;
 }
 
 /**
- * Returns whether nobody can tell when a pod is gone: the cluster has given it up because its machine does not answer, or it should
- * have been gone at a time (milliseconds).
+ * Returns whether a pod is stuck terminating: it was evicted from an unreachable node or is past its deletion deadline.
  */
 export function isStranded({ metadata: { deletionTimestamp: by }, status }: Pod, now: number): boolean {
   const isGivenUp = status.conditions?.some((c) => c.reason === 'DeletionByTaintManager') ?? false;
@@ -40,7 +39,7 @@ export function endingOf({ metadata, status }: Pod): string | undefined {
   );
 }
 
-/** Returns what a pod waits for: `room` on a machine, which may come, or a `part`, such as its image. */
+/** Returns what a pending pod is waiting for: to be scheduled, or a dependency such as its image. */
 export function waitsFor({ status }: Pod): { readonly room: string } | { readonly part: string } | undefined {
   const scheduled = status.conditions?.find((c) => c.type === 'PodScheduled');
   if (scheduled?.status === 'False') return { room: scheduled.message ?? 'no machine takes it' };
@@ -49,7 +48,7 @@ export function waitsFor({ status }: Pod): { readonly room: string } | { readonl
   return part === undefined ? undefined : { part };
 }
 
-/** Returns the indexes that an Indexed Job lists: `1,3-5`. */
+/** Parses an Indexed Job's index list, such as `1,3-5`. */
 export function indexesIn(listed = ''): ReadonlySet<number> {
   const all = listed.split(',').flatMap((part) => {
     const [from = Number.NaN, to = from] = part.split('-').map(Number);

@@ -1,16 +1,13 @@
-/** Machines that are alike, and what a task costs there. */
+/** A set of identical machines, for simulating a schedule. */
 export interface Fleet {
   readonly machines: number;
-  /** Tasks that a machine bears at once. */
+  /** Concurrent tasks per machine. */
   readonly slots: number;
-  /** Milliseconds that the scheduler adds to each task: its container, and the way of its results. */
+  /** Scheduler overhead per task, for starting its container and returning its results. */
   readonly overheadMs: number;
 }
 
-/**
- * Returns how long a scheduler needs for tasks, in milliseconds: each, in the given order, starts where a place is free
- * first. `durations`: milliseconds of each task in the order in which they start.
- */
+/** Returns the total run time if each task, in order, starts in the first free slot. */
 export function makespan(durations: readonly number[], { machines, slots, overheadMs }: Fleet): number {
   const free = Array.from({ length: machines * slots }, () => 0);
   let end = 0;
@@ -23,7 +20,10 @@ export function makespan(durations: readonly number[], { machines, slots, overhe
   return end;
 }
 
-/** Returns the time that no scheduler can go below: all work divided among all places, or the longest task. */
+/**
+ * Returns the lower bound for any schedule: the total work divided by the slot count, or the longest task if that is
+ * greater.
+ */
 export function lowerBound(
   durations: readonly number[],
   { machines, slots }: Pick<Fleet, 'machines' | 'slots'>,

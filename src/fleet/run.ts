@@ -1,35 +1,35 @@
 import type { Collector } from './collect.ts';
 
-/** Milliseconds for which a scheduler may be silent until a job is given up. */
+/** How long a scheduler may be unresponsive before the job is abandoned. */
 export const SILENT_MS = 120_000;
 
-/** A job that a scheduler has taken. */
+/** A job that has been submitted to a scheduler. */
 export interface Run {
   /**
-   * Follows the job until every task has its verdict, or was tried too often. Returns why tasks have none, by their numbers.
-   * Throws when the signal is aborted.
+   * Follows the job until every task has a verdict or has run out of attempts. Returns the reason for each task without
+   * a verdict, by index.
+   * @throws if the signal is aborted.
    */
   follow(collector: Collector, signal: AbortSignal): Promise<ReadonlyMap<number, string>>;
 
-  /** Removes the job, and what tasks left if they were broken off. Returns what is wrong, in words. */
+  /** Removes the job and anything that aborted tasks left behind. Returns any problems. */
   end(how: { readonly brokenOff: boolean }): Promise<readonly string[]>;
 }
 
-/** What a scheduler keeps free for each task. */
+/** Resources reserved for each task. */
 export interface Room {
   readonly cpus: number;
   readonly memoryMb: number;
 }
 
-/** Tasks that go to other machines than these, which cannot run them. */
+/** Tasks to resubmit, and the machines that cannot run them. */
 export interface Moved {
   readonly without: readonly string[];
   readonly tasks: readonly number[];
 }
 
 /**
- * Returns where tasks go that machines have refused: to those that have not, together with others that the same machines refused. What
- * every machine has refused is skipped. `machines`: the names of those that take tasks.
+ * Groups tasks by the machines that rejected them. Tasks rejected by all available `machines` are marked as skipped.
  */
 export function elsewhere(
   refused: readonly number[],
@@ -46,12 +46,12 @@ export function elsewhere(
   return [...groups.values()];
 }
 
-/** Returns why tasks have no verdict, without those whose verdict came after all while others were waited for. */
+/** Drops the abandoned tasks whose verdict arrived late. */
 export function stillWithout(given: ReadonlyMap<number, string>, { settled }: Collector): ReadonlyMap<number, string> {
   return new Map([...given].filter(([task]) => !settled.has(task)));
 }
 
-/** Returns where a task goes that a machine has refused, in words. */
+/** Describes why a task is moving to another machine. */
 export function movedText(name: string, refusals: ReadonlyMap<string, string>): string {
   const [machine, why] = [...refusals].at(-1) ?? [];
   return `${name} goes to another machine: ${machine}: ${why}`;

@@ -2,20 +2,20 @@ import { openAsBlob } from 'node:fs';
 import { AwsClient } from 'aws4fetch';
 import { Failure } from '../failure.ts';
 
-/** Variables by their names. */
+/** Environment variables by name. */
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 const NEEDED: readonly string[] = ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY'];
-/** The variables that name a store and its user, as AWS’s own programs read them. */
+/** The standard AWS variables for the endpoint and credentials. */
 const VARIABLES = [...NEEDED, 'AWS_SESSION_TOKEN', 'AWS_REGION', 'AWS_ENDPOINT_URL', 'AWS_ENDPOINT_URL_S3'];
 
-/** The name of a bucket by the rules of S3, and a prefix. */
+/** Captures a valid S3 bucket name and an optional key prefix. */
 const ADDRESS = /^s3:\/\/([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])(?:\/(.*))?$/;
 
 /**
- * Returns the environment with which the tasks of a job keep captures in an S3-compatible store, in a folder of the job:
- * its address, and the caller’s variables for it. It has credentials, so nothing may print it. Undefined if `where` is no
- * address of a store. Throws a usage failure if the address is malformed or credentials are missing.
+ * Builds the environment that tasks need to upload captures under the job's prefix. It contains credentials and must
+ * never be printed. Returns undefined if `uri` is not a URI.
+ * @throws Failure if the URI is malformed or credentials are missing.
  */
 export function storeEnvironment(
   where: string,
@@ -28,11 +28,11 @@ export function storeEnvironment(
   return { ...Object.fromEntries(given), LAB_CAPTURES: store.addressOf(job) };
 }
 
-/** A place in a bucket of an S3-compatible store. */
+/** A bucket and key prefix in an S3-compatible object store. */
 export class Store {
   readonly #bucket: string;
   readonly #prefix: readonly string[];
-  /** Where the bucket answers. */
+  /** The bucket's base URL. */
   readonly #url: string;
   readonly #client: AwsClient;
 
@@ -42,7 +42,7 @@ export class Store {
     const region = env['AWS_REGION'] || 'us-east-1';
     const own = endpointIn(env);
     const aws = `s3.${region}.amazonaws.com`;
-    // AWS wants the bucket in the host’s name, but has no certificate for one with dots.
+    // AWS prefers virtual-hosted URLs, but its certificate does not cover bucket names with dots.
     if (own === undefined && !bucket.includes('.')) this.#url = `https://${bucket}.${aws}`;
     else this.#url = `${own ?? `https://${aws}`}/${bucket}`;
     this.#client = new AwsClient({
@@ -54,8 +54,8 @@ export class Store {
   }
 
   /**
-   * Returns the store that an address (`s3://BUCKET/PREFIX`) and AWS’s variables name; undefined if it is no address. Throws a
-   * usage failure, without what was given: credentials may be in it.
+   * Creates a store from `s3://BUCKET/PREFIX` and the AWS variables. Returns undefined if `uri` is not a URI.
+   * @throws Failure if either is invalid. The message omits the values, which may contain credentials.
    */
   static named(where: string, env: Environment): Store | undefined {
     if (!/^(s3:|\w+:\/\/)/i.test(where)) return undefined;
@@ -63,29 +63,32 @@ export class Store {
     const folders = prefix.split('/').filter((name) => name !== '');
     if (bucket === undefined || folders.some((name) => name === '.' || name === '..'))
       throw new Failure('no-store-address', {});
-    // What is sent in a header must be printable.
+    // Header values must be printable ASCII.
     const wrong = VARIABLES.filter((name) => (env[name] ? !/^[!-~]+$/.test(env[name]) : NEEDED.includes(name)));
     if (wrong.length > 0) throw new Failure('no-store-variables', { names: wrong });
     return new Store(bucket, folders, env);
   }
 
-  /** Returns the address of something in it. */
+  /** Returns the s3:// URI of a path under the prefix. */
   addressOf(...names: readonly string[]): string {
     return `s3://${[this.#bucket, ...this.#prefix, ...names].join('/')}`;
   }
 
-  /** Returns where requests for something in it go. */
+  /** Returns the HTTP URL of a path under the prefix. */
   urlOf(...names: readonly string[]): string {
     return [this.#url, ...[...this.#prefix, ...names].map(encodeURIComponent)].join('/');
   }
 
-  /** Puts a file into the store. Throws a Failure that says why, if it is refused. */
+  /**
+   * Uploads a file.
+   * @throws Failure if the store rejects it or is unreachable.
+   */
   async put(file: string, names: readonly string[], signal: AbortSignal): Promise<void> {
     const url = this.urlOf(...names);
     const body = await openAsBlob(file);
     try {
       const answer = await this.#client.fetch(url, { method: 'PUT', body, signal, redirect: 'manual' });
-      // Of a refusal only its code is told: the rest may repeat what was sent.
+      // Report only the error code, because the body may echo the request.
       const [, code] = /<Code>(\w+)<\/Code>/.exec(await answer.text()) ?? [];
       if (!answer.ok)
         throw new Failure('store-refuses', {
@@ -100,7 +103,7 @@ export class Store {
   }
 }
 
-/** Returns the address of a store that is not that of AWS. */
+/** Returns the configured endpoint of a non-AWS store, if any. */
 function endpointIn(env: Environment): string | undefined {
   const name = env['AWS_ENDPOINT_URL_S3'] ? 'AWS_ENDPOINT_URL_S3' : 'AWS_ENDPOINT_URL';
   const given = env[name];

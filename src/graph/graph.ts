@@ -8,21 +8,20 @@ import { endpoint } from '../net/cidr.ts';
 import { vipDevice } from '../nodes/realserver.ts';
 
 /**
- * A lab as a picture: nodes are columns, segments are rows, and each crossing shows the node's addresses on the
- * segment.
+ * A topology diagram: nodes are columns, segments are rows, and each cell lists the node's addresses on that segment.
  */
 export interface Graph {
   readonly title: string;
   readonly columns: readonly Column[];
   readonly rows: readonly Row[];
-  /** The path of each service's packets, in words. */
+  /** A description of each service's packet path. */
   readonly paths: readonly Path[];
 }
 
 export interface Column {
   readonly name: string;
   readonly kind: string;
-  /** Its devices, and its addresses that are on no segment. */
+  /** The node's virtual devices, and addresses that are not on a segment. */
   readonly notes: readonly string[];
 }
 
@@ -39,7 +38,6 @@ export interface Path {
   readonly reply: string;
 }
 
-/** Returns the picture of a lab. */
 export function graphOf(lab: Lab): Graph {
   return {
     title: lab.source === '' ? lab.name : `${lab.name}: ${lab.source}`,
@@ -115,7 +113,9 @@ function path(lab: Lab, service: Service): Path {
   };
 }
 
-/** Returns the ways of replies that leave real servers under the VIP: straight, or over the director that is a gateway. */
+/**
+ * Describes replies that real servers send from the VIP, either directly or through a director acting as their gateway.
+ */
 function replyWords(lab: Lab, service: Service, client: string): string {
   const ways = new Map<string, string[]>();
   for (const { node } of service.reals) {

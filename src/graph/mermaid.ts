@@ -1,20 +1,18 @@
 import { mapStrings, visibleLine } from '../visible.ts';
 import type { Graph } from './graph.ts';
 
-/**
- * Quotes a label: characters with a meaning in Mermaid (quotes, Markdown, directives, tags) become Mermaid's entities.
- */
+/** Quotes a label, replacing Mermaid's special characters (quotes, Markdown, directives, tags) with entities. */
 function quoted(lines: readonly string[]): string {
   const escaped = lines.map((l) => l.replaceAll(/["#%&<>`{}\\]/g, (c) => `#${c.charCodeAt(0)};`));
   return `"${escaped.join('<br>')}"`;
 }
 
-/** Quotes a comment: directives have an effect there too. */
+/** Mermaid interprets directives even inside comments. */
 function comment(text: string): string {
   return text.replaceAll(/[{}%]/g, ' ');
 }
 
-/** Returns a lab's picture as a Mermaid flowchart: segments round, nodes square, addresses on the links. */
+/** Renders a Mermaid flowchart with rounded segments, rectangular nodes and addresses on the edges. */
 export function graphMermaid(raw: Graph): string {
   const graph = mapStrings(raw, visibleLine);
   const lines = ['flowchart LR'];

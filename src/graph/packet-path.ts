@@ -23,27 +23,27 @@ import { endpoint } from '../net/cidr.ts';
 import { vipDevice } from '../nodes/realserver.ts';
 import { follow, type Hop, type Standing, type Way } from './route.ts';
 
-/** A part of a packet's way on which its addresses stay the same. */
+/** A part of a packet's path over which its addresses do not change. */
 export interface Leg extends Way {
   readonly name: string;
   readonly direction: 'there' | 'back';
-  /** What the node at its start does with the packet, and why. */
+  /** What the first node does with the packet, and why. */
   readonly action: string;
-  /** The checks of the contract that prove it. */
+  /** The contract checks that verify this leg. */
   readonly checks: readonly Promised[];
 }
 
-/** How a packet travels to one real server and back, or from inside to outside and back. */
+/** A packet's round trip to one real server, or through an SNAT rule. */
 export interface Walk {
   readonly title: string;
   readonly legs: readonly Leg[];
-  /** Other nodes to which the same applies. */
+  /** Other real servers with an equivalent path. */
   readonly similarNodes: readonly string[];
 }
 
 /**
- * Returns how packets of a service travel to each of its real servers, once for each of its modes, in their order. Legs name
- * those of the promised checks that prove them.
+ * Returns a walkthrough for each real server of a service, grouped by forwarding mode. Each leg lists the
+ * `expectations` that verify it.
  */
 export function walksByMode(
   lab: Lab,
@@ -54,7 +54,10 @@ export function walksByMode(
   return byMode(service).map((part) => part.reals.map((real) => walk(lab, part, real, { standing, promised })));
 }
 
-/** Returns the director that takes packets for a service: the best of its VRRP instance, the first of its domain, or the only one. */
+/**
+ * Returns the preferred member of the service's VRRP instance, the first member of its routing domain, or the only
+ * director.
+ */
 function activeOf(lab: Lab, service: Service): LabNode | undefined {
   const name = moverOf(lab, service.vip)?.members[0]?.node ?? domainOf(lab, service.name)?.members[0];
   return name === undefined ? lab.nodes.find((n) => n.kind === 'director') : nodeOf(lab, name);
@@ -92,12 +95,12 @@ function walk(lab: Lab, service: Service, real: Real, { standing, promised }: Kn
         dst: seen,
         ...outer,
       });
-  // A reply through the director ends at it, whatever address it is for.
+  // If replies pass through the director, this leg ends there, whatever its destination address.
   const back = sources[wire.back];
   const replied: Way = local ? { hops: [] } : follow(lab, standing, server, back, { src: seen, dst: back });
   const cut = wire.reply === 'director' ? upTo(replied, director.name) : replied;
   const answered = follow(lab, standing, director, asking, { src: vip, dst: asking });
-  // The user's own script or commands may set other routes.
+  // A custom setup script or manual configuration may add other routes.
   const past =
     wire.reply === 'director' &&
     !local &&
@@ -153,13 +156,13 @@ export function strip({ hops, open, unrouted }: Way): Way {
   return { hops, ...(open === undefined ? {} : { open }), ...(unrouted ? { unrouted } : {}) };
 }
 
-/** Returns a way up to its first hop to a node: what the node does with the packet is another leg. */
+/** Cuts a path where it first reaches `node`, where the next leg starts. */
 export function upTo(way: Way, node: string): Way {
   const end = way.hops.findIndex((h: Hop) => h.to.node === node);
   return end < 0 ? way : { hops: way.hops.slice(0, end + 1) };
 }
 
-/** Returns the address from which a node sends to another one. */
+/** Returns the source address that a node uses to reach `to`. */
 function addressTowards(node: LabNode, to: string): string {
   const own = (linkTowards(node, to)?.addresses ?? []).map((a) => a.address);
   return [...own, ...addressesOf(node)].find((a) => familyOf(a) === familyOf(to)) ?? '';
@@ -173,7 +176,7 @@ function holdWords(lab: Lab, service: Service, director: LabNode): string {
   return `, which ${director.name} holds`;
 }
 
-/** Says what the director does with a packet, by what its mode says of the wire. */
+/** Describes how the director rewrites a packet in this forwarding mode. */
 function forwardWords(
   service: Service,
   director: LabNode,
@@ -189,7 +192,7 @@ function forwardWords(
   return `${by}${to}, and the client’s address by ${whose}`;
 }
 
-/** Says why a real server takes the packet, and to whom it replies. */
+/** Describes why a real server accepts the packet and where it replies. */
 function replyWords(service: Service, server: LabNode, real: Real, { target, back, reply }: Wire, to: string): string {
   const device = vipDevice(service);
   const takes =

@@ -15,10 +15,9 @@ import {
 import type { LabNode } from '../model/node.ts';
 import { holdersOf } from '../model/way.ts';
 
-/** Maximum number of hops that are followed. */
 const MOST_HOPS = 16;
 
-/** A packet by its addresses, with ports where they matter, and what it is wrapped in. */
+/** A packet's addresses (with ports where relevant) and its tunnel header, if any. */
 export interface PacketWords {
   readonly src: string;
   readonly dst: string;
@@ -36,33 +35,33 @@ export interface End {
 export interface Hop {
   readonly from: End;
   readonly to: End;
-  /** The segment on which the first node sends. */
+  /** The segment on which the frame is sent. */
   readonly segment: string;
-  /** Nodes with a bridge that carries the frame to other segments, where the second node may be. */
+  /** Nodes that bridge the frame to the receiver's segment. */
   readonly bridged: readonly string[];
   readonly packet: PacketWords;
-  /** Why it goes to that node. */
+  /** Why this next hop is chosen. */
   readonly why: string;
 }
 
-/** A way through a lab: its hops, and what is not known of it. */
+/** The path of a packet through a lab, as far as the lab file determines it. */
 export interface Way {
   readonly hops: readonly Hop[];
-  /** Why the way cannot be followed to its end, if so: the lab file does not say it. */
+  /** Why the trace is incomplete, if it is. */
   readonly open?: string;
-  /** The node for whose packet the lab file has no route, and where it is to go, if the way ends there. */
+  /** Set if the trace stops at a node with no route to the destination. */
   readonly unrouted?: { readonly node: string; readonly to: string };
 }
 
-/** What a way is followed by, beside the routes of the lab file. */
+/** Run-time state that affects routing, in addition to the static routes. */
 export interface Standing {
-  /** The node that holds an address now, where several may: the active director. */
+  /** The active director, which owns the floating addresses. */
   readonly active: LabNode | undefined;
-  /** The VIP, which routers may know from a routing protocol only. */
+  /** The VIP, which routers may only learn through a routing protocol. */
   readonly vip: string | undefined;
 }
 
-/** Follows a packet through a lab, from a node to the one that holds the address `to`. */
+/** Traces a packet from a node to the owner of the address `to`. */
 export function follow(
   lab: Lab,
   standing: Standing,
@@ -109,10 +108,10 @@ export function follow(
   return { hops, end: at, open: `the way to ${to} does not end: ${at.name} leads back` };
 }
 
-/** Returns the node that holds an address; where several may, the active director, else the first. */
+/** Returns the node that has an address. Among several candidates, prefers the active director, then the first. */
 export function holderOf(lab: Lab, { active, vip }: Standing, address: string, near: LabNode): LabNode | undefined {
   if (address === vip && active) return active;
-  // A node's own address is its own, also where two subnets use the same one.
+  // A local address wins, even if another subnet reuses it.
   if (hasAddress(near, address)) return near;
   const own = nodeAt(lab, address) ?? lab.nodes.find((n) => n.lips.some((l) => l.address === address));
   if (own) return own;
@@ -125,7 +124,7 @@ export function holderOf(lab: Lab, { active, vip }: Standing, address: string, n
 interface Next {
   readonly node: LabNode;
   readonly link: Link;
-  /** The address of which the MAC address is used. */
+  /** The address that is resolved to the destination MAC. */
   readonly address: string;
   readonly why: string;
 }
@@ -150,7 +149,7 @@ function nextOf(lab: Lab, standing: Standing, at: LabNode, to: string): Next | u
   return { node, link, address, why };
 }
 
-/** Returns the next hop to a VIP on a router that learns it by a routing protocol. */
+/** Returns the next hop to a VIP on a router that learns it through OSPF or BGP. */
 function byProtocol(lab: Lab, { active, vip }: Standing, at: LabNode, to: string): Next | undefined {
   if (to !== vip || !active) return undefined;
   const domain = domainsIn(lab).find((d) => d.routers.includes(at.name) && d.members.includes(active.name));
@@ -170,8 +169,8 @@ function byProtocol(lab: Lab, { active, vip }: Standing, at: LabNode, to: string
 }
 
 /**
- * Returns the link of a node at which a frame for an address arrives: of those on the segment the one with its subnet, if
- * any; if the node is on no such segment, bridges lead to it, and the subnet alone tells.
+ * Returns the link on which a node receives a frame for `address`, preferring one on the segment with a matching
+ * subnet. For a node that is only reachable through bridges, matches by subnet alone.
  */
 function arrivingAt(node: LabNode, segment: string, address: string | undefined): Link | undefined {
   const there = linksOf(node).filter((l) => segmentOf(node, l) === segment);
@@ -199,7 +198,7 @@ function split(node: LabNode, links: readonly Link[]): Pick<LabNode, 'interfaces
   };
 }
 
-/** Returns the virtual MAC address of an address that VRRP moves, if its instance uses one. */
+/** Returns the virtual MAC for a VRRP address, if its instance uses one. */
 function virtualMac(lab: Lab, address: string): string | undefined {
   const instance = lab.vrrp.find((v) => v.vmac !== undefined && v.addresses.some((a) => a.address === address));
   return instance && virtualMacs(instance)[familyOf(address) === 4 ? 0 : 1];

@@ -3,10 +3,10 @@ import { padded } from '../columns.ts';
 import { mapStrings, visibleLine } from '../visible.ts';
 import type { Graph } from './graph.ts';
 
-/** Number of blanks between two columns. */
+/** Spaces between columns. */
 const GAP = 3;
 
-/** Returns a lab's picture for a terminal, with its title, what does not fit into the drawing, and the ways of packets. */
+/** Renders the title, topology diagram, node notes and packet paths as text. */
 export function graphText(raw: Graph): string {
   const graph = mapStrings(raw, visibleLine);
   const out = [graph.title, '', drawingText(graph)];
@@ -16,7 +16,7 @@ export function graphText(raw: Graph): string {
   return out.join('\n');
 }
 
-/** Returns the drawing alone: segments as lines across, nodes hanging on them. */
+/** Draws segments as horizontal lines with the nodes attached. */
 export function drawingText({ columns, rows }: Pick<Graph, 'columns' | 'rows'>): string {
   const left = Math.max(...rows.flatMap((r) => [r.segment, ...r.subnets].map((t) => stringWidth(t)))) + 2;
   const widths = columns.map((c, i) =>

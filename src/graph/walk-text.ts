@@ -4,19 +4,19 @@ import { mapStrings, visibleLine } from '../visible.ts';
 import type { Walk } from './packet-path.ts';
 import type { End, Hop, PacketWords } from './route.ts';
 
-/** Returns a packet's way for a terminal: a picture with an arrow for each hop, and below it each hop in words. */
+/** Renders a packet's path as a sequence diagram, followed by a description of each hop. */
 export function walkText(raw: Walk): string {
   const walk = mapStrings(raw, visibleLine);
   const alike = walk.similarNodes.length > 0 ? [`  the same to ${walk.similarNodes.join(', ')}`] : [];
   return [walk.title, ...alike, '', ...picture(walk), '', ...words(walk)].join('\n');
 }
 
-/** Returns the packet as `src → dst`, with what it is wrapped in. */
+/** Formats a packet as `src → dst`, with its tunnel header if any. */
 function packetText({ src, dst, outer }: PacketWords): string {
   return `${src} → ${dst}${outer ? `, in ${outer.kind} ${outer.src} → ${outer.dst}` : ''}`;
 }
 
-/** Draws nodes as columns, in the order in which the packet comes to them, and each hop as an arrow. */
+/** Draws nodes as columns, in the order the packet visits them, and hops as arrows. */
 function picture({ legs }: Walk): readonly string[] {
   const hops = legs.flatMap((leg) => leg.hops);
   const nodes = [...new Set(hops.flatMap((h) => [h.from.node, h.to.node]))];

@@ -13,10 +13,10 @@ export function traceServicePaths(lab: Lab, service: Service): ReturnType<typeof
   return walksByMode(lab, service, promisesOf(lab, { kind: 'contract', service: service.name }));
 }
 
-/** Returns how packets of a service travel, for each forwarding mode of its real servers. */
+/** Returns one walkthrough per distinct path and forwarding mode. */
 export function walksOf(lab: Lab, service: Service): readonly Walk[] {
   return traceServicePaths(lab, service).flatMap((ways) => {
-    // Real servers that are reached alike are shown once: by the nodes and the segments on the way.
+    // Merge real servers whose paths use the same nodes and segments.
     const shapes = new Map<string, typeof ways>();
     for (const way of ways) {
       const shape = JSON.stringify(way.legs.map((leg) => shapeOf(leg, way.real.node)));
@@ -35,7 +35,6 @@ function shapeOf({ hops, open }: Leg, real: string) {
   return [hops.map((h) => [name(h.from.node), name(h.to.node), h.segment]), open === undefined];
 }
 
-/** Returns how packets of an SNAT rule travel. */
 export function snatWalk(lab: Lab, rule: SnatRule): Walk {
   const promised = promisesOf(lab, { kind: 'snat', rule: rule.name });
   const of = (...ids: readonly string[]) => promised.filter((p) => ids.includes(p.id));

@@ -1,18 +1,18 @@
 import { type Address, contains, formatAddress, networkOf, parseAddress, type Subnet } from '../net/cidr.ts';
 
-/** Host numbers that are tried for an address in an IPv6 subnet, from its end. */
+/** The host ID from which allocation counts down in a large IPv6 subnet. */
 const LAST_OF_6 = 0xfffen;
 
-/** The addresses of a lab: which are used, and which are free. */
+/** Allocates unused addresses for an imported lab. */
 export class Addresses {
   readonly #used = new Set<string>();
 
-  /** Records addresses that somebody has. */
+  /** Marks addresses as in use. */
   use(addresses: Iterable<Address>): void {
     for (const { text } of addresses) this.#used.add(text);
   }
 
-  /** Returns a free address of a subnet, from its end, and records it; undefined if the subnet is full. */
+  /** Allocates the highest free address in a subnet. Returns undefined if the subnet is full. */
   free(subnet: Subnet): Address | undefined {
     const { value, family } = networkOf(subnet).address;
     const bits = BigInt((family === 4 ? 32 : 128) - subnet.prefix);

@@ -4,7 +4,7 @@ import type { Notes } from './notes.ts';
 import type { Omission, Statement } from './syntax-tree.ts';
 import { tokensOf, withoutComment } from './words.ts';
 
-/** Returns the files of a configuration in which these statements are comments, and reports them. */
+/** Wraps a file source so that the given statements are commented out and reported. */
 export function omitting(files: Files, omissions: readonly Omission[], notes: Notes): Files {
   if (omissions.length === 0) return files;
   return {
@@ -18,10 +18,10 @@ export function omitting(files: Files, omissions: readonly Omission[], notes: No
 }
 
 function commented(bytes: Buffer, omissions: readonly Omission[], notes: Notes): Buffer {
-  // Each byte becomes a character, and is itself again afterwards.
+  // latin1 round-trips arbitrary bytes.
   const lines = bytes.toString('latin1').split('\n');
   const given = [...lines];
-  /** By their reasons, and by their lines. */
+  /** Keyed by reason, then by line number. */
   const done = new Map<string, Map<number, Statement>>();
   for (const omission of omissions) {
     const { at, text } = omission;
@@ -42,8 +42,8 @@ function commented(bytes: Buffer, omissions: readonly Omission[], notes: Notes):
 }
 
 /**
- * Returns a line, whose characters are bytes, with a comment in place of a statement that stands behind the brace of its block, as in
- * `authentication { // a comment of another language`; undefined if the statement is not all that stands there.
+ * Comments out a statement that follows an opening brace on a latin1 line, as in `authentication { // a C-style
+ * comment`. Returns undefined if anything else follows the brace.
  */
 function tailOf(line: string, { words, place, until, block }: Statement): string | undefined {
   const plain = withoutComment(line);
@@ -55,7 +55,7 @@ function tailOf(line: string, { words, place, until, block }: Statement): string
   return behind.join(' ') === words.join(' ') ? `${line.slice(0, at)}#${line.slice(at)}` : undefined;
 }
 
-/** Returns whether lines, whose characters are bytes, have a statement with its whole block, and nothing else. */
+/** Returns whether these latin1 lines contain only the statement and its block. */
 function isAlone(lines: readonly string[], { words }: Statement): boolean {
   const tokens = lines.flatMap((line) => tokensOf(withoutComment(line)).tokens);
   const [first] = tokens;

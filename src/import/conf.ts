@@ -4,11 +4,11 @@ import type { Address } from '../net/cidr.ts';
 import type { Place } from './source-location.ts';
 import type { Omission, Statement } from './syntax-tree.ts';
 
-/** What keepalived.conf says, as far as a lab can say it; times in milliseconds. */
+/** The parts of a director's keepalived.conf that a lab can represent. Times are in milliseconds. */
 export interface Director {
   /** The file that it was read from. */
   readonly file: string;
-  /** Its name in `@host` lines, if the configuration tells machines apart. */
+  /** The director's name in `@host` conditionals, if the configuration uses them. */
   readonly host?: string | undefined;
   readonly instances: readonly Instance[];
   readonly services: readonly Virtual[];
@@ -21,31 +21,31 @@ export interface Director {
   /** Local addresses of Full-NAT (DPVS). */
   readonly lips: readonly Address[];
   readonly timeouts?: { readonly tcp: number; readonly fin: number; readonly udp: number } | undefined;
-  /** Programs that it runs, at each place. */
+  /** One entry for each reference to a program. */
   readonly programs: readonly Program[];
-  /** The name of the keepalived that alone reads it; undefined if Debian's does. */
+  /** The keepalived fork that this configuration requires. Undefined if Debian's keepalived accepts it. */
   readonly readBy: string | undefined;
 }
 
-/** A program that a configuration runs, or a process that keepalived looks for itself. */
+/** A program that the configuration runs, or a process that keepalived tracks directly. */
 export interface Program {
-  /** Its path on the real machine, or its name; undefined where keepalived runs nothing. */
+  /** The name or path on the original machine. Undefined if keepalived runs nothing. */
   readonly path?: string;
-  /** The process that is looked for, if that is all that happens: `killall -0 haproxy`, or a vrrp_track_process. */
+  /** Set if this only tests that a process exists, as with `killall -0 haproxy` or vrrp_track_process. */
   readonly seeks?: string;
-  /** The statement that runs it: for what an instance tracks, its whole block. */
+  /** The statement that runs the program. For a tracked item, this is its entire block. */
   readonly at: Statement;
-  /** The statements that name what is tracked. */
+  /** The statements that refer to the tracked item. */
   readonly named: readonly Statement[];
 }
 
 /** An address that a configuration puts on a device. */
 export interface Held {
   readonly address: Address;
-  /** Undefined where the configuration gives none: a single address. */
+  /** Undefined for a host address written without a prefix. */
   readonly prefix: number | undefined;
   readonly dev: string | undefined;
-  /** Whether the node sends from it by itself: from a deprecated address of IPv6 it does not. */
+  /** False for a deprecated IPv6 address, which the kernel does not select as a source. */
   readonly sends: boolean;
   readonly place: Place;
 }
@@ -53,7 +53,7 @@ export interface Held {
 export interface Instance {
   readonly name: string;
   readonly place: Place;
-  /** Where each of its keywords stands, the last one if there are several. */
+  /** The last occurrence of each keyword. */
   readonly places: ReadonlyMap<string, Place>;
   readonly master: boolean;
   readonly device: string | undefined;
@@ -73,18 +73,18 @@ export interface Instance {
   readonly sync: string | undefined;
   readonly syncDaemon: boolean;
   readonly tracked: readonly Tracked[];
-  /** Whether its addresses have its virtual MAC address, and its adverts, too. */
+  /** What uses the virtual MAC address: both addresses and adverts (`all`), or only the addresses. */
   readonly vmac: 'all' | 'addresses' | undefined;
   /** The director's own address on an IPvlan device that holds the addresses. */
   readonly ipvlan: string | undefined;
   readonly promote: boolean;
-  /** The word by which keepalived drops packets to its addresses, by rules of netfilter, unless its priority is 255. */
+  /** The keyword that makes keepalived drop packets to the VIPs with netfilter rules, unless the priority is 255. */
   readonly drops: Place | undefined;
-  /** Why the lab cannot promise it, if it cannot. */
+  /** Set if the instance cannot be imported. */
   readonly beyond: { readonly place: Place; readonly text: string } | undefined;
 }
 
-/** What an instance tracks: a script by its name, or a device. */
+/** A script or device that an instance tracks. */
 export interface Tracked {
   readonly kind: 'script' | 'device';
   readonly name: string;
@@ -106,31 +106,31 @@ export interface Virtual {
   readonly place: Place;
   readonly vip: Address;
   readonly port: number;
-  /** The firewall mark by which the table knows its packets. */
+  /** The firewall mark, for an fwmark service. */
   readonly mark: number | undefined;
   readonly protocol: string;
   readonly mode: Mode;
   readonly scheduler: string;
   readonly hashesPort: boolean;
-  /** Whether clients of a server that takes no more go to another one, under a hash. */
+  /** Whether a hash scheduler falls back to another server when the selected one is unavailable. */
   readonly fallsBack: boolean;
   readonly persistence: { readonly time: number; readonly mask: number | undefined } | undefined;
-  /** Whether each datagram is scheduled by itself. */
+  /** One-packet scheduling: each datagram is scheduled separately. */
   readonly ops: boolean;
   readonly reals: readonly RealServer[];
   readonly every: number;
   readonly quorum: { readonly weight: number; readonly up?: string; readonly down?: string } | undefined;
-  /** How much more weight than its quorum it needs to gain it again, and may lack before it loses it. */
+  /** The margin above the quorum needed to gain it, and below the quorum needed to lose it. */
   readonly hysteresis: { readonly weight: number; readonly place: Place } | undefined;
-  /** Whether servers count as down at first, and whether the command of a lost quorum also runs at the end. */
+  /** With `alpha`, servers start as down. With `omega`, quorum_down also runs at shutdown. */
   readonly alpha: boolean;
   readonly omega: boolean;
-  /** Where it says that a director without its address checks no server (ha_suspend), if that has an effect. */
+  /** The ha_suspend statement, if effective. It suspends health checks on a director that does not have the VIP. */
   readonly suspends: Place | undefined;
   readonly sorry: { readonly address: Address; readonly port: number; readonly place: Place } | undefined;
-  /** What a lab file cannot say of it, and what it can be promised without. */
+  /** Statements that a lab file cannot express. The service can be imported without them. */
   readonly unsupported: readonly Omission[];
-  /** Why the lab cannot promise it, if it cannot. */
+  /** Set if the service cannot be imported. */
   readonly beyond: { readonly place: Place; readonly text: string } | undefined;
 }
 
@@ -138,9 +138,9 @@ export interface RealServer {
   readonly at: Statement;
   readonly address: Address;
   readonly port: number;
-  /** The port that stands beside its address; keepalived's checks connect to no other by themselves. */
+  /** The port in the `real_server` statement, which is the default port for health checks. */
   readonly written: number | undefined;
-  /** Its own forwarding method, or that of its service. */
+  /** The server's forwarding mode, which defaults to that of the service. */
   readonly mode: Mode;
   readonly tunnel: Wrapped;
   readonly weight: number;
@@ -154,7 +154,7 @@ export type CheckerKind = 'tcp' | 'http' | 'ssl' | 'misc' | 'dns' | 'udp' | 'pin
 /** A page that HTTP_GET or SSL_GET requests. */
 export interface Page {
   readonly path: string;
-  /** The virtual host that the request names, if that is not the real server's address. */
+  /** The Host header, if it is not the real server's address. */
   readonly host: string | undefined;
 }
 
@@ -166,21 +166,21 @@ export interface Checker {
   readonly every: number | undefined;
   readonly retry: number;
   readonly pause: number;
-  /** The longest time for which its first one waits; an interval if undefined. */
+  /** Maximum delay before the first check. Defaults to one interval. */
   readonly warmup: number | undefined;
   readonly port: number | undefined;
   /** The command that is run, or the name that is looked up. */
   readonly asks: string;
-  /** What HTTP_GET or SSL_GET requests, one after the other; none for other checks. */
+  /** The URLs that HTTP_GET or SSL_GET requests in order. Empty for other checks. */
   readonly pages: readonly Page[];
   /** The record type of a DNS query. */
   readonly type: string;
   readonly dynamic: boolean;
-  /** What it wants of pages that only the real machines have. */
+  /** Expectations about page content that only the production servers can meet. */
   readonly wants: readonly Omission[];
-  /** Why it fails at the lab's own servers, or cannot be said in a lab file. */
+  /** Why the check would fail against the lab's servers or cannot be expressed in a lab file. */
   readonly beyond: string | undefined;
 }
 
-/** How a configuration has packets wrapped: not plainly in IP, or in a way that a lab file cannot say. */
+/** A tunnel encapsulation: undefined for plain IP-in-IP, or `unknown` if a lab file cannot express it. */
 export type Wrapped = Tunnel | 'unknown' | undefined;

@@ -1,4 +1,4 @@
-/** Returns a device's name without the number of an alias. */
+/** Converts an alias such as eth0:1 to its device name. */
 export function plainDevice(name: string): string {
   return name.replace(/:.*$/, '');
 }

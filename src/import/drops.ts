@@ -4,7 +4,7 @@ import { duplicates } from './omissions.ts';
 import { isLocalAlone, isUnconfigured } from './parties.ts';
 import { tunnelOf } from './tunnels.ts';
 
-/** Returns why services cannot be in the lab at all, by their keys. */
+/** Finds the instances and services that cannot be imported at all, with the reason for each. */
 export function firstDropped(given: Given): Dropped {
   const dropped = new Map<string, { place: Out['place']; text: string }>();
   for (const { name, instance } of given.shared) {

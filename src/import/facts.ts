@@ -6,7 +6,7 @@ import { IMPORT_LIMITS } from './limits.ts';
 import { type Marked, marksIn } from './marks.ts';
 import type { Notes } from './notes.ts';
 
-/** What `ip addr`, `ip route` and the firewall's rules say of a machine. */
+/** A machine's addresses, routes and firewall marks. */
 export interface Machine {
   readonly name: string;
   readonly addresses: readonly { readonly address: Address; readonly prefix: number; readonly dev: string }[];
@@ -14,13 +14,13 @@ export interface Machine {
   readonly marks: readonly Marked[];
 }
 
-/** Words of a file's name that say what is in it, not whose it is. */
+/** File name parts that describe the content rather than the machine. */
 const CONTENT =
   /^(ip|ip4|ip6|4|6|a|r|j|addr|addrs|address|addresses|route|routes|show|list|json|txt|out|log|iptables|ip6tables|save|nft|nftables|ruleset|rules|firewall|mangle|sh|conf)$/;
 
 /**
- * Reads the outputs of `ip addr` and `ip route` in a folder, plain or JSON, and the rules of the firewall: a file or a
- * folder for each machine, which is called by the first part of its name (`lb1.txt`, `lb1-addr.json`, `lb1/route`).
+ * Reads a folder of `ip addr` and `ip route` output (text or JSON) and firewall rules. Each file or subfolder name
+ * starts with the machine's name: `lb1.txt`, `lb1-addr.json`, `lb1/route`.
  */
 export function readFacts(folder: string, notes: Notes): readonly Machine[] {
   const machines = new Map<

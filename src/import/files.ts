@@ -6,26 +6,26 @@ import { fail, ok, type Result } from '../result.ts';
 import { IMPORT_LIMITS } from './limits.ts';
 import { shownPath } from './source-location.ts';
 
-/** The folder of keepalived's configuration on a real machine, which stands for the folder of the file that is given. */
+/** keepalived's configuration folder on the original machine. It maps to the folder of the imported file. */
 export const HOME_OF_CONF = '/etc/keepalived';
 
-/** A file of a configuration: where it is here, and where on the real machine. */
+/** A configuration file's path on this machine and on the original machine. */
 export interface FileAt {
   readonly local: string;
   readonly there: string;
 }
 
-/** Where the files of a configuration come from. */
+/** Provides the files that a configuration includes. */
 export interface Files {
-  /** Returns the files that a path of the real machine names, sorted as a shell would; its last part may have wildcards. */
+  /** Returns the files matching an original path, in shell order. The last component may contain wildcards. */
   find(path: string): readonly FileAt[];
-  /** Returns the bytes of a file, or what is wrong with it as the end of a sentence that begins with its name. */
+  /** Reads a file. The error is phrased to follow the file name, as in "does not exist". */
   take(file: FileAt): Result<Buffer, string>;
-  /** Returns why `find` found nothing at a path, and what to do. */
+  /** Explains why `find` matched nothing and how to fix it. */
   missing(path: string): string;
 }
 
-/** Returns the files of this machine beside a configuration, and all others if they may be outside of its folder. */
+/** Reads from the folder of the main configuration file, or from anywhere with `allowOutside`. */
 export function filesBeside(main: string, { allowOutside }: { readonly allowOutside: boolean }): Files {
   const folder = realFolder(main);
   return {
@@ -44,7 +44,7 @@ export function filesBeside(main: string, { allowOutside }: { readonly allowOuts
   };
 }
 
-/** Returns the files of a lab's director: its own keepalived.conf and its `files`; `folder` is that of the lab file. */
+/** Reads from a director's custom keepalived.conf and `files`. `folder` contains the lab file. */
 export function filesOf({ keepalived, files }: Pick<LabNode, 'keepalived' | 'files'>, folder: string): Files {
   const held = { ...files, ...(keepalived ? { [join(HOME_OF_CONF, 'keepalived.conf')]: keepalived } : {}) };
   return {
@@ -62,12 +62,12 @@ export function filesOf({ keepalived, files }: Pick<LabNode, 'keepalived' | 'fil
   };
 }
 
-/** Returns where a path of the real machine is here: what is in keepalived's folder there is beside the configuration. */
+/** Maps a path under /etc/keepalived to the local configuration folder. Other paths are unchanged. */
 export function localOf(path: string, folder: string): string {
   return path.startsWith(`${HOME_OF_CONF}/`) ? resolve(folder, path.slice(HOME_OF_CONF.length + 1)) : path;
 }
 
-/** Returns the folder of a file, links resolved; the folder as given if it does not exist. */
+/** Returns a file's folder with symlinks resolved, or unresolved if it does not exist. */
 export function realFolder(file: string): string {
   try {
     return realpathSync(dirname(resolve(file)));
@@ -82,7 +82,7 @@ function outsideWords(why: string): string {
     : why;
 }
 
-/** Returns the files that a path with wildcards in its last part names, sorted as a shell would. */
+/** Expands wildcards in the last path component, in shell order. */
 function expand(path: string): readonly string[] {
   const [folder, name] = [dirname(path), basename(path)];
   if (!/[*?[{]/.test(name)) return exists(path) ? [path] : [];
@@ -107,8 +107,8 @@ function exists(path: string): boolean {
 }
 
 /**
- * Returns the regular expression of a wildcard (glob(7)) in one part of a path; undefined if it is none. What follows a star is
- * taken at the first place where it is (an atomic group): a search through all places of several stars takes years.
+ * Compiles a glob(7) pattern for one path component. Returns undefined if it is invalid. The text after each star is
+ * matched atomically at its first occurrence, to avoid catastrophic backtracking.
  */
 function patternOf(glob: string): RegExp | undefined {
   const parts = glob.match(/\*+|\?|\[[^\]]+\]|\{[^{}]*\}|[^*?[{]+|./g) ?? [];

@@ -9,13 +9,13 @@ export interface Named {
   readonly virtual: Virtual;
 }
 
-/** The files of a director in the lab's folder: its configuration, and others by their paths in the node. */
+/** A director's files in the lab folder: its configuration, and other files keyed by their path in the node. */
 export interface Copies {
   readonly keepalived: string;
   readonly files: Readonly<Record<string, string>>;
 }
 
-/** Everything that was read, before it becomes a lab. */
+/** The parsed input from which the lab file is generated. */
 export interface Given {
   readonly lab: string;
   readonly source: string;
@@ -23,14 +23,14 @@ export interface Given {
   readonly shared: readonly Shared[];
   readonly services: readonly Named[];
   readonly machines: readonly Machine[];
-  /** Paths on the real machine of the programs that came with the configurations. */
+  /** Original paths of the programs supplied with the configurations. */
   readonly programs: ReadonlySet<string>;
-  /** The processes that some of them look for, by their paths. */
+  /** Maps a program's path to the process it tests for, if any. */
   readonly sought: ReadonlyMap<string, string>;
   readonly copies: ReadonlyMap<string, Copies>;
 }
 
-/** What of a lab file a line comes from; a part can be left out without the rest of its entry. */
+/** The lab entry that a generated line belongs to. A `part` can be excluded without excluding the entry. */
 export interface Origin {
   readonly kind: 'service' | 'instance' | 'real' | 'director' | 'lab';
   readonly name: string;
@@ -42,11 +42,11 @@ export interface Out {
   readonly text: string;
   readonly origin: Origin;
   readonly place?: Place | undefined;
-  /** What of the line is a guess, and how it came about. */
+  /** Explanations of any values on this line that were guessed. */
   readonly guesses: readonly string[];
 }
 
-/** What is left out of the lab, by its key, and why. */
+/** The reason each excluded entry or part was left out, keyed by `getOriginKey`. */
 export type Dropped = ReadonlyMap<string, { readonly place: Place | undefined; readonly text: string }>;
 
 /** Returns the key of an entry or of its part. */
@@ -54,7 +54,7 @@ export function keyOf({ kind, name, part }: Origin): string {
   return `${kind}:${name}${part === undefined ? '' : `.${part}`}`;
 }
 
-/** A service in words of the user: `tcp 10.0.0.100:80`. */
+/** Describes a service for messages, such as `service tcp 10.0.0.100:80`. */
 export function serviceWords({ vip, port, protocol }: Pick<Virtual, 'vip' | 'port' | 'protocol'>): string {
   return `service ${protocol} ${vip.family === 6 ? `[${vip.text}]` : vip.text}:${port}`;
 }

@@ -7,25 +7,22 @@ import type { Place } from './source-location.ts';
 import { programOf } from './statements.ts';
 import { timeText } from './time-format.ts';
 
-/** Programs of a node's image that a configuration may call (held by test/docker/hand.test.ts). */
+/** Programs in the node image that a configuration may call. A Docker test verifies this list. */
 export const IN_NODES =
   `true false sh bash dash test [ curl ping ip grep pgrep pidof pkill killall kill ps cat nc ipvsadm ipvsadm-restore ipvsadm-save
   arping arp ss sleep echo touch rm mkdir rmdir mv cp ln ls chmod chown date sed awk sort cut head tail tr wc seq stat find tee
   env timeout basename dirname readlink hostname logger sysctl iptables ip6tables nft ifconfig route netstat tcpdump mysql
   mariadb vtysh`.split(/\s+/);
-/** Where they are on the machines for which configurations are written. */
+/** The standard locations of these programs on production machines. */
 const BIN = /^\/(usr\/)?s?bin\//;
 
-/** Returns whether a node has a program: one of its own, or one that came with the configuration. */
+/** Returns whether a command's program is in the node image or was supplied with the configuration. */
 export function isThere(command: string, given: ReadonlySet<string>): boolean {
   const program = programOf(command);
   return IN_NODES.includes(program.replace(BIN, '')) || given.has(program);
 }
 
-/**
- * Returns why a service's health check would take its real servers away in the lab; undefined if it would not. `given`
- * holds the programs that came with the configuration.
- */
+/** Finds a health check that would take a service's real servers down in the lab, and explains why. */
 export function failingCheck(
   service: Virtual,
   given: ReadonlySet<string>,
@@ -38,22 +35,18 @@ export function failingCheck(
   return undefined;
 }
 
-/** Returns whether a check asks the port that the service itself uses. */
 function asksOwnPort(check: Checker, real: RealServer): boolean {
   return check.port === undefined || check.port === real.port;
 }
 
-/** Returns what the real servers must speak on the service's own port, by what checks it; undefined if that is HTTP. */
+/** Infers the application protocol from the health checks on the service port. Returns undefined for HTTP. */
 export function appOfChecks({ protocol, reals }: Virtual): App | undefined {
   const kinds = reals.flatMap((real) => real.checkers.filter((c) => asksOwnPort(c, real)).map((c) => c.kind));
   if (kinds.includes('ssl') && protocol === 'tcp') return 'https';
   return kinds.includes('dns') ? 'dns' : undefined;
 }
 
-/**
- * Returns why the lab's own servers cannot pass a check, whatever their pages are; undefined if they can. `given` holds the
- * programs that came with the configuration.
- */
+/** Explains why the lab's servers cannot pass a check, regardless of page content. Returns undefined if they can. */
 export function unmet(
   check: Checker,
   service: Virtual,
@@ -69,8 +62,8 @@ export function unmet(
 }
 
 /**
- * Returns a service's health check; undefined if it has none. A lab file describes one check, the same for all real servers; of
- * others it says the times (`own`), with a note of the reason.
+ * Formats a service's health check as YAML, if it has one. A lab file supports a single check shared by all real
+ * servers. Anything else becomes a custom check with only its timing, and a warning explains why.
  */
 export function healthOf(service: Virtual, notes: Notes): string | undefined {
   const [first, ...others] = service.reals;
@@ -89,7 +82,7 @@ export function healthOf(service: Virtual, notes: Notes): string | undefined {
   return text;
 }
 
-/** Returns checks that are not alike, with the times of the slowest. */
+/** Summarizes differing checks using the slowest timings. */
 function ownText(service: Virtual, checks: readonly Checker[]): string {
   const most = (time: (check: Checker) => number) => Math.max(...checks.map(time));
   const inhibit = service.reals.every((r) => r.inhibit);
@@ -107,8 +100,8 @@ function ownText(service: Virtual, checks: readonly Checker[]): string {
 }
 
 /**
- * Returns the ports that a real server's checks need beside the service's own, as a node's list has them: keepalived asks
- * them, whether the lab file says the checks or not.
+ * Returns the additional ports a real server must serve for its health checks, as `PORT/PROTOCOL`. keepalived connects
+ * to them even if the lab file does not describe the checks.
  */
 export function portsAsked(service: Virtual, real: RealServer): readonly string[] {
   return real.checkers.flatMap((check) => portAsked(check, service, real));
@@ -123,7 +116,7 @@ function portAsked(check: Checker, service: Virtual, real: RealServer): readonly
 
 function textOf(check: Checker, service: Virtual, real: RealServer): string {
   const overTcp = ['tcp', 'http', 'ssl'].includes(check.kind) && service.protocol !== 'tcp';
-  // services of one mark have one check, whose port is another one's own
+  // Services with the same mark share one check, which may use the port of any of them.
   const other = check.port !== undefined && (check.port !== real.port || service.mark !== undefined);
   const port = other ? check.port : overTcp ? real.port : undefined;
   const words = [
@@ -139,7 +132,7 @@ function textOf(check: Checker, service: Virtual, real: RealServer): string {
   return `{ ${words.join(', ')} }`;
 }
 
-/** Returns what every health check has, without what is standard. */
+/** Formats the fields common to all health checks, omitting defaults. */
 function timesText(
   { every, retry, pause, warmup = 0 }: Pick<HealthCheck, 'every' | 'retry' | 'pause' | 'warmup'>,
   { inhibit, port }: { readonly inhibit: boolean; readonly port: number | undefined },
@@ -185,7 +178,7 @@ function listText(items: readonly string[]): string {
   return items.length === 1 ? items.join('') : `[${items.join(', ')}]`;
 }
 
-/** Returns text as YAML has it in any place: in double quotes, as JSON. */
+/** Formats a string so that it is safe anywhere in YAML, with JSON quoting where needed. */
 export function quotedText(text: string): string {
   return /^[A-Za-z/][A-Za-z0-9/_.-]*$/.test(text) && !/^(true|false|null|yes|no|on|off)$/i.test(text)
     ? text
@@ -193,8 +186,8 @@ export function quotedText(text: string): string {
 }
 
 /**
- * Returns the processes that directors with these configurations have in a lab: a web server only if they are real servers, too, or
- * if several have no service, where clients ask them themselves.
+ * Returns the processes that will run on the directors. nginx runs only if they are also real servers, or if several
+ * directors have no services and clients query them directly.
  */
 function processesOf(directors: readonly Director[]): readonly string[] {
   const own = directors.flatMap(({ instances }) =>
@@ -207,15 +200,12 @@ function processesOf(directors: readonly Director[]): readonly string[] {
   return ['keepalived', ...(serves ? ['nginx'] : [])];
 }
 
-/** Returns whether a program is one that no node has, and that did not come with the configurations. */
+/** Returns whether a program is neither in the node image nor supplied with the configurations. */
 export function isAbsent({ path }: Program, given: ReadonlySet<string>): boolean {
   return path !== undefined && !isThere(path, given);
 }
 
-/**
- * Returns the programs that configurations name and that are not here, or look for a process that no director has. `given` holds
- * the programs that came with the configurations, and `sought` the processes that some of these look for.
- */
+/** Finds referenced programs that are missing, or that test for a process which no director will run. */
 export function missing(
   directors: readonly Director[],
   given: ReadonlySet<string>,

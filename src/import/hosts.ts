@@ -4,8 +4,8 @@ import type { Files } from './files.ts';
 const NODE_NAME = /^[a-z][a-z0-9-]{0,11}$/;
 
 /**
- * Returns names of nodes for the machines whose own ones a node cannot have: the same in lower case if that is one, else
- * lb1, lb2 and so on. `others`: names that other nodes have.
+ * Maps each host name that is not a valid node name to a replacement: its lower-case form if possible, otherwise lb1,
+ * lb2 and so on.
  */
 export function nodeNames(hosts: readonly string[], others: readonly string[]): ReadonlyMap<string, string> {
   const taken = new Set([...others, ...hosts.filter((host) => NODE_NAME.test(host))]);
@@ -20,17 +20,17 @@ export function nodeNames(hosts: readonly string[], others: readonly string[]): 
   return called;
 }
 
-/** Returns the first of lb1, lb2 and so on that is not taken, from a number on. */
+/** Returns the first unused name of the form lbN, starting at N = `from`. */
 export function freeNode(taken: ReadonlySet<string>, from = 1): string {
   let number = from;
   while (taken.has(`lb${number}`)) number++;
   return `lb${number}`;
 }
 
-/** Returns the files of a configuration in which machines have other names after `@` and `@^`. */
+/** Wraps a file source so that hosts in `@` and `@^` conditionals are renamed. */
 export function calling(files: Files, called: ReadonlyMap<string, string>): Files {
   if (called.size === 0) return files;
-  // Each byte becomes a character, and is itself again afterwards.
+  // latin1 round-trips arbitrary bytes.
   const names = new Map([...called].map(([host, name]) => [Buffer.from(host).toString('latin1'), name]));
   const renamed = (bytes: Buffer) =>
     bytes.toString('latin1').replace(/^(\s*@\^?)(\S+)/gm, (line, at: string, host: string) => {

@@ -19,16 +19,16 @@ import { beginningOf, holdsRules, readRules } from './read-rules.ts';
 import { type Conf, readConf } from './reader.ts';
 import type { Omission } from './syntax-tree.ts';
 
-/** What is imported. */
+/** The input files and options of an import. */
 export interface Request {
-  /** Configurations, or rules of ipvsadm; in the order of their directors' roles if that is given. */
+  /** keepalived configurations or ipvsadm rules, ordered by director role if roles were specified. */
   readonly files: readonly string[];
   readonly facts: string | undefined;
   readonly lab: string;
   readonly allowOutside: boolean;
 }
 
-/** A lab file that was made, and what its user must know about it. */
+/** The generated lab file, its supporting files, and what was guessed or left out. */
 export interface Imported {
   readonly yaml: string;
   /** The paths of the files that the lab is derived from. */
@@ -41,15 +41,15 @@ export interface Imported {
   readonly directors: number;
 }
 
-/** Checks a lab file; returns its mistakes. `written` is beside it. */
+/** Validates a lab file, given the files that will be written next to it. */
 export type Check = (yaml: string, written: readonly Written[]) => readonly Diagnostic[];
 
-/** Times that mistakes are taken out of the lab before the import gives up: each time tells up to fifty. */
+/** Maximum number of validate-and-exclude rounds. Each round reports up to 50 errors. */
 const MOST_ROUNDS = 40;
 
 /**
- * Makes a lab of real configurations. What the lab file's own rules refuse (`check`) is left out and noted, entry by
- * entry. Fails with the mistakes of the configurations.
+ * Generates a lab from production configurations. Entries that fail validation are excluded one by one and reported.
+ * Fails if the configurations themselves contain errors.
  */
 export function importLab(request: Request, check: Check): Result<Imported, readonly Diagnostic[]> {
   const { notes, given } = readEased(request);
@@ -104,7 +104,7 @@ function buildImportedLab(
   }
 }
 
-/** Returns the mistakes of a configuration of which nothing remains that is a lab: what was left out, and what is wrong then. */
+/** Fails with the given message, followed by everything excluded so far. */
 function refused({ files }: Request, dropped: Dropped, message: string): Result<never, readonly Diagnostic[]> {
   const notes = new Notes();
   notes.wrongFile(files[0] ?? '', message);
@@ -112,7 +112,7 @@ function refused({ files }: Request, dropped: Dropped, message: string): Result<
   return fail(notes.mistakes.all());
 }
 
-/** Leaves out the part of the lab that a mistake is in, or the entry if it has no such part. */
+/** Excludes the part of the lab that contains an error, or the entire entry if the line is not in an optional part. */
 function drop(
   mistake: Diagnostic,
   lines: readonly (Out | undefined)[],
@@ -140,7 +140,7 @@ function drop(
   });
 }
 
-/** Joins the lines, each guess as a comment above its line; returns what stands on each line of the text. */
+/** Renders the YAML with each guess as a comment above its line. `lines` maps each output line back to its origin. */
 function textOf(out: readonly Out[]): {
   readonly yaml: string;
   readonly lines: readonly (Out | undefined)[];
@@ -168,8 +168,8 @@ interface Read {
 }
 
 /**
- * Reads everything; if keepalived would refuse something of it, or there is something without which more services can be in
- * the lab, reads it again with comments in its place.
+ * Reads the input. If some statements would be rejected by keepalived or prevent a service from being imported, reads
+ * it again with those statements commented out.
  */
 function readEased(request: Request): { readonly notes: Notes; readonly given: Read | undefined } {
   const notes = new Notes();
@@ -194,7 +194,7 @@ function readAll(request: Reading, notes: Notes): Read | undefined {
     sources.push(...readOne(file, { ...request, marks, earlier }, notes));
   }
   if (notes.mistakes.count > 0) return undefined;
-  // a file that another one includes is no director's own
+  // An included file is not a separate director.
   const included = new Set(sources.flatMap((s) => s.conf?.files.slice(1).map((f) => resolve(f.local)) ?? []));
   const all = sources.filter((s) => !included.has(resolve(s.director.file)));
   const taking = all.filter(({ director }) => takesPart(director));
@@ -245,20 +245,20 @@ function readAll(request: Reading, notes: Notes): Read | undefined {
   };
 }
 
-/** Returns what the firewalls of the machines mark, each once: directors of one cluster have the same rules. */
+/** Collects the distinct firewall marks. Directors in a cluster usually have the same rules. */
 function marksOf(machines: Given['machines']): readonly Marked[] {
   const each = machines.flatMap((m) => m.marks);
   return [...new Map(each.map((m) => [`${m.mark} ${m.protocol} ${m.vip.text} ${m.port}`, m])).values()];
 }
 
 interface Source {
-  /** What the file itself calls the machine after `@`; undefined if it names none. */
+  /** The original host name in `@` conditionals, if any. */
   readonly host: string | undefined;
   readonly director: Director;
   readonly conf: Conf | undefined;
 }
 
-/** Reads a file as the directors that it configures: one, or one for each machine that its `@host` lines name. */
+/** Reads a file as one director, or as one director per host if it has `@host` conditionals. */
 function readOne(
   file: string,
   {
@@ -268,7 +268,7 @@ function readOne(
     earlier,
   }: Pick<Reading, 'allowOutside' | 'omissions'> & {
     readonly marks: readonly Marked[];
-    /** The machines of earlier files by their own names, with the names of their nodes. */
+    /** Maps the host names from earlier files to their node names. */
     readonly earlier: ReadonlyMap<string, string>;
   },
   notes: Notes,
@@ -303,8 +303,8 @@ function readOne(
 }
 
 /**
- * Returns the directors of the lab. Without VRRP, routers share the VIPs of several directors, and keepalived.conf does not
- * say how: the lab has the first one.
+ * Without VRRP, only the first director is imported: routers must be distributing the VIPs, and keepalived.conf does
+ * not describe how.
  */
 function sharing(sources: readonly Source[], notes: Notes): readonly Source[] {
   if (sources.some((s) => s.director.instances.length > 0)) return sources;
@@ -317,12 +317,11 @@ function sharing(sources: readonly Source[], notes: Notes): readonly Source[] {
   return first ? [first] : [];
 }
 
-/** Returns whether a director has a service or an instance, and so a part in the lab. */
 function takesPart({ services, instances }: Director): boolean {
   return services.length + instances.length > 0;
 }
 
-/** Reports a configuration without anything to make a lab of if no other has it, and tells one without services. */
+/** Warns about a configuration without services. This is an error if no configuration has anything to import. */
 function reportEmpty(director: Director, said: boolean, notes: Notes): void {
   if (director.services.length > 0) return;
   if (!said) {
@@ -342,7 +341,7 @@ function reportEmpty(director: Director, said: boolean, notes: Notes): void {
     );
 }
 
-/** Names the services, each once: directors of one cluster have the same. */
+/** Assigns a name to each distinct service. Directors in a cluster usually define the same ones. */
 function namedServices(directors: readonly Director[], notes: Notes): readonly Named[] {
   const named: Named[] = [];
   const keys = new Map<string, Named>();

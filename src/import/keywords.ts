@@ -3,24 +3,26 @@ import type { Notes } from './notes.ts';
 import type { Statement } from './syntax-tree.ts';
 
 /**
- * Words of keepalived.conf(5) by the block that holds them: those that the lab says (`carried`), and those that leave
- * what the lab says as it is (`plain`: mail, logs, names). keepalived 2.3.3 knows all of them, and no others.
+ * The keywords that keepalived 2.3.3 accepts in a block (keepalived.conf(5)). `imported` keywords are represented in
+ * the lab file. `ignored` keywords, such as mail, logging and names, do not affect it.
  */
 interface Words {
   readonly carried: readonly string[];
   readonly plain: readonly string[];
-  /** Words of which no check judges the effect. */
+  /** Keywords whose effect no check verifies. */
   readonly unjudged: readonly string[];
 }
 
-/** Returns the words of a text. */
 function list(text: string): readonly string[] {
   return text.trim().split(/\s+/);
 }
 
 const NOTIFY = 'notify notify_master notify_backup notify_fault notify_stop';
 
-/** Returns the words of a checker: those of all, those of a connection if it opens one, and its own. */
+/**
+ * Combines a checker's specific keywords with the common ones, and with the connection options if it opens a
+ * connection.
+ */
 function checker(connects: boolean, own: Partial<Words>): Words {
   return {
     carried: [
@@ -50,9 +52,9 @@ const CHECKERS: Readonly<Record<string, Words>> = {
   BFD_CHECK: { carried: [], plain: [], unjudged: ['name', 'alpha'] },
 };
 
-/** Words that only DPVS's keepalived knows: its configuration is read as a description. */
+/** Keywords specific to DPVS's keepalived. Such a configuration is parsed but not run. */
 const OF_DPVS = list('local_address_group laddr_group_name syn_proxy dpdk_interface');
-/** Those of them that a lab file cannot say (tools/keepalived/keepalived/check/check_parser.c of DPVS 1.10.2). */
+/** DPVS keywords that a lab file cannot express (tools/keepalived/keepalived/check/check_parser.c, DPVS 1.10.2). */
 const UNSAID_OF_DPVS = list(`
   deny_address_group daddr_group_name allow_address_group waddr_group_name establish_timeout proxy_protocol quic
   expire_quiescent_conn hash_target bps limit_proportion`);
@@ -148,19 +150,16 @@ const BLOCKS: Readonly<Record<string, Words>> = {
 };
 
 const RETRIES = { nb_get_retry: 'retry', nb_sock_retry: 'retry' };
-/** What keepalived calls a word of another block, or of an earlier version, in this one. */
+/** For each block, the replacements for obsolete keywords and for keywords that belong in another block. */
 const CALLED: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   real_server: { lb_kind: 'lvs_method' },
   ...Object.fromEntries(Object.keys(CHECKERS).map((name) => [name, RETRIES])),
 };
 
-/** Blocks whose words each have a line. */
+/** Blocks in which each keyword must be on a separate line. */
 const LINES = [...Object.keys(CHECKERS), 'real_server', 'virtual_server', 'vrrp_instance', 'vrrp_script'];
 
-/**
- * Tells every word of a block that the lab does not say: one without a check, and one that keepalived does not know here, and
- * complains of.
- */
+/** Reports the keywords in a block that the lab does not verify or that keepalived does not accept there. */
 export function reportWords(block: string, statements: readonly Statement[], notes: Notes): void {
   const words = BLOCKS[block];
   if (!words) return;
@@ -182,7 +181,7 @@ export function reportWords(block: string, statements: readonly Statement[], not
     const meant = CALLED[block]?.[word] ?? nearest(word, known);
     const text = `"${word}" is no known word of ${block.replaceAll('_configuration', ' configuration')}${meant === undefined ? '' : `; did you mean "${meant}"?`}`;
     notes.complaints.push({ at, text });
-    // A word without a near one may be of a version that is not known here.
+    // Without a close match, the keyword may belong to another keepalived version.
     if (meant === undefined) notes.lose(at.place, text);
     else notes.refuse('unknown', at.place, text);
   }

@@ -1,24 +1,24 @@
-/** Limits of what `lab import` reads; a configuration of 300 services uses a twentieth of them. */
+/** Input limits for `lab import`. A configuration with 300 services uses about 5% of them. */
 export const IMPORT_LIMITS = {
-  /** Bytes of one file. */
+  /** Bytes per file. */
   bytes: 1024 * 1024,
-  /** Files of one configuration, each included one counted each time. */
+  /** Files per configuration, counting every inclusion. */
   files: 500,
-  /** Files that include one another. */
+  /** Include nesting depth. */
   includes: 16,
-  /** Lines of one configuration, after variables and repetitions are replaced. */
+  /** Lines per configuration, after expanding variables and repetitions. */
   lines: 100_000,
-  /** Characters of one line, after its variables are replaced. */
+  /** Characters per line, after expanding variables. */
   line: 64 * 1024,
-  /** Characters of all lines, after variables are replaced. */
+  /** Total characters, after expanding variables. */
   characters: 4 * 1024 * 1024,
-  /** Blocks in one another. */
+  /** Block nesting depth. */
   depth: 32,
-  /** Addresses of one range in a virtual_server_group. */
+  /** Addresses per range in a virtual_server_group. */
   range: 256,
-  /** Real servers of one configuration: a lab file has at most 1,000 nodes. */
+  /** Real servers per configuration. A lab file allows at most 1,000 nodes. */
   reals: 900,
-  /** Services of the lab: as many as a mapping of a lab file holds. */
+  /** Services per lab, which is the maximum size of a lab file mapping. */
   services: 1000,
 } as const;
 

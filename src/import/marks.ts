@@ -1,7 +1,7 @@
 import { type Address, parseAddress, parseSubnet } from '../net/cidr.ts';
 import { beyond, IMPORT_LIMITS } from './limits.ts';
 
-/** What a rule of the firewall marks: packets to an address. */
+/** A firewall rule that marks packets to an address. */
 export interface Marked {
   readonly mark: number;
   readonly vip: Address;
@@ -11,22 +11,22 @@ export interface Marked {
   readonly protocol: string | undefined;
 }
 
-/** A part of what the firewall marks that a service of a lab can be. */
+/** A marked destination with a specific port and protocol, which can become a lab service. */
 export interface MarkedPort extends Marked {
   readonly port: number;
   readonly protocol: string;
 }
 
-/** Why a service with a firewall mark is left out. */
+/** Why an fwmark service is skipped when its firewall rules are unknown. */
 export const MARK_UNKNOWN =
   'only rules of the firewall say which address and port it is; put the output of iptables-save or nft list ruleset into the folder of --facts (a rule for some clients alone does not count)';
 
-/** Why a service with a firewall mark is left out whose rules are known. */
+/** Why an fwmark service is skipped when no port can be determined. */
 export const MARKS_ALL = 'the firewall marks packets to every port, and neither a real server nor a check names one';
 
 /**
- * Returns what the rules mark that name an address (iptables-extensions(8), MARK; nft(8), meta mark set). `lose` takes the line
- * and the reason where ports are left out.
+ * Parses the rules that mark packets by destination address (MARK in iptables-extensions(8), `meta mark set` in
+ * nft(8)). Calls `warn` for ports that are skipped.
  */
 export function marksIn(text: string, lose: (line: number, why: string) => void): readonly Marked[] {
   return text.split('\n').flatMap((line, i): readonly Marked[] => {
@@ -46,8 +46,8 @@ export function marksIn(text: string, lose: (line: number, why: string) => void)
 }
 
 /**
- * Returns the ports that services of a mark have in a lab, with their protocols. Where the firewall marks packets to all ports, that is
- * one that the service itself `names`.
+ * Returns the ports and protocols for a mark. `defaults` comes from the service and applies where a rule matches all
+ * ports or protocols.
  */
 export function portsMarked(
   marks: readonly Marked[],
@@ -62,11 +62,11 @@ export function portsMarked(
     });
 }
 
-/** Conditions by which a rule marks packets of some clients alone, or some packets of each: a lab marks all. */
+/** Conditions that restrict a rule to some clients or packets. A lab can only mark all of them. */
 const FOR_SOME =
   / (-s|--src|--source|--match-set|--sports?|--source-ports?|! --d\S+|--tcp-flags|--probability|--every|--hashlimit\S*|--ctstate) |\bsaddr\b|\bsport\b|\bdport !=|\bnumgen\b|\blimit rate\b/;
 
-/** The parts of a rule, as it has them. */
+/** The fields extracted from a firewall rule. */
 interface Rule {
   readonly mark: number | undefined;
   readonly to: string | undefined;
@@ -91,7 +91,7 @@ function byNft(line: string): Rule {
   return { mark: numberOf(/\bmark set (\S+)/.exec(line)?.[1]), to, protocol, ports };
 }
 
-/** Reads a mark; behind a slash stands the mask of the bits that it changes. */
+/** Parses a mark, ignoring any `/mask` suffix. */
 function numberOf(text: string | undefined): number | undefined {
   const mark = Number(text?.replace(/\/.*$/, '') ?? 0);
   return Number.isInteger(mark) && mark > 0 ? mark : undefined;

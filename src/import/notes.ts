@@ -2,7 +2,7 @@ import { Mistakes } from '../lab/diagnostic.ts';
 import { type Place, shownPath } from './source-location.ts';
 import type { Omission } from './syntax-tree.ts';
 
-/** Something of a configuration that the lab does not say, and why. */
+/** Explains a part of the configuration that the lab does not represent. */
 export interface Lost {
   readonly place: Place | undefined;
   readonly text: string;
@@ -14,17 +14,17 @@ export function placeText({ file, line }: Place): string {
 }
 
 /**
- * Why keepalived does not take a word: it stands after another one on its line, which is passed over in silence, or its block
- * has no such word.
+ * Why keepalived does not accept a keyword: it is the second on its line and silently ignored, or it is unknown in its
+ * block.
  */
 export type Refused = 'second' | 'unknown';
 
-/** What an import finds out beside the lab: mistakes that end it, and what could not be carried over. */
+/** Collects an import's fatal errors and its warnings about what was left out. */
 export class Notes {
   readonly mistakes = new Mistakes('import');
-  /** The words that keepalived does not take, with what is noted of each. */
+  /** Keywords that keepalived does not accept. */
   readonly refused: { readonly why: Refused; readonly place: Place; readonly text: string }[] = [];
-  /** What keepalived itself complains of. */
+  /** Statements that keepalived itself would warn about. */
   readonly complaints: Omission[] = [];
   /** The text of every file that was read, by path. */
   readonly inputs = new Map<string, string>();
@@ -35,7 +35,7 @@ export class Notes {
     if (!this.inputs.has(path)) this.inputs.set(path, text);
   }
 
-  /** Adds a mistake at a line of a file. */
+  /** Adds an error at a specific line. */
   wrong(place: Place, message: string, source?: string): void {
     const trimmed = source?.trimEnd();
     const indent = trimmed === undefined ? 0 : trimmed.length - trimmed.trimStart().length;
@@ -47,24 +47,24 @@ export class Notes {
     }));
   }
 
-  /** Adds a mistake of a file as a whole. */
+  /** Adds an error about an entire file. */
   wrongFile(file: string, message: string): void {
     this.mistakes.add(() => ({ file: shownPath(file), message }));
   }
 
-  /** Adds something that is not carried over; the same line and text count once. */
+  /** Records something that was not imported. Duplicates are ignored. */
   lose(place: Place | undefined, text: string): void {
     const key = `${place ? placeText(place) : ''} ${text}`;
     if (!this.#lost.has(key)) this.#lost.set(key, { place, text });
   }
 
-  /** Adds a word that keepalived itself does not take. */
+  /** Records a keyword that keepalived does not accept. */
   refuse(why: Refused, place: Place, text: string): void {
     this.lose(place, text);
     this.refused.push({ why, place, text });
   }
 
-  /** Returns what is not carried over, in the order of files and lines. */
+  /** Returns the warnings, sorted by file and line. */
   lost(): readonly Lost[] {
     const files = [...new Set([...this.#lost.values()].map((l) => l.place?.file))];
     const rank = ({ place }: Lost) => [files.indexOf(place?.file), place?.line ?? 0] as const;

@@ -5,8 +5,8 @@ import { missing, unmet } from './health.ts';
 import type { Omission } from './syntax-tree.ts';
 
 /**
- * Returns the statements without which the services of a configuration can be in the lab: checks that the lab's own servers
- * cannot pass, what a lab file cannot say, and programs that are not there, of which keepalived complains.
+ * Finds the statements that must be commented out for services to work in the lab: health checks that the lab's servers
+ * cannot pass, unsupported features and references to missing programs.
  */
 export function omissionsIn({
   parties,
@@ -19,7 +19,7 @@ export function omissionsIn({
   return [
     ...services.flatMap((service) => [...service.unsupported, ...duplicates(service), ...checks(service, programs)]),
     ...absent
-      .filter(({ at }) => at.words[0] !== 'misc_path') // `checks` has the whole check
+      .filter(({ at }) => at.words[0] !== 'misc_path') // findCheckerOmissions removes the entire check.
       .map(({ path, seeks, at, named }) => ({
         ...{ at, with: named },
         text:
@@ -30,19 +30,19 @@ export function omissionsIn({
   ];
 }
 
-/** Where a real server is, and how it gets its packets. */
+/** A real server's endpoint and forwarding mode. */
 type Placed = Pick<RealServer, 'address' | 'port' | 'mode'>;
 
-/** Why a real server is left out at whose address there is one already. */
+/** Why a second real server at the same address is skipped. */
 export const DUPLICATES = `two real servers on one address need ports of their own, which only ${modesThat((m) => m.mapsPorts, 'and')} have`;
 
-/** Returns whether two real servers of a service are one in the lab. */
+/** Returns whether two real servers would be indistinguishable in the lab. */
 export function isDuplicate(a: Placed, b: Placed): boolean {
   const mapped = [a, b].every((r) => modes[r.mode].mapsPorts);
   return a.address.text === b.address.text && (a.port === b.port || !mapped);
 }
 
-/** Returns the real servers of a service that are another one of it in the lab. */
+/** Finds the real servers that duplicate an earlier one in the same service. */
 export function duplicates({ reals }: Virtual): readonly Omission[] {
   return reals
     .filter((real, i) => reals.findIndex((r) => isDuplicate(r, real)) < i)

@@ -5,19 +5,19 @@ import type { Machine } from './facts.ts';
 import { freeNode } from './hosts.ts';
 import type { Notes } from './notes.ts';
 
-/** A director of the lab: of a configuration, or a peer that one names. */
+/** A director in the imported lab, either from a configuration or inferred from a peer list. */
 export interface Party {
   readonly name: string;
-  /** Its configuration; of a peer without one, that of the director that names it. */
+  /** A peer without a configuration shares that of the director that lists it. */
   readonly director: Director;
-  /** Whether there is no configuration of its own: the lab generates one. */
+  /** Whether the lab generates this director's keepalived.conf. */
   readonly generated: boolean;
   readonly machine: Machine | undefined;
-  /** Addresses that are its own by its configuration or its peers', with the device that has each. */
+  /** The director's addresses and their devices, inferred from its configuration or those of its peers. */
   readonly own: readonly { readonly address: Address; readonly dev: string }[];
 }
 
-/** A VRRP instance with the directors that take part in it, the master first if priorities say so. */
+/** A VRRP instance and its member directors. */
 export interface Shared {
   readonly name: string;
   readonly instance: Instance;
@@ -29,14 +29,14 @@ export interface Shared {
   }[];
 }
 
-/** Returns the member of an instance with the highest priority, the first one of several. */
+/** Returns the member with the highest priority. The first one wins a tie. */
 export function bestMember({ members }: Shared): Shared['members'][number] | undefined {
   return members.toSorted((a, b) => b.priority - a.priority)[0];
 }
 
 /**
- * Returns the address by which a client notices which director has an instance, where no service tells: the first one that
- * several directors move and answer at.
+ * Returns an address that a client can probe to find the master when there are no services: the first floating address
+ * on which the directors respond.
  */
 export function heldBy({ instance, members }: Shared): Address | undefined {
   if (members.length < 2 || instance.drops) return undefined;
@@ -44,8 +44,8 @@ export function heldBy({ instance, members }: Shared): Address | undefined {
 }
 
 /**
- * Returns whether each of several directors gives a service to one machine that no other one gives it to: itself, as in pairs of
- * databases whose keepalived only watches the local one.
+ * Returns whether each director forwards a service to a different single server, presumably itself. This is common for
+ * database pairs, where keepalived monitors only the local instance.
  */
 export function isLocalAlone(directors: readonly Director[], { vip, port, protocol }: Virtual): boolean {
   const own = directors.map((d) =>
@@ -57,7 +57,7 @@ export function isLocalAlone(directors: readonly Director[], { vip, port, protoc
   return own.length > 1 && own.every((reals) => reals.length === 1) && new Set(machines).size === own.length;
 }
 
-/** The device of an instance; an alias (eth0:1) is its device. */
+/** Returns an instance's device, without any alias suffix. */
 export function deviceOf({ device }: Pick<Instance, 'device'>): string {
   return plainDevice(device ?? 'eth0');
 }
@@ -108,7 +108,7 @@ export function partiesOf(directors: readonly Director[], machines: readonly Mac
   ];
 }
 
-/** Returns a director in whose services it is a real server by its own address, where it is one by 127.0.0.1 or ::1. */
+/** Replaces real servers at 127.0.0.1 or ::1 with the director's address. */
 function withOwnAddress(director: Director, addresses: readonly Address[]): Director {
   const services = director.services.map((service) => {
     const own = addresses.find((a) => a.family === service.vip.family);
@@ -125,7 +125,10 @@ function isServer(machine: Machine, directors: readonly Director[]): boolean {
   );
 }
 
-/** Returns the addresses of a director by its own configuration, or else by its peers': the one that all of them name. */
+/**
+ * Infers a director's addresses from its source address setting, or else from the one address that all of its peers
+ * list.
+ */
 function ownOf(director: Director, all: readonly Director[]): Party['own'] {
   return director.instances.flatMap((instance) => {
     const dev = deviceOf(instance);
@@ -141,7 +144,10 @@ function ownOf(director: Director, all: readonly Director[]): Party['own'] {
   });
 }
 
-/** Returns a director for each peer that no configuration is of: the first peers of all instances are one machine. */
+/**
+ * Creates a director for each peer without a configuration. The nth peer of every instance is assumed to be the same
+ * machine.
+ */
 function strangers(
   directors: readonly Director[],
   parties: readonly Party[],
@@ -179,7 +185,7 @@ export function sharedOf(parties: readonly Party[], notes: Notes): readonly Shar
     }
   const peers = parties.filter((p) => isUnconfigured(p, parties));
   for (const { instance, members } of shared) {
-    // Beside nopreempt every director starts as BACKUP.
+    // With nopreempt, every director starts as BACKUP.
     const first = instance.master || !instance.preempt;
     for (const [k, peer] of peers.entries()) {
       const step = 10 * (k + 1);
@@ -208,7 +214,7 @@ function freeName(name: string, shared: readonly { readonly name: string }[]): s
   }
 }
 
-/** Tells what of an instance differs between two directors: the lab says it once. */
+/** Warns about instance settings that differ between two directors, because the lab has only one value for each. */
 function reportDifferences(a: Instance, b: Instance, notes: Notes): void {
   const differ = (what: string, one: unknown, other: unknown) => {
     if (one !== other)

@@ -13,17 +13,17 @@ const KINDS: Readonly<Record<string, CheckerKind>> = {
   UDP_CHECK: 'udp',
   PING_CHECK: 'ping',
 };
-/** Checkers that the lab's own servers do not satisfy, with the reason. */
+/** Checkers that the lab's servers cannot pass, with the reason. */
 const OTHERS: Readonly<Record<string, string>> = {
   SMTP_CHECK: 'no server of a lab speaks SMTP',
   FILE_CHECK: 'a lab file cannot say what the tracked file contains',
   BFD_CHECK: 'real servers of a lab speak no BFD',
 };
 
-/** Retries of a checker for which the configuration gives none (keepalived.conf(5)). */
+/** Default retry counts that differ from 1 (keepalived.conf(5)). */
 const RETRIES: Readonly<Partial<Record<CheckerKind, number>>> = { dns: 3, misc: 0 };
 
-/** What a checker takes from its virtual or real server; times in milliseconds. */
+/** Settings that a checker inherits from its virtual or real server. */
 export interface CheckDefaults {
   readonly timeout: number;
   readonly retry: number | undefined;
@@ -87,7 +87,7 @@ function asked(kind: CheckerKind, block: readonly Statement[]): string {
   return kind === 'misc' ? (last(block, 'misc_path')?.words.slice(1).join(' ') ?? '') : (wordOf(block, 'name') ?? '.');
 }
 
-/** Returns the pages of a web check; `host` is that of pages without a virtual host of their own. */
+/** Reads the URLs of an HTTP or SSL check. `host` is the default virtual host. */
 function pagesOf(urls: readonly Statement[], host: string | undefined): readonly Page[] {
   const pages = urls.map(({ block = [] }) => ({
     path: wordOf(block, 'path') ?? '/',
@@ -96,7 +96,7 @@ function pagesOf(urls: readonly Statement[], host: string | undefined): readonly
   return pages.length > 0 ? pages : [{ path: '/', host }];
 }
 
-/** Returns why no server of a lab satisfies a check. */
+/** Returns the reason if no lab server can pass the check. */
 function beyondOf(block: readonly Statement[], address: string): string | undefined {
   const other = wordOf(block, 'connect_ip');
   if ((other !== undefined && other !== address) || last(block, 'host'))
@@ -107,8 +107,8 @@ function beyondOf(block: readonly Statement[], address: string): string | undefi
 }
 
 /**
- * Returns what a url wants of a page that only the real machines have. Without it keepalived takes any status from 200 to
- * 299 (keepalived.conf(5), status_code).
+ * Finds the expectations in a `url` block that only the production servers can meet. Without them, keepalived accepts
+ * any status from 200 to 299 (keepalived.conf(5), status_code).
  */
 function wantsOf(url: readonly Statement[]): readonly Omission[] {
   return url.flatMap((at): readonly Omission[] => {

@@ -12,14 +12,14 @@ import { all, heldIn, last, programOf, wordOf } from './statements.ts';
 import type { Statement } from './syntax-tree.ts';
 import { treeOf } from './tree.ts';
 
-/** Words before a program that keepalived runs; `misc_path` belongs to a health check. */
+/** Keywords whose argument is a program to run. `misc_path` is part of a health check. */
 const RUNS =
   /^(notify(_(master|backup|fault|stop|deleted|up|down))?|script|misc_path|quorum_(up|down)|(startup|shutdown)_script|.*notify_fifo_script)$/;
 
-/** Words by which keepalived enters a network namespace of its machine. */
+/** Keywords that make keepalived enter a network namespace. */
 const NAMESPACES = ['net_namespace', 'net_namespace_ipvs', 'namespace_with_ipsets'] as const;
 
-/** The machine of a configuration: its name in `@host` lines, and what its firewall marks. */
+/** The machine's name in `@host` conditionals, and its firewall marks. */
 interface Of {
   readonly host: string | undefined;
   readonly marks: readonly Marked[];
@@ -31,7 +31,7 @@ export function readDirector(conf: Conf, { host, marks }: Of, notes: Notes): Dir
   reportWords('the_configuration', tree, notes);
   const globals = all(tree, 'global_defs').flatMap((s) => s.block ?? []);
   reportWords('global_defs', globals, notes);
-  // The file that distributions ship has them; keepalived takes no 0 any more (global_parser.c).
+  // Distributions ship a sample file that sets these to 0, which keepalived no longer accepts (global_parser.c).
   for (const at of all(globals, 'vrrp_garp_interval', 'vrrp_gna_interval'))
     if (Number(at.words[1]) === 0)
       notes.complaints.push({ at, text: 'keepalived takes no 0 here; without the line there is no interval' });
@@ -94,7 +94,7 @@ function gatewaysIn(blocks: readonly (readonly Statement[])[]): readonly Address
     );
 }
 
-/** Returns whether a statement begins with the words of one of these, at any depth. */
+/** Returns whether any statement, at any depth, starts with one of the prefixes. */
 function holds(tree: readonly Statement[], beginnings: readonly string[]): boolean {
   return tree.some(
     ({ words, block = [] }) =>
@@ -102,25 +102,25 @@ function holds(tree: readonly Statement[], beginnings: readonly string[]): boole
   );
 }
 
-/** How commands and scripts look for a process. */
+/** Common shell idioms for testing whether a process is running. */
 const SEEKS = [
   /\b(?:killall(?= -(?:0|s 0)\b)|pidof|pgrep)(?: -\S+)*(?: 0)? ["']?([\w.-]*[A-Za-z][\w.-]*)/,
   /\bps\b[^|\n]* -C ?["']?([\w.-]+)/,
   /\bps\b[^|\n]*\|(?:[^|\n]*\|)*? *e?grep (?!-v)(?:-\S+ )*["']?\[?([\w.-]+)/,
 ];
 
-/** Returns the process that a command, or a script's text, looks for. */
+/** Returns the name of the process that a command or script tests for. */
 export function soughtBy(text: string): string | undefined {
   return SEEKS.flatMap((seeks) => seeks.exec(text)?.[1] ?? [])[0];
 }
 
-/** What instances track, by the blocks that name it there. */
+/** Maps each kind of tracker definition to the block in which instances refer to it. */
 const TRACKED: Readonly<Record<string, string>> = {
   vrrp_script: 'track_script',
   vrrp_track_process: 'track_process',
 };
 
-/** Returns every program that a configuration runs, and every process that it looks for. */
+/** Finds every program that a configuration runs and every process that it tracks. */
 function programsIn(tree: readonly Statement[]): readonly Program[] {
   const found: Program[] = [];
   const tracks = new Map<string, Statement[]>();

@@ -15,12 +15,12 @@ import type { Place } from './source-location.ts';
 import { tunnelBy } from './tunnels.ts';
 import { tokensOf, withoutComment } from './words.ts';
 
-/** A line that adds a service or a real server, as `ipvsadm-save` prints it or a script has it. */
+/** Matches a rule that adds a service or real server, in `ipvsadm-save` output or a script. */
 const RULE = /^(?:\S*ipvsadm\s+)?(-A|--add-service|-a|--add-server|--add-laddr)\s/;
-/** What a real server has without an option for its forwarding method (ipvsadm(8), -g). */
+/** ipvsadm(8) defaults to direct routing (-g). */
 const STANDARD_MODE = found(modeNamed('-g'), 'mode of ipvsadm -g');
 
-/** Returns whether a file holds rules of ipvsadm, not a keepalived.conf. */
+/** Distinguishes ipvsadm rules from a keepalived.conf. */
 export function holdsRules(text: string): boolean {
   const lines = ruleLines(text.split('\n', 200).join('\n'));
   return (
@@ -29,7 +29,7 @@ export function holdsRules(text: string): boolean {
   );
 }
 
-/** Returns the beginning of a file as text; undefined if it cannot be read (which reading it whole reports). */
+/** Returns undefined if the file is unreadable. The error is reported later, when the file is parsed. */
 export function beginningOf(file: string, { allowOutside }: { readonly allowOutside: boolean }): string | undefined {
   const taken = takeFile(file, { within: allowOutside ? undefined : realFolder(file), most: IMPORT_LIMITS.bytes });
   return taken.ok ? taken.value.bytes.toString('utf8') : undefined;
@@ -39,12 +39,12 @@ interface Service extends Omit<Virtual, 'reals' | 'mode'> {
   readonly reals: RealServer[];
 }
 
-/** The services by their keys; a firewall mark may stand for several. */
+/** A key maps to several services if it is a firewall mark that covers several endpoints. */
 type Services = Map<string, readonly Service[]>;
 
 /**
- * Reads the rules of ipvsadm as a director: `ipvsadm-save -n`, `ipvsadm -Sn`, the commands themselves, also in a script, or the table
- * that `ipvsadm -Ln` prints.
+ * Reads a director from `ipvsadm-save -n`, `ipvsadm -Sn` or `ipvsadm -Ln` output, or from a list or script of ipvsadm
+ * commands.
  */
 export function readRules(file: string, text: string, marks: readonly Marked[], notes: Notes): Director {
   const services: Services = new Map();
@@ -75,7 +75,7 @@ export function readRules(file: string, text: string, marks: readonly Marked[], 
     file,
     instances: [],
     marks: [],
-    // A service has no method in the table: that of its first real server stands for it.
+    // IPVS stores the method per real server, so use the first server's method for the service.
     services: [...services.values()]
       .flat()
       .map((service) => ({ ...service, mode: service.reals[0]?.mode ?? STANDARD_MODE })),
@@ -99,7 +99,7 @@ function pointOf(text: string): { readonly address: Address; readonly port: numb
   return address && { address, port: Number(port ?? 0) };
 }
 
-/** Returns the key of a service, as its real servers name it. */
+/** Extracts the key that links a service to its real server rules. */
 function keyOf(
   words: readonly string[],
 ): { readonly key: string; readonly at: string; readonly protocol: string } | undefined {
@@ -115,7 +115,7 @@ function keyOf(
   return undefined;
 }
 
-/** Returns where a service is: at its address and port, or at what the firewall marks for it. */
+/** Returns a service's address and port, or the endpoints that its firewall mark covers. */
 function pointsOf(
   { at, protocol }: NonNullable<ReturnType<typeof keyOf>>,
   marks: readonly Marked[],

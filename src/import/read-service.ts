@@ -16,35 +16,35 @@ import { addressIn, all, isSet, last, numberOf, timeOf, wordOf } from './stateme
 import type { Omission, Statement } from './syntax-tree.ts';
 import { tunnelBy } from './tunnels.ts';
 
-/** Milliseconds between two checks, and for a connection of one, where the configuration gives none. */
+/** keepalived's default health check interval and connection timeout. */
 const DELAY_LOOP = 60_000;
 const CONNECT_TIMEOUT = 5000;
-/** What keepalived takes for a service without a protocol, as the kernel does (validate_check_config in check_data.c). */
+/** Like the kernel, keepalived defaults to UDP (validate_check_config in check_data.c). */
 const NO_PROTOCOL = 'udp';
-/** The words before a forwarding method, and the mode of a service without one (keepalived.conf(5)). */
+/** The keywords that set the forwarding method (keepalived.conf(5)). */
 const METHOD = ['lvs_method', 'lb_kind'];
 const STANDARD_MODE = found(modeNamed('NAT'), 'mode of lvs_method NAT');
-/** The scheduler of a service without one, or with one that keepalived does not know (check/check_parser.c, lbalgo_handler). */
+/** Used when the scheduler is missing or unknown (lbalgo_handler in check/check_parser.c). */
 const STANDARD_SCHEDULER: Scheduler = 'wlc';
-/** A scheduler of the kernel that a lab file cannot say. */
+/** A kernel scheduler that lab files do not support. */
 const UNSAID_SCHEDULER = 'twos';
-/** Milliseconds of a persistence_timeout without a number. */
+/** Used when persistence_timeout has no value. */
 const PERSISTENCE = 360_000;
 
-/** Where a virtual server is: an address and a port, and the firewall mark and protocol if a rule of the firewall says so. */
+/** A virtual server's address and port. `marked` is set if they come from a firewall rule. */
 interface Point {
   readonly address: Address;
   readonly port: number;
   readonly marked?: MarkedPort;
 }
 
-/** What a virtual server may name instead of an address: a group, or a mark of the firewall. */
+/** The groups and firewall marks that a virtual server can refer to instead of an address. */
 interface Names {
   readonly groups: ReadonlyMap<string, Statement>;
   readonly marks: readonly Marked[];
 }
 
-/** Reads all virtual servers of a configuration, those of groups and firewall marks one by one. */
+/** Reads all virtual servers, expanding groups and firewall marks into one service per endpoint. */
 export function readServices(tree: readonly Statement[], marks: readonly Marked[], notes: Notes): readonly Virtual[] {
   const names = { marks, groups: new Map(all(tree, 'virtual_server_group').map((g) => [g.words[1] ?? '', g])) };
   const services = all(tree, 'virtual_server').flatMap((statement) => readVirtual(statement, names, notes));
@@ -63,7 +63,7 @@ export function readServices(tree: readonly Statement[], marks: readonly Marked[
   return services.slice(0, IMPORT_LIMITS.services);
 }
 
-/** Returns the firewall marks that virtual servers and their groups name. */
+/** Returns the firewall marks used by virtual servers and their groups. */
 export function marksNamed(tree: readonly Statement[]): readonly number[] {
   const groups = all(tree, 'virtual_server_group').flatMap((g) => all(g.block ?? [], 'fwmark').map((s) => s.words[1]));
   const own = all(tree, 'virtual_server').flatMap((s) => (s.words[1] === 'fwmark' ? [s.words[2]] : []));
@@ -107,7 +107,7 @@ function readVirtual(statement: Statement, names: Names, notes: Notes): readonly
       sorry.place,
       `sorry_server ${sorryAt.text}: in ${mode.toUpperCase()} the kernel sends nothing to a loopback address, so no client gets an answer`,
     );
-  // Where the director changes no port, keepalived gives the sorry server that of the service.
+  // In modes that do not map ports, keepalived uses the service port for the sorry server.
   const direct = !modes[mode].mapsPorts;
   return points.map(
     ({ address, port, marked }): Virtual => ({
@@ -134,7 +134,7 @@ function readVirtual(statement: Statement, names: Names, notes: Notes): readonly
       hysteresis: hysteresis && { weight: numberOf(block, notes, 'hysteresis') ?? 0, place: hysteresis.place },
       alpha: isSet(block, 'alpha'),
       omega: isSet(block, 'omega'),
-      // validate_check_config in check/check_data.c: it is for services by their address alone.
+      // ha_suspend does not apply to fwmark services (validate_check_config in check/check_data.c).
       suspends: points.some((p) => p.marked) ? undefined : last(block, 'ha_suspend')?.place,
       sorry:
         sorry && sorryAt && !deaf
@@ -146,7 +146,7 @@ function readVirtual(statement: Statement, names: Names, notes: Notes): readonly
   );
 }
 
-/** Returns the scheduler of a service as keepalived takes it: it knows the words in small letters only. */
+/** Returns the scheduler that keepalived would use. It only recognizes lower-case names. */
 function schedulerIn(block: readonly Statement[], notes: Notes): string {
   const said = last(block, 'lvs_sched', 'lb_algo');
   const name = said?.words[1];
@@ -161,7 +161,7 @@ function schedulerIn(block: readonly Statement[], notes: Notes): string {
   return STANDARD_SCHEDULER;
 }
 
-/** Returns what of a service the lab cannot promise: its table would have more than the lab says. */
+/** Finds anything that would make the director's table differ from the imported service. */
 function beyondOf(
   block: readonly Statement[],
   reals: readonly Pick<RealServer, 'address' | 'at'>[],
@@ -179,17 +179,17 @@ function beyondOf(
   );
 }
 
-/** A lower limit would end a lab's tests: they open some thousand connections within the two minutes that closed ones count. */
+/** Tests would hit a lower limit: they open thousands of connections, and closed ones still count for two minutes. */
 const ENOUGH = 10_000;
 export const TOO_FEW = `closed connections count for two minutes, and the lab’s tests would exceed a limit below ${ENOUGH}`;
 
-/** Returns the limit that a lab's real server has, by its thresholds; 0 is none. */
+/** Converts thresholds to a lab connection limit. Returns undefined if the upper one is 0 (unlimited) or too low. */
 export function limitOf(upper = 0, lower = 0): Limit | undefined {
   if (upper < ENOUGH) return undefined;
   return lower === 0 ? { upper } : { upper, lower };
 }
 
-/** Returns the statements of a service that its lab does not have: flags without words, and limits that its tests exceed. */
+/** Finds statements that the lab cannot use: numbered flags, persistence engines and limits that tests would exceed. */
 function unsupportedIn(block: readonly Statement[]): readonly Omission[] {
   const limits = all(block, 'real_server').flatMap(({ block: real = [] }) => {
     const stated = all(real, 'uthreshold', 'lthreshold');
@@ -212,7 +212,7 @@ function unsupportedIn(block: readonly Statement[]): readonly Omission[] {
   ];
 }
 
-/** What a real server has from its service, unless it says otherwise. */
+/** Settings that a real server inherits from its service. */
 interface OfService {
   readonly defaults: Omit<CheckDefaults, 'address'>;
   readonly inhibit: boolean;
@@ -221,8 +221,8 @@ interface OfService {
 }
 
 /**
- * Returns the forwarding method of a block, and its tunnel (keepalived.conf(5), lvs_method), as keepalived takes it: it knows the
- * words in capitals only.
+ * Returns the forwarding method and tunnel that keepalived would use (keepalived.conf(5), lvs_method). It only
+ * recognizes upper-case names.
  */
 function methodIn(block: readonly Statement[], notes: Notes): Pick<OfService, 'mode' | 'tunnel'> | undefined {
   const said = last(block, ...METHOD);
@@ -295,7 +295,7 @@ function pointsOf(statement: Statement, { groups, marks }: Names, notes: Notes):
   );
 }
 
-/** Returns what rules of the firewall mark so for a service with this block. */
+/** Resolves a firewall mark to endpoints, taking the default port and protocol from the service's block. */
 function pointsMarked(
   mark: number,
   { place, block }: { readonly place: Place; readonly block: readonly Statement[] },
@@ -317,8 +317,8 @@ function pointsMarked(
 }
 
 /**
- * Reads `ADDRESS [PORT]`, or a range: `A.B.C.D-E`, `A.B.C.D-E.F.G.H`, `A.B.C.D/N`. Of what is neither, keepalived complains, and leaves
- * it out (`at`).
+ * Parses `ADDRESS [PORT]`, where the address may be a range: `A.B.C.D-E`, `A.B.C.D-E.F.G.H` or `A.B.C.D/N`. Like
+ * keepalived, warns about an invalid statement and skips it.
  */
 function pointsIn(words: readonly (string | undefined)[], at: Statement, notes: Notes): readonly Point[] {
   const { place } = at;
@@ -364,7 +364,7 @@ function rangeOf(text: string): { readonly first: bigint; readonly last: bigint;
   return { first: from.value, last: ((from.value >> bits) << bits) + BigInt(end), family: from.family };
 }
 
-/** Returns the leading bits of a netmask, which IPv6 gives as a number. */
+/** Converts a netmask to a prefix length. IPv6 masks are already written as a length. */
 function bitsOf(mask: string): number | undefined {
   const netmask = parseAddress(mask);
   if (netmask) return netmask.value.toString(2).replaceAll('0', '').length;

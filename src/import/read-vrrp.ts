@@ -7,23 +7,25 @@ import type { Place } from './source-location.ts';
 import { addressIn, all, heldIn, isSet, last, numberOf, timeOf, wordOf } from './statements.ts';
 import type { Statement } from './syntax-tree.ts';
 
-/** Words of lvs_sync_daemon that a value follows (keepalived.conf(5)). */
+/** lvs_sync_daemon options that take a value (keepalived.conf(5)). */
 const OF_DAEMON = ['inst', 'id', 'maxlen', 'port', 'ttl', 'group'];
 
-/** What a whole configuration says about its instances. */
+/** Global settings that apply to all VRRP instances. */
 export interface VrrpGlobals {
   readonly group: string | undefined;
   readonly version: 2 | 3 | undefined;
   readonly refresh: number;
   readonly startupDelay: number;
   readonly device: string | undefined;
-  /** The card of the sync daemon, and the instance that it follows: without one it sends and receives all the time. */
+  /**
+   * The sync daemon's interface and the instance it follows. Without an instance, it always both sends and receives.
+   */
   readonly daemon: { readonly device: string | undefined; readonly instance: string | undefined };
   /** Where strict mode is turned on. */
   readonly strict: Place | undefined;
 }
 
-/** Reads what `global_defs` says about VRRP. */
+/** Reads the VRRP settings in `global_defs`. */
 export function readVrrpGlobals(globals: readonly Statement[], notes: Notes): VrrpGlobals {
   const [, device, ...daemon] = last(globals, 'lvs_sync_daemon')?.words ?? [];
   const inst = daemon.indexOf('inst');
@@ -77,7 +79,7 @@ export function readSyncGroups(tree: readonly Statement[], notes: Notes): Readon
   return groups;
 }
 
-/** Reads a vrrp_instance. Returns undefined, with a note of the reason, if it has no id or no address. */
+/** Reads a vrrp_instance. Warns and returns undefined if it has no virtual_router_id. */
 export function readInstance(
   statement: Statement,
   globals: VrrpGlobals,
@@ -142,7 +144,7 @@ export function readInstance(
   };
 }
 
-/** Returns the milliseconds between adverts: version 2 has whole seconds, to which keepalived rounds (vrrp_complete_instance). */
+/** For VRRPv2, keepalived rounds the interval to whole seconds (vrrp_complete_instance). */
 function advertIn(block: readonly Statement[], fine: boolean, notes: Notes): number {
   const said = timeOf(block, notes, 'advert_int') ?? 1000;
   const taken = fine ? said : Math.max(1000, 1000 * Math.round(said / 1000));
@@ -155,8 +157,8 @@ function advertIn(block: readonly Statement[], fine: boolean, notes: Notes): num
 }
 
 /**
- * Returns the addresses that adverts name. The first one decides their family, and keepalived ignores those of the other one
- * (alloc_vrrp_vip in vrrp_data.c).
+ * Reads the addresses listed in adverts. keepalived ignores any whose family differs from the first (alloc_vrrp_vip in
+ * vrrp_data.c).
  */
 function advertisedIn(block: readonly Statement[], notes: Notes): readonly Held[] {
   const said = all(block, 'virtual_ipaddress').flatMap((s) => s.block ?? []);
@@ -172,8 +174,8 @@ function advertisedIn(block: readonly Statement[], notes: Notes): readonly Held[
 }
 
 /**
- * Returns the addresses that an instance moves and adverts do not name. A link-local one is left out on a card without another address
- * of IPv6: the directors of a lab have none there either, and nobody to talk to by it.
+ * Reads the floating addresses that are not listed in adverts. A link-local address is skipped if its interface has no
+ * other IPv6 address, because that segment will have no IPv6 in the lab.
  */
 function excludedIn(block: readonly Statement[], advertised: readonly Held[], notes: Notes): readonly Held[] {
   const said = all(block, 'virtual_ipaddress_excluded').flatMap((s) => s.block ?? []);
@@ -189,7 +191,7 @@ function excludedIn(block: readonly Statement[], advertised: readonly Held[], no
   });
 }
 
-/** Returns why an instance does not accept packets to its addresses: in strict mode, that is the standard. */
+/** Finds the statement that makes an instance drop packets to its VIPs. Strict mode does so by default. */
 function dropsOf(block: readonly Statement[], strict: Place | undefined): Place | undefined {
   const refused = last(block, 'no_accept');
   if (refused || last(block, 'accept')) return refused?.place;
@@ -197,7 +199,7 @@ function dropsOf(block: readonly Statement[], strict: Place | undefined): Place 
   return mode ? (isSet(block, 'strict_mode') ? mode.place : undefined) : strict;
 }
 
-/** Returns what of an instance the lab cannot promise: addresses and adverts that come from other places than it says. */
+/** Finds settings that the lab cannot verify: a custom virtual MAC address or IPsec adverts. */
 function beyondOf(block: readonly Statement[], auth: readonly Statement[]): Instance['beyond'] {
   const mac = last(block, 'use_vmac');
   if (mac?.words.some((w) => /^([0-9a-f]{2}:){4,5}[0-9a-f]{2}$/i.test(w)))

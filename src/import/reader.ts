@@ -9,35 +9,35 @@ import type { Omission } from './syntax-tree.ts';
 import { definitionIn, loneUse, repetitionIn, substituted, type Variables } from './variables.ts';
 import { trimmed, withoutComment } from './words.ts';
 
-/** A line that counts: its comment removed, its parameters replaced. */
+/** A non-empty line with comments removed and parameters expanded. */
 export interface Line {
   readonly text: string;
   readonly place: Place;
 }
 
-/** A file that a configuration consists of, and where it is on the real machine. */
+/** A configuration file and its contents. */
 export interface ConfFile extends FileAt {
   readonly bytes: Buffer;
 }
 
-/** A configuration in lines, with the files that it includes. */
+/** A configuration's expanded lines and the files they came from. */
 export interface Conf {
   readonly lines: readonly Line[];
   /** The main file first. */
   readonly files: readonly ConfFile[];
-  /** Names after `@` and `@^`: the machines that the configuration tells apart. */
+  /** The host names used in `@` and `@^` conditionals. */
   readonly hosts: readonly string[];
 }
 
-/** Where files come from. */
+/** Options for `preprocessConfig`. */
 export interface Sources {
   /** Whether files may be outside the folder of the configuration. */
   readonly allowOutside: boolean;
-  /** The configuration's name for the machine (config-id); undefined for none. */
+  /** The config-id that `@` conditionals are compared with. */
   readonly host: string | undefined;
-  /** Statements that are comments. */
+  /** Statements to comment out. */
   readonly omissions: readonly Omission[];
-  /** What the lab calls machines, by their names after `@`; the others keep theirs. */
+  /** Maps host names in `@` conditionals to node names. Unlisted hosts are unchanged. */
   readonly called?: ReadonlyMap<string, string>;
 }
 
@@ -55,7 +55,7 @@ export function readConf(
   return readConfFrom(omitting(files, omissions, notes), file, host, notes);
 }
 
-/** Reads the keepalived.conf `local` in the same way, with includes from `files`; `host` is the machine's config-id. */
+/** Like `preprocessConfig`, but reads from the given file source. `host` is the config-id. */
 export function readConfFrom(files: Files, local: string, host: string | undefined, notes: Notes): Conf {
   const reader = new Reader(files, host, notes);
   reader.file({ local, there: join(HOME_OF_CONF, 'keepalived.conf') }, []);
@@ -80,7 +80,7 @@ class Reader {
     this.#variables.set('_HASH', '#').set('_BANG', '!');
   }
 
-  /** Reads a file, `via` those that include one another up to it. */
+  /** Reads a file. `includeChain` lists the include statements that led to it. */
   file({ local, there }: FileAt, via: readonly Place[]): void {
     const from = via.at(-1);
     const tell = (message: string) =>
@@ -115,7 +115,7 @@ class Reader {
     for (let n = 0; n < raw.length && !this.#full; n++) {
       const place = { file: local, line: n + 1 };
       let line = trimmed(withoutComment(raw[n] ?? ''));
-      // A definition of several lines: each but the last ends with a backslash.
+      // A trailing backslash continues a definition on the next line.
       while (line.endsWith('\\') && n + 1 < raw.length && line.length <= IMPORT_LIMITS.line)
         line = `${line.slice(0, -1).trimEnd()}\n${trimmed(withoutComment(raw[++n] ?? ''))}`;
       if (line.length > IMPORT_LIMITS.line) this.#stop(place, beyond(IMPORT_LIMITS.line, 'characters in one line'));
@@ -123,7 +123,7 @@ class Reader {
     }
   }
 
-  /** Handles a line and everything that replaces it. */
+  /** Processes a line and all the lines it expands to. */
   #all(text: string, place: Place, there: string, via: readonly Place[]): void {
     const queue: Item[] = [{ text, place }];
     while (queue.length > 0 && !this.#full) {
@@ -135,7 +135,7 @@ class Reader {
     }
   }
 
-  /** Handles one line; returns what takes its place, if something does. */
+  /** Processes one line and returns its expansion, if any. */
   #one(text: string, place: Place, there: string, via: readonly Place[]): Item[] {
     if (text === '') return [];
     const [, not, host, rest = ''] = /^@(\^?)([^\s]*)\s*(.*)$/s.exec(text) ?? [];
@@ -158,7 +158,7 @@ class Reader {
     const lone = this.#variables.get(loneUse(text) ?? '');
     if (lone !== undefined) {
       if (lone.length > IMPORT_LIMITS.line) this.#stop(place, beyond(IMPORT_LIMITS.line, 'characters in one line'));
-      // A parameter that names itself would go round for ever: each round counts as a line.
+      // Count every expansion as a line so that a self-referencing parameter cannot loop forever.
       this.#count(place);
       return lone.split('\n').map((line) => ({ text: line, place }));
     }

@@ -1,14 +1,14 @@
-/** A line of a file with rules of ipvsadm, as a command without its prompt. */
+/** An ipvsadm command from the input, without any shell prompt. */
 export interface RuleLine {
-  /** Its number in the file, from 1. */
+  /** The line number, starting at 1. */
   readonly line: number;
   readonly text: string;
 }
 
-/** A prompt of a shell, and `sudo`. */
+/** A shell prompt in a pasted transcript. */
 const PROMPT = /^(?:(?:\[[^\]]*\]|[\w-]+@[\w.-]+(?::\S*)?)\s?)?[$#]\s?/;
 const SUDO = /^sudo\s+(?:-\S+\s+)*/;
-/** A variable of a script, without anything that a shell would have to work out. */
+/** A shell assignment with a literal value. */
 const VARIABLE = /^(?:export\s+|local\s+)?([A-Za-z_]\w*)=(["']?)([^"'\s$`]*)\2\s*(?:#.*)?$/;
 /** The rows of `ipvsadm -Ln`: a service with its scheduler and flags, and a real server with its method and weight. */
 const SERVICE = /^(TCP|UDP|SCTP|FWM)\s+(\S+)(?:\s+IPv6)?\s+([a-z]+)\b(.*)$/;
@@ -16,8 +16,8 @@ const SERVER = /^->\s+(\S+)\s+([A-Z]\w+)\s+(\d+)\s/;
 const OPTIONS: Readonly<Record<string, string>> = { TCP: '-t', UDP: '-u', SCTP: '--sctp-service', FWM: '-f' };
 
 /**
- * Returns the lines of a text as commands of ipvsadm: without prompts, with the values of a script's variables, and with the command
- * for each row of `ipvsadm -Ln`. Assignments and headings are left out.
+ * Converts text to ipvsadm commands by stripping prompts, expanding script variables and translating `ipvsadm -Ln`
+ * rows. Assignments and headers are dropped.
  */
 export function ruleLines(text: string): readonly RuleLine[] {
   const values = new Map<string, string>();
@@ -42,7 +42,7 @@ export function ruleLines(text: string): readonly RuleLine[] {
   });
 }
 
-/** Returns the options for what stands behind the scheduler in a row of a service. */
+/** Converts the flags at the end of a service row to ipvsadm options. */
 function flagsOf(text: string): string {
   const [, time] = /\bpersistent (\d+)/.exec(text) ?? [];
   const [, mask] = /\bmask (\S+)/.exec(text) ?? [];

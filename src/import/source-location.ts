@@ -1,12 +1,12 @@
 import { relative } from 'node:path';
 
-/** A line of a file that the import has read; the line counts from 1. */
+/** A location in an imported file. Line numbers start at 1. */
 export interface Place {
   readonly file: string;
   readonly line: number;
 }
 
-/** Returns a file's path as it is shown: relative to the working directory if the file is below it. */
+/** Returns the path relative to the working directory if the file is inside it. */
 export function shownPath(file: string): string {
   const way = relative('', file);
   return way === '' || way.startsWith('..') ? file : way;

@@ -6,8 +6,9 @@ import { readDirector } from './read-director.ts';
 import { readConfFrom } from './reader.ts';
 
 /**
- * Returns whether two texts of a node's keepalived.conf say the same of a service, which is given as `ipvsadm -Sn` names it
- * (`-t 10.0.0.100:80`). What a firewall mark stands for is not known: such a service is the same only if the texts are.
+ * Returns a predicate that tests whether a service is the same in two versions of a keepalived.conf. Services are
+ * identified as in `ipvsadm -Sn` (`-t 10.0.0.100:80`). Firewall marks cannot be resolved, so an fwmark service counts
+ * as unchanged only if the texts are identical.
  */
 export function sparedBy(node: LabNode, before: string, after: string): (service: string) => boolean {
   if (before === after) return () => true;
@@ -18,7 +19,7 @@ export function sparedBy(node: LabNode, before: string, after: string): (service
   };
 }
 
-/** Returns everything that a configuration says of the services at each address and port. */
+/** Serializes the service definitions in a configuration, keyed by address and port. */
 function saidIn(node: LabNode, text: string): ReadonlyMap<string, string> {
   const keepalived = { path: 'keepalived.conf', base64: Buffer.from(text).toString('base64'), mode: 0o644 };
   const notes = new Notes();
@@ -36,7 +37,7 @@ function saidIn(node: LabNode, text: string): ReadonlyMap<string, string> {
   return said;
 }
 
-/** Leaves out where in the text something stands (for JSON.stringify). */
+/** A JSON.stringify replacer that drops source locations. */
 function withoutPlaces(key: string, value: unknown): unknown {
   if (key === 'place' || key === 'until') return undefined;
   return typeof value === 'bigint' ? String(value) : value;

@@ -3,27 +3,27 @@ import type { Held } from './conf.ts';
 import type { Notes } from './notes.ts';
 import type { Statement } from './syntax-tree.ts';
 
-/** Returns the last statement of a block that begins with one of these words: the one that counts. */
+/** Finds the last statement with one of these keywords, which is the one that takes effect. */
 export function last(block: readonly Statement[], ...names: readonly string[]): Statement | undefined {
   return block.findLast((s) => names.includes(s.words[0] ?? ''));
 }
 
-/** Returns all statements of a block that begin with one of these words. */
+/** Finds all statements with one of these keywords. */
 export function all(block: readonly Statement[], ...names: readonly string[]): readonly Statement[] {
   return block.filter((s) => names.includes(s.words[0] ?? ''));
 }
 
-/** Returns the word after a keyword. */
+/** Returns a keyword's first argument. */
 export function wordOf(block: readonly Statement[], ...names: readonly string[]): string | undefined {
   return last(block, ...names)?.words[1];
 }
 
-/** Returns the number after a keyword; reports one that is none. */
+/** Returns a keyword's numeric argument, and warns if it is not a number. */
 export function numberOf(block: readonly Statement[], notes: Notes, ...names: readonly string[]): number | undefined {
   const statement = last(block, ...names);
   if (!statement) return undefined;
   const [, word = ''] = statement.words;
-  // keepalived takes other spaces than those of ASCII for a part of the word.
+  // keepalived treats non-ASCII whitespace as part of the token.
   if (/^[\x21-\x7e]+$/.test(word) && Number.isFinite(Number(word))) return Number(word);
   const text = `"${statement.words.join(' ')}" has no number, which keepalived complains of, too; it is passed over`;
   notes.lose(statement.place, text);
@@ -31,13 +31,13 @@ export function numberOf(block: readonly Statement[], notes: Notes, ...names: re
   return undefined;
 }
 
-/** Returns the milliseconds of the seconds after a keyword. */
+/** Reads an argument given in seconds and returns it in milliseconds. */
 export function timeOf(block: readonly Statement[], notes: Notes, ...names: readonly string[]): number | undefined {
   const seconds = numberOf(block, notes, ...names);
   return seconds === undefined ? undefined : Math.round(seconds * 1000);
 }
 
-/** Returns whether a keyword stands in a block, and is not switched off by a word after it. */
+/** Returns whether a keyword is present and not followed by off, false or no. */
 export function isSet(block: readonly Statement[], name: string): boolean {
   const said = last(block, name);
   return said !== undefined && !['off', 'false', 'no'].includes(said.words[1] ?? '');
@@ -53,13 +53,15 @@ export function heldIn(block: readonly Statement[], notes: Notes): readonly Held
     if (!address) return [];
     const said = (name: string) => (words.includes(name) ? words[words.indexOf(name) + 1] : undefined);
     const prefix = subnet?.prefix;
-    // keepalived deprecates single addresses of IPv6 by itself.
+    // keepalived marks IPv6 /128 addresses as deprecated by default.
     const preferred = said('preferred_lft') ?? ((prefix ?? 128) === 128 ? '0' : 'forever');
     return [{ address, prefix, dev: said('dev'), sends: address.family === 4 || preferred !== '0', place }];
   });
 }
 
-/** Returns the address in a word; reports it if it is none: keepalived takes no names, and leaves the statement out. */
+/**
+ * Parses an IP address, and warns if it is invalid. keepalived does not resolve host names and skips such statements.
+ */
 export function addressIn(word: string | undefined, statement: Statement, notes: Notes): Address | undefined {
   const address = parseAddress(word ?? '');
   if (address) return address;
@@ -69,7 +71,7 @@ export function addressIn(word: string | undefined, statement: Statement, notes:
   return undefined;
 }
 
-/** Returns the program of a command: what stands before its first argument. */
+/** Returns the program name or path at the start of a command line. */
 export function programOf(command: string): string {
   return (
     /^\s*(?:'([^']*)'|(\S+))/

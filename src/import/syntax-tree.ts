@@ -1,18 +1,18 @@
 import type { Place } from './source-location.ts';
 
-/** A statement of a configuration: its words, and what its block contains if it has one. */
+/** A keyword with its arguments and optional block. */
 export interface Statement {
   readonly words: readonly string[];
   readonly place: Place;
-  /** The line on which it ends: that of its block's closing brace, if it has one. */
+  /** The last line of the statement, including its block. */
   readonly until: number;
   readonly block?: readonly Statement[] | undefined;
 }
 
-/** A statement that becomes a comment in the lab's copy of a configuration, and why. */
+/** A statement to comment out in the lab's copy of a configuration, with the reason. */
 export interface Omission {
   readonly at: Statement;
-  /** Statements that are comments with it, or neither is. */
+  /** Statements that must be commented out together with it, or not at all. */
   readonly with?: readonly Statement[];
   readonly text: string;
 }

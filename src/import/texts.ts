@@ -2,27 +2,27 @@ import type { Address } from '../net/cidr.ts';
 import type { Placed } from './topology.ts';
 import { subnetText } from './wires.ts';
 
-/** Returns a tracked weight after a comma, if there is one. */
+/** Formats a non-zero track weight as an additional mapping field. */
 export function weightText(weight: number): string {
   return weight === 0 ? '' : `, weight: ${weight}`;
 }
 
-/** Returns an address or network as YAML has it: in quotes if it has colons. */
+/** Quotes an IPv6 address or subnet for YAML. */
 export function quotedIf6(text: string): string {
   return text.includes(':') ? `"${text}"` : text;
 }
 
-/** Returns an address as YAML has it. */
+/** Formats an address for YAML. */
 export function addressText({ text }: Address): string {
   return quotedIf6(text);
 }
 
-/** Returns a route’s destination as YAML has it. */
+/** Formats a route destination as a YAML key. */
 export function mapKey(to: string): string {
   return quotedIf6(to);
 }
 
-/** Returns the cards of a node: `SEGMENT: ADDRESS`, for each segment. */
+/** Formats a node's interfaces as `SEGMENT: ADDRESS` pairs. */
 export function cards(placed: readonly Placed[]): string {
   const wires = [...new Set(placed.map((p) => p.wire))];
   return wires
@@ -33,7 +33,7 @@ export function cards(placed: readonly Placed[]): string {
     .join(', ');
 }
 
-/** Returns what of these addresses is a guess. */
+/** Explains each address that was guessed. */
 export function guessed(placed: readonly Placed[], whose: string): readonly string[] {
   return placed
     .filter((p) => p.guess)
@@ -44,14 +44,14 @@ export function guessed(placed: readonly Placed[], whose: string): readonly stri
     );
 }
 
-/** Returns default routes by these addresses. */
+/** Formats default routes via these gateways. */
 export function defaults(gates: readonly Pick<Placed, 'address'>[]): string {
   return gates
     .map(({ address }) => `${address.family === 4 ? 'default' : '"::/0"'}: ${addressText(address)}`)
     .join(', ');
 }
 
-/** Returns the default routes of a node by the router, of each family in whose subnet both are. */
+/** Returns a default route via the router for each address family in which the node shares a subnet with it. */
 export function defaultsOf(placed: readonly Placed[], router: readonly Placed[]): readonly string[] {
   return ([4, 6] as const).flatMap((family) => {
     const gate = router.find((g) => g.address.family === family && placed.some((p) => p.subnet === g.subnet));

@@ -1,4 +1,4 @@
-/** Returns a time as a lab file has it. */
+/** Formats a duration for a lab file, such as `2s` or `500ms`. */
 export function timeText(ms: number): string {
   return ms % 1000 === 0 ? `${ms / 1000}s` : `${ms}ms`;
 }

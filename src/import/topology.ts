@@ -8,7 +8,7 @@ import type { Given, Named } from './given.ts';
 import { isUnconfigured, type Party } from './parties.ts';
 import { isOn, subnetText, unusedSubnet, usualSubnet, type Wire, wireOf, wiresOf } from './wires.ts';
 
-/** An address of a node on a wire. */
+/** A node's address on a segment. */
 export interface Placed {
   readonly wire: Wire;
   readonly subnet: Subnet;
@@ -25,17 +25,17 @@ export interface Server {
   readonly modes: ReadonlySet<Mode>;
 }
 
-/** A router between directors and real servers of NAT, by which their replies reach whichever director is master. */
+/** A router between the directors and NAT real servers that sends replies to the current master. */
 export interface Inner {
-  /** Its address towards the directors. */
+  /** The address facing the directors. */
   readonly front: Placed;
-  /** Those towards the real servers. */
+  /** The addresses facing the real servers. */
   readonly back: readonly Placed[];
-  /** Its own gateway: an address that VRRP moves. */
+  /** The router's gateway, which is a floating VRRP address. */
   readonly via: Address;
 }
 
-/** The network of a lab: its wires, and the addresses of all nodes. */
+/** The segments and node addresses of an imported lab. */
 export interface Topology {
   readonly wires: readonly Wire[];
   readonly directors: ReadonlyMap<string, readonly Placed[]>;
@@ -53,8 +53,8 @@ const OUTSIDE = {
 const UNKNOWN = Array.from({ length: 200 }, (_, i) => `10.254.${i}.0/24`);
 
 /**
- * Guesses the network of a lab from all addresses that are known. `held` is what its client asks if there are no services: an
- * address that directors answer themselves.
+ * Infers the lab's network from all known addresses. If there are no services, `probeAddress` is the floating address
+ * that the client queries instead.
  */
 export function topologyOf(given: Given, services: readonly Named[], held: Address | undefined): Topology {
   return new Network(given, services, held).build();
@@ -68,7 +68,7 @@ class Network {
   readonly #vips: readonly Address[];
   #wires: Wire[] = [];
   readonly #routed = new Set<Wire>();
-  /** Wires behind a router of their own, with its gateway. */
+  /** Segments behind a backend router, mapped to that router's gateway. */
   readonly #inner = new Map<Wire, Address>();
 
   constructor(given: Given, services: readonly Named[], held: Address | undefined) {
@@ -140,7 +140,7 @@ class Network {
     return this.#given.shared.some((s) => s.instance.vips.some((v) => v.address.text === vip));
   }
 
-  /** Puts VIPs that no device is known for on a wire of their own; kube-proxy has some on the loopback device, which are on none. */
+  /** Puts VIPs with no known device on a new segment. Loopback VIPs, which kube-proxy creates, need no segment. */
   #placeVips(): void {
     let wire: Wire | undefined;
     for (const { vip } of this.#given.services.map((s) => s.virtual)) {
@@ -157,7 +157,7 @@ class Network {
     return wire;
   }
 
-  /** Gives a director a card on a wire, by the first name that none of its cards has. */
+  /** Connects a director to a segment using its first unused ethN name. */
   #join(wire: Wire, party: Party): void {
     const taken = this.#wires.flatMap((w) => w.devices.get(party.name) ?? []);
     const free = Array.from({ length: taken.length + 1 }, (_, i) => `eth${i}`).find((n) => !taken.includes(n));
@@ -173,7 +173,7 @@ class Network {
     if (subnet !== exact) wire.guesses.push(`${subnetText(subnet)}: of it only ${what} ${address.text} is known`);
   }
 
-  /** Puts real servers and sorry servers on a wire: one that is known, one whose subnet is not known yet, or a new one. */
+  /** Puts each real and sorry server on a matching segment, a segment with no subnet yet, or a new one. */
   #placeServers(): void {
     for (const service of this.#services)
       for (const { address, mode } of [
@@ -191,7 +191,7 @@ class Network {
         if (far) this.#routed.add(wire);
         if (via) this.#inner.set(wire, via);
       }
-    // Beside NAT there is another mode that needs the directors on the wire itself.
+    // Drop the backend router if another mode needs the directors directly on the segment.
     for (const { address, mode } of this.#services.flatMap((s) => s.reals)) {
       const wire = wireOf(this.#wires, address);
       const { outer } = modes[mode].wire;
@@ -214,8 +214,8 @@ class Network {
   }
 
   /**
-   * Returns the address by which replies of a real server of NAT reach the master, if no director is known to have a card near it: the
-   * VIP itself. Undefined with one director, or where the real server's own gateway is known.
+   * Returns the VIP as the return-path gateway for a NAT real server that is on no known director segment. Undefined if
+   * there is only one director or the server's actual gateway is known.
    */
   #movedGateway({ vip }: Virtual, address: Address, mode: Mode): Address | undefined {
     const { parties, machines } = this.#given;
@@ -240,7 +240,7 @@ class Network {
     return wire && subnet ? [{ wire, subnet, address, guess }] : [];
   }
 
-  /** Returns a director's addresses: those that are known, and one that is free where it needs another. */
+  /** Returns a director's known addresses, and allocates any others that it needs. */
   #director(party: Party): readonly Placed[] {
     const statics = isUnconfigured(party, this.#given.parties) ? [] : party.director.statics;
     const known = [
@@ -259,7 +259,7 @@ class Network {
         const served = this.#services.some((s) =>
           s.reals.some((r) => modes[r.mode].wire.outer === 'none' && contains(subnet, r.address)),
         );
-        // Without an address there, a director has no way to the host that asks it.
+        // The director needs an address on this subnet to reach the probing client.
         const asked = this.#held !== undefined && contains(subnet, this.#held);
         if (here && !served && !asked) continue;
         const address = this.#addresses.free(subnet);
@@ -269,7 +269,7 @@ class Network {
     return placed;
   }
 
-  /** Returns the router between the clients, the directors, and the real servers that reply by themselves. */
+  /** Assigns addresses to the router that connects clients, directors and real servers that reply directly. */
   #router(directors: ReadonlyMap<string, readonly Placed[]>): readonly Placed[] {
     if (this.#services.length === 0) return [];
     const taken = new Set([...this.#vips, ...[...directors.values()].flat().map((p) => p.address)].map((a) => a.text));
@@ -300,7 +300,7 @@ class Network {
     return placed;
   }
 
-  /** Returns the client behind the router, and the router's addresses on its wire. */
+  /** Places the client behind the router and returns the addresses of both on that segment. */
   #client(): { readonly client: readonly Placed[]; readonly gate: readonly Placed[] } {
     const families = [...new Set(this.#services.map((s) => s.vip.family))].sort();
     if (families.length === 0) return { client: this.#neighbour(), gate: [] };
@@ -322,7 +322,7 @@ class Network {
     return { client, gate };
   }
 
-  /** Returns the client of an address that directors answer themselves: a host beside them, which notices who announces it. */
+  /** Places the client on the same subnet as the probe address, where it sees which director announces it. */
   #neighbour(): readonly Placed[] {
     const held = this.#held;
     const wire = held && wireOf(this.#wires, held);
@@ -332,8 +332,8 @@ class Network {
   }
 
   /**
-   * Returns addresses of a third machine on wires that have directors only, and are no cable between them: there are addresses that they
-   * move for others, or VLANs on the same card. `shared` are the wires with other machines.
+   * Allocates an address for a third node on each director-only segment that cannot be a direct cable, because it
+   * carries VIPs or VLANs. `populated` holds the segments that already have other nodes.
    */
   #switched(shared: ReadonlySet<Wire>): readonly Placed[] {
     const names = this.#wires.flatMap((w) => [...w.devices.values()]);
@@ -374,7 +374,7 @@ class Network {
     return servers;
   }
 
-  /** Returns the LIPs of each director, if a service needs them: those of its configuration, else a free address. */
+  /** Returns each director's LIPs if a service needs them, allocating one on any subnet that has none configured. */
   #lips(directors: ReadonlyMap<string, readonly Placed[]>): ReadonlyMap<string, readonly Address[]> {
     const needing = this.#services.flatMap((s) => s.reals.filter((r) => modes[r.mode].needsLips));
     const used = new Set<string>();
@@ -394,7 +394,7 @@ class Network {
     );
   }
 
-  /** Names the wires: those with VIPs are the front, the others the back; if there is one only, it is the LAN. */
+  /** Names each segment `front` (has VIPs), `back` or `far` (has no directors). A single segment is named `lan`. */
   #name(): void {
     const inside = this.#wires.filter((w) => w.name === '');
     const isFront = (w: Wire) =>
@@ -415,7 +415,7 @@ function subnetHost(subnet: Subnet, host: bigint): string {
   return text.includes(':') ? `${text}${host.toString(16)}` : text.replace(/\d+$/, String(host));
 }
 
-/** Returns the subnet as a lab file has it. */
+/** Formats a subnet for YAML. */
 export function quotedSubnet(subnet: Subnet): string {
   const text = subnetText(subnet);
   return text.includes(':') ? `"${text}"` : text;

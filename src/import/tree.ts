@@ -9,15 +9,15 @@ interface Open extends Statement {
   block?: Open[];
 }
 
-/** Returns whether a tag of a template begins here, outside quotes: {{ or {%. */
+/** Detects the start of an unquoted template tag: {{ or {%. */
 function isTag(token: Token, next: Token | undefined): boolean {
   if (!next || !('brace' in token) || token.brace !== '{') return false;
   return 'brace' in next ? next.brace === '{' : next.word.startsWith('%');
 }
 
 /**
- * Returns the statements of a configuration, in blocks. Reports a block that is not closed, a brace that opens no block,
- * and blocks too deep; a brace that closes no block is noted as keepalived reports it, and passed over.
+ * Parses lines into nested statements. An unclosed block, an unnamed block and excessive nesting are errors. As in
+ * keepalived, an unmatched closing brace is only a warning.
  */
 export function treeOf(lines: readonly Line[], notes: Notes): readonly Statement[] {
   const top: Open[] = [];

@@ -2,14 +2,14 @@ import { modes } from '../modes/index.ts';
 import { GUE_PORT, TUNNELS } from '../net/packet.ts';
 import type { Virtual, Wrapped } from './conf.ts';
 
-/** Returns the tunnel of a real server by its type, its port, and the word for its checksum: csum, nocsum or remcsum. */
+/** Parses a real server's tunnel options. `checksum` is csum, nocsum or remcsum. */
 export function tunnelBy(type = 'ipip', port: string | undefined, checksum: string | undefined): Wrapped {
   const kind = TUNNELS.find((k) => k === type);
   if (kind === undefined || checksum === 'remcsum' || (kind === 'gue' && port !== String(GUE_PORT))) return 'unknown';
   return kind === 'ipip' ? undefined : { kind, checksum: checksum === 'csum' };
 }
 
-/** Returns the tunnel that the real servers of a service share; `unknown` if they share none, or a lab file cannot say it. */
+/** Returns the tunnel shared by a service's real servers, or `unknown` if they differ or it is unsupported. */
 export function tunnelOf({ reals }: Pick<Virtual, 'reals'>): Wrapped {
   const [first, ...others] = reals.filter((r) => modes[r.mode].wire.outer !== 'none').map((r) => r.tunnel);
   return others.every((t) => JSON.stringify(t) === JSON.stringify(first)) ? first : 'unknown';

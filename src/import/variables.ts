@@ -1,13 +1,13 @@
 import { IMPORT_LIMITS } from './limits.ts';
 
-/** The parameters of a configuration by their names, as they are defined so far. */
+/** The parameters defined so far, by name. */
 export type Variables = Map<string, string>;
 
 /** A line `$NAME=VALUE`. */
 const DEFINITION = /^\$([A-Za-z_][A-Za-z0-9_]*)=(.*)$/s;
 /** The use of a parameter: `$NAME` before whitespace, `${NAME}` anywhere (keepalived.conf(5)). */
 const USE = /\$(?:\{([A-Za-z_][A-Za-z0-9_]*)(?: [^{}]*)?\}|([A-Za-z_][A-Za-z0-9_]*)(?=\s|$))/g;
-/** Replacements of replacements before a parameter counts as one that contains itself. */
+/** A parameter that is still expanding after this many passes is considered recursive. */
 const MOST_ROUNDS = 32;
 
 /** Returns the name and the value that a line defines; undefined if it defines none. */
@@ -16,15 +16,15 @@ export function definitionIn(line: string): { readonly name: string; readonly va
   return name === undefined || value === undefined ? undefined : { name, value };
 }
 
-/** Returns the name of a parameter if it is all that a line says. */
+/** Returns the parameter's name if the line consists of a single reference. */
 export function loneUse(line: string): string | undefined {
   const [, braced, plain] = /^\$(?:\{([A-Za-z_]\w*)\}|([A-Za-z_]\w*))$/.exec(line.trim()) ?? [];
   return braced ?? plain;
 }
 
 /**
- * Replaces the parameters of a line, also those in what replaces them; one that is not defined stays. Returns undefined
- * if the line grows beyond its limit, or a parameter contains itself.
+ * Expands parameters recursively, leaving undefined ones as they are. Returns undefined if the line becomes too long or
+ * a parameter is recursive.
  */
 export function substituted(line: string, variables: Variables): string | undefined {
   let text = line;
@@ -43,15 +43,15 @@ export function substituted(line: string, variables: Variables): string | undefi
   return undefined;
 }
 
-/** What a line repeats: its rest, once for each set of values. */
+/** The rest of a line, to be repeated once for each set of variable bindings. */
 export interface Repetition {
   readonly rest: string;
   readonly rounds: readonly (readonly (readonly [name: string, value: string])[])[];
 }
 
 /**
- * Returns what a line `~SEQ(var, start, step, end) REST` or `~LST(var, values) REST` repeats; undefined if it is neither,
- * `wrong` if it cannot be read.
+ * Parses `~SEQ(var, start, step, end) REST` or `~LST(var, values) REST`. Returns undefined for other lines and
+ * `invalid` for a syntax error.
  */
 export function repetitionIn(line: string): Repetition | 'wrong' | undefined {
   const [, kind, inner, rest = ''] = /^~(SEQx?|LST)\(((?:[^(){}]|\{[^{}]*\})*)\)\s*(.*)$/s.exec(line) ?? [];

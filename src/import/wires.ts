@@ -7,32 +7,32 @@ import { deviceOf, type Party, type Shared } from './parties.ts';
 export interface Wire {
   name: string;
   readonly subnets: Subnet[];
-  /** What of it is a guess, and why. */
+  /** Explanations of anything that was guessed. */
   readonly guesses: string[];
-  /** The device of each director on it. */
+  /** Maps each director to its device on this segment. */
   readonly devices: Map<string, string>;
 }
 
-/** Prefix of a subnet of which only an address is known. */
+/** The prefix length assumed when only an address is known. */
 const USUAL = { 4: 24, 6: 64 } as const;
 const LONGEST = { 4: 30, 6: 126 } as const;
 
-/** Returns a subnet as text. */
+/** Formats a subnet in CIDR notation. */
 export function subnetText({ address, prefix }: Subnet): string {
   return `${address.text}/${prefix}`;
 }
 
-/** Returns whether an address is on a wire. */
+/** Returns whether an address is in one of a segment's subnets. */
 export function isOn(wire: Wire, address: Address): boolean {
   return wire.subnets.some((s) => contains(s, address));
 }
 
-/** Returns the wire that an address is on. */
+/** Finds the segment that contains an address. */
 export function wireOf(wires: readonly Wire[], address: Address): Wire | undefined {
   return wires.find((w) => isOn(w, address));
 }
 
-/** Returns the usual subnet around an address, smaller if it would overlap one that is known. */
+/** Guesses the subnet of an address, shrinking it to avoid overlap with known subnets. */
 export function usualSubnet(address: Address, known: readonly Subnet[]): Subnet {
   let prefix: number = USUAL[address.family];
   const at = () => networkOf({ address, prefix });
@@ -54,8 +54,8 @@ interface End {
 }
 
 /**
- * Returns the segments to which the directors' devices belong: devices with a common subnet, or with the same VRRP
- * instance, are on one wire. `vips` are the addresses that no machine has as its own.
+ * Groups the directors' devices into segments by shared subnet or VRRP instance. `vips` holds the addresses that do not
+ * permanently belong to a machine.
  */
 export function wiresOf(parties: readonly Party[], shared: readonly Shared[], vips: ReadonlySet<string>): Wire[] {
   const ends = parties.flatMap((party) => endsOf(party, shared, vips));
@@ -90,7 +90,7 @@ function endsOf(party: Party, shared: readonly Shared[], vips: ReadonlySet<strin
     return found;
   };
   const take = (held: Held, dev: string, what: string) => {
-    // Every wire has the link-local subnet.
+    // A link-local address does not identify a segment.
     if (isLinkLocal(held.address)) end(dev);
     else if (isWhole(held)) end(dev).loose.push({ address: held.address, what });
     else end(dev).subnets.push(networkOf({ address: held.address, prefix: held.prefix ?? 0 }));
@@ -114,7 +114,6 @@ function endsOf(party: Party, shared: readonly Shared[], vips: ReadonlySet<strin
   return [...ends.values()];
 }
 
-/** Groups devices that are on one wire. */
 function grouped(ends: readonly End[]): readonly (readonly End[])[] {
   const groups: End[][] = [];
   const isBlank = (e: End) => e.instances.size + e.subnets.length + e.loose.length === 0;
@@ -134,7 +133,7 @@ function grouped(ends: readonly End[]): readonly (readonly End[])[] {
   return groups;
 }
 
-/** Returns a subnet of the private ranges that overlaps none of these. */
+/** Returns the first candidate that does not overlap any segment. */
 export function unusedSubnet(candidates: readonly string[], wires: readonly Wire[]): Subnet {
   const all = wires.flatMap((w) => w.subnets);
   const found = candidates.flatMap((c) => parseSubnet(c) ?? []).find((s) => !all.some((o) => overlaps(o, s)));

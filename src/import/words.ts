@@ -12,7 +12,7 @@ const ESCAPES: Readonly<Record<string, string>> = {
   v: '\v',
 };
 
-/** Returns a text without the spaces around it: keepalived takes those outside ASCII for parts of words. */
+/** Trims only ASCII whitespace, because keepalived treats other whitespace as part of a word. */
 export function trimmed(text: string): string {
   return text.replace(/^[ \t\r\n\v\f]+/, '').replace(/(?<![ \t\r\n\v\f])[ \t\r\n\v\f]+$/, '');
 }
@@ -31,8 +31,8 @@ export function withoutComment(line: string): string {
 }
 
 /**
- * Splits a line into words and braces. Words are separated by whitespace; quotes join, and are removed; `${NAME}` is no
- * block (keepalived.conf(5), Quoted strings). `open` tells that a quote does not end on the line.
+ * Splits a line into whitespace-separated words and braces. Quotes group text and are removed. The braces in `${NAME}`
+ * do not form a block (keepalived.conf(5), Quoted strings).
  */
 export function tokensOf(line: string): { readonly tokens: readonly Token[]; readonly open: boolean } {
   const tokens: Token[] = [];
@@ -68,7 +68,7 @@ export function tokensOf(line: string): { readonly tokens: readonly Token[]; rea
   return { tokens, open: quote !== '' };
 }
 
-/** Returns what stands for the characters after a backslash, and how many of these it uses. */
+/** Decodes the escape sequence after a backslash and returns the number of characters consumed. */
 function escaped(after: string): { readonly text: string; readonly length: number } {
   const octal = /^[0-7]{1,3}/.exec(after)?.[0];
   if (octal !== undefined) return { text: String.fromCharCode(Number.parseInt(octal, 8) & 255), length: octal.length };

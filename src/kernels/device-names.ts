@@ -1,11 +1,7 @@
 import { kernels } from './index.ts';
 
-/** The names of cards for which the lab file gives none. */
 const CARD = /^eth\d+$/;
-/**
- * Devices that exist in every Linux network namespace, loopback and those that the tunnel modules create; and a file that
- * bonding has among them.
- */
+/** Names taken in every network namespace: loopback, the fallback tunnel devices, and bonding's control file. */
 const OF_KERNEL = [
   ...['lo', 'tunl0', 'gre0', 'gretap0', 'erspan0', 'sit0', 'ip6tnl0', 'ip6gre0', 'ip_vti0', 'ip6_vti0'],
   'bonding_masters',
@@ -19,14 +15,14 @@ export function takenName(name: string): string | undefined {
   return CARD.test(name) ? OWN : takenCardName(name);
 }
 
-/** Returns why a card in a lab file cannot have this name; undefined if it can. */
+/** Returns why an interface cannot have this name, or undefined if it can. */
 export function takenCardName(name: string): string | undefined {
   if (Object.values(kernels).some((k) => k.devices?.test(name))) return OWN;
   if (OF_KERNEL.includes(name)) return 'the kernel has a device of this name';
   return OF_SYSCTLS.includes(name) ? 'in sysctls this means all devices' : undefined;
 }
 
-/** Returns whether sysctls of this device are there before the lab makes any device. */
+/** Returns whether sysctls for this name exist before the lab creates any device. */
 export function alwaysThere(name: string): boolean {
   return OF_KERNEL.includes(name) || OF_SYSCTLS.includes(name);
 }

@@ -6,32 +6,32 @@ import type { Module } from '../nodes/modules.ts';
 import type { Cards } from './kernel.ts';
 
 /**
- * What guest kernels have in common: a node's own kernel runs as a program in its container, with the cards vec1, vec2
- * and so on, one for each wire; vec0 is the management wire.
+ * Code shared by guest kernels. A guest kernel runs as a process in the node's container and has one NIC per link
+ * (vec1, vec2, ...). vec0 is the management link.
  */
 
-/** The names of a guest's own devices, in the node and in its container. */
+/** Device names used internally by a guest and its container. */
 export const GUEST_DEVICES = /^(plug\d+|vec\d+|tap\d+|wire\d+|mgmt0)$/;
 
 /**
- * Returns whether a node stacks devices on its cards, or watches their carrier. A guest's driver reports neither speed
- * nor carrier, without which LACP does not run: in such a node a veth pair is the card.
+ * Returns whether a node stacks devices on its interfaces or monitors their carrier. The guest NIC driver reports
+ * neither speed nor carrier, which LACP needs, so such nodes use veth pairs as interfaces.
  */
 export function isWhole(node: LabNode): boolean {
   return node.carrier || node.devices.some((d) => d.kind === 'bond' || d.kind === 'vlan' || d.kind === 'bridge');
 }
 
-/** Returns the far end of a card that is a veth pair: when set down, it takes away the card's carrier. */
+/** Returns the name of an interface's veth peer. Setting the peer down removes the interface's carrier. */
 function plug(index: number): string {
   return `plug${index}`;
 }
 
-/** Returns the device that takes away a card's carrier when it is set down; undefined if the card has none. */
+/** Returns the device that controls an interface's carrier, if there is one. */
 export function carrierOf(node: LabNode, card: Interface): string | undefined {
   return isWhole(node) ? plug(node.interfaces.findIndex((i) => i.name === card.name) + 1) : undefined;
 }
 
-/** Returns a card of a node that stacks devices on it: frames from the driver are forwarded to the card, and back. */
+/** Creates an interface as a veth pair, and redirects frames between its peer and the guest NIC. */
 function wholeCard(card: Interface, index: number): Cards {
   const [driver, far] = [`vec${index}`, plug(index)];
   const hand = (from: string, to: string) => [
@@ -49,7 +49,7 @@ function wholeCard(card: Interface, index: number): Cards {
   };
 }
 
-/** Returns the commands that create a guest's cards. */
+/** Returns the commands that create a guest's interfaces. */
 export function guestCards(node: LabNode): Cards {
   const parts = node.interfaces.map((card, i) =>
     isWhole(node)
@@ -57,7 +57,7 @@ export function guestCards(node: LabNode): Cards {
       : {
           ip: [`link set vec${i + 1} name ${card.name} address ${card.mac}`],
           tc: [],
-          // UML's driver cannot send what its own card has joined (GRO): forwarded, such a packet has zeros for data.
+          // UML's driver cannot transmit GRO-merged packets: it forwards them with a zeroed payload.
           offload: [card.name],
         },
   );
@@ -69,9 +69,8 @@ export function guestCards(node: LabNode): Cards {
 }
 
 /**
- * Returns the files from which the image's boot.sh starts a guest: the script that becomes its kernel, the memory that
- * it may use, and how each card is attached to its wire, with the wire's MTU. A card that is given to a program has its MAC
- * address from the start, and a queue for each of the program's workers.
+ * Builds the files that boot.sh reads to start a guest: the launch script, the memory size, and each NIC's transport
+ * and MTU. A passthrough NIC also gets its MAC address and one queue per worker.
  */
 export function guestFiles(
   node: LabNode,

@@ -1,7 +1,7 @@
 import { script } from '../shell.ts';
 import type { Kernel } from './kernel.ts';
 
-/** The engine's own kernel, shared by all containers: usable if it has, or may load, the required modules. */
+/** The host kernel, shared by all containers. Usable if it has or can load the required modules. */
 export const host: Kernel = {
   name: 'host',
   own: false,

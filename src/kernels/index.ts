@@ -7,11 +7,11 @@ import { uml } from './uml.ts';
 /** Every kernel, in `auto`'s order of preference. */
 export const kernels: Readonly<Record<KernelName, Kernel>> = { uml, host, qemu };
 
-/** The kernel of nodes of which a program has the cards for itself. */
+/** The kernel for nodes whose NICs are taken over by a userspace program. */
 export const GIVING: KernelName = KERNELS.find((name) => kernels[name].givesCards) ?? KERNELS[0];
 
-/** The kernel of which users name a version, or bring their own. */
+/** The kernel for which users can select a version or supply a build. */
 export const VERSIONED: KernelName = KERNELS.find((name) => kernels[name].missing) ?? KERNELS[0];
 
-/** The kernel of nodes that need no kernel of their own: the engine's. */
+/** The kernel for nodes that do not need a guest kernel. */
 export const PLAIN: KernelName = KERNELS.find((name) => !kernels[name].own) ?? KERNELS[0];

@@ -5,114 +5,108 @@ import type { Interface, LabNode } from '../model/node.ts';
 import type { KernelName } from '../model/words.ts';
 import type { Module } from '../nodes/modules.ts';
 
-/** Whether a kernel works on this engine, and the reason in words. */
+/** Whether a kernel works on this engine, with an explanation. */
 export interface Availability {
   readonly usable: boolean;
   readonly version: string;
   readonly why: string;
 }
 
-/** The commands that create a node's cards, before anything else is set on them. */
+/** The commands that create a node's interfaces, run before any other configuration. */
 export interface Cards {
   /** Lines of `ip -batch`. */
   readonly ip: readonly string[];
   /** Lines of `tc -batch`. */
   readonly tc: readonly string[];
-  /** Devices whose offloads must be off: their frames must be complete when they leave. */
+  /** Devices whose offloads must be disabled, so that they send complete frames. */
   readonly offload: readonly string[];
 }
 
-/** A trial of what a kernel must be able to do. */
+/** A test of whether a kernel has the required features. */
 export interface Trial {
   /** Modules that must exist. */
   readonly modules: readonly Module[];
-  /** Scripts of the image that run in a network stack of that kernel; one fails if the kernel lacks something. */
+  /** Scripts in the image to run on the kernel. Each fails if a feature is missing. */
   readonly scripts: readonly string[];
-  /** What a success means, in words. */
   readonly works: string;
-  /** The requirements, for a user whose engine does not meet them. */
+  /** Tells the user what is required if the probe fails. */
   readonly wanted: string;
-  /** Megabytes in huge pages for a program that has the node's cards for itself; absent if the kernel has the cards. */
+  /** Huge page memory for a program that takes over the node's NICs. Absent if the kernel drives them. */
   readonly hugeMb?: number;
 }
 
-/** What is tried on a kernel: a driver, needs of a node, or both. */
+/** What a kernel is probed for: a driver, a node's requirements, or both. */
 export interface Tried {
-  /** Identifies it among all that is tried. */
+  /** A unique name, used as a cache key. */
   readonly name: string;
   readonly trial: Trial;
   /** What its containers need beyond the kernel's needs. */
   readonly needs: Pick<ContainerNeeds, 'memoryMb' | 'devices'>;
-  /** The image in which it is tried. */
+  /** The image to run the probe in. */
   image(builds?: Builds): Image;
 }
 
-/**
- * A small kernel of this kind that the fabric boots and inserts into a wire: it forwards frames, and shapes what a node
- * sends.
- */
+/** A small guest kernel that the fabric inserts into a link to shape a node's outgoing traffic. */
 export interface Hop {
   /** What the fabric's container needs for it. */
   readonly needs: ContainerNeeds;
   /**
-   * Its first process: a script of the image, started through a link in a folder of its own. It forwards frames from
-   * one end to the other, applies the netem of the file `netem` in that folder to what the node sends, and writes
-   * `shown` when it does.
+   * The hop's init script, started through a symlink in the hop's folder. It forwards frames between both ends, applies
+   * the settings in that folder's `netem` file, and then writes the file `shown`.
    */
   readonly init: string;
-  /**
-   * Returns the command line that boots it in the fabric, with that script, between two taps: the node's end and the
-   * segment's.
-   */
+  /** Returns the command that boots the hop between the node-side and segment-side tap devices. */
   command(init: string, taps: readonly [node: string, segment: string], mtu: number): readonly string[];
 }
 
 /**
- * The kernel whose network stack a node uses. A mode, a driver and a check do not know which kernel it is: they see
- * interfaces with the lab's names, and commands run where the network is.
+ * The kernel that provides a node's network stack. It is transparent to modes, drivers and checks: interfaces have the
+ * names from the lab file, and commands run on that kernel.
  */
 export interface Kernel {
   readonly name: KernelName;
-  /** True for a node's own kernel, which boots with the node; false for the engine's, which all nodes share. */
+  /** True for a guest kernel that boots with the node, false for the shared host kernel. */
   readonly own: boolean;
-  /** Returns the image of a node with it, built on the image that the node would have otherwise; absent if that has it. */
+  /** Adds the kernel to a node's image. Absent if no extra layer is needed. */
   image?(on: Image, builds?: Builds): Image;
-  /** Returns why its image cannot be made, if the user's own files that it takes are not as they must be. */
+  /** Returns an error message if a user-supplied kernel is unusable. */
   missing?(builds?: Builds): string | undefined;
   /** What the container needs, whatever runs in it. */
   readonly needs: ContainerNeeds;
-  /** Whether a program of the node can have the cards for itself, as DPDK's drivers want it. */
+  /** Whether a userspace program can take over the NICs, as DPDK drivers require. */
   readonly givesCards: boolean;
-  /** Megabytes of this machine's memory that a node with it uses: measured, with a reserve. */
+  /** Host memory used per node, as measured plus a margin. */
   readonly takesMb: number;
-  /** Milliseconds that a node with it may take to start at least, whatever the time limit: where it may run on a software processor. */
+  /** Lower bound for the boot timeout, for kernels that may run under CPU emulation. */
   readonly leastStartMs?: number;
-  /** The name of its process in the container, if it is one. */
+  /** The name of a guest kernel's process in the container. */
   readonly process?: string;
-  /** Files of the image that belong to it; no file of the user can replace them. */
+  /** The kernel's files in the image. User files cannot replace them. */
   readonly programs: readonly string[];
-  /** The names of its own devices, in the node and in its container. */
+  /** Device names that the kernel uses internally. */
   readonly devices?: RegExp;
-  /** Returns its version, from the engine's own kernel version and from the output of its trial. */
+  /** Returns the kernel version, from either the host's version or the probe output. */
   version(engine: string, tried: () => Promise<string>): Promise<string>;
   /**
-   * Returns the capabilities that the node's container needs, out of those that its programs need: a guest has all
-   * rights in its own kernel.
+   * Selects which of the programs' capabilities the container needs. Programs already have all privileges inside a
+   * guest kernel.
    */
   capabilities(programs: readonly string[]): readonly string[];
-  /** Returns commands that make kernel modules available; their words contain no spaces. */
+  /** Returns the commands that load kernel modules. Arguments contain no spaces. */
   load(modules: readonly Module[]): readonly string[];
-  /** Returns files in addition to the node's own: how its kernel starts; `hugeMb` as in `Trial`. */
+  /** Returns the files needed to boot the kernel. See `CapabilityProbe` for huge pages. */
   files(node: LabNode, hugeMb?: number): Readonly<Record<string, string>>;
-  /** Returns the commands that create a node's network cards. */
+  /** Returns the commands that create a node's interfaces. */
   cards(node: LabNode): Cards;
-  /** Returns the device that takes away a card's carrier when it is set down, if cutting the wire outside does not. */
+  /**
+   * Returns the device to set down to remove an interface's carrier, if cutting the link in the fabric is not enough.
+   */
   carrier(node: LabNode, card: Interface): string | undefined;
-  /** The hop that it can put into a wire, if any. */
+  /** Set if this kernel can serve as a netem hop. */
   readonly hop?: Hop;
   /**
-   * Returns the command of a container created with `needs`: prints the kernel's version, and exits with 0 if the trial
-   * succeeds.
+   * Returns a command that prints the kernel version and exits with 0 if the probe succeeds. Run it in a container
+   * created with `needs`.
    */
   probe(trial: Trial): readonly string[];
 }

@@ -3,14 +3,14 @@ import type { Need } from '../model/words.ts';
 import { script } from '../shell.ts';
 import type { Tried } from './kernel.ts';
 
-/** What a need means, in words, and the script that uses it. */
+/** The description and probe script of each kernel feature. */
 const USED: Readonly<Record<Need, { readonly words: string; readonly script: string }>> = {
   netfilter: { words: 'iptables and nftables', script: script('try-netfilter')[0] },
   sctp: { words: 'SCTP', script: script('try-sctp')[0] },
   processes: { words: 'events of processes', script: script('try-processes')[0] },
 };
 
-/** Returns what is tried on a kernel for a driver, if there is one, together with needs of a node. */
+/** Combines an optional driver and a node's required features into one probe target. */
 export function needed(driver: Tried | undefined, needs: readonly Need[], image: () => Image): Tried {
   const all = [...new Set(needs)].sort();
   if (driver && all.length === 0) return driver;

@@ -12,9 +12,7 @@ import type { Availability, Tried } from './kernel.ts';
 
 type Remembered = Readonly<Record<string, Availability>>;
 
-/**
- * Returns the file of earlier probe results, by engine, kernel and image; only a cache, which can be lost without harm.
- */
+/** Returns the path of the probe cache, which is keyed by engine, kernel and image and is safe to delete. */
 function cacheFile(): string {
   return join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'lvslab', 'kernels.json');
 }
@@ -36,7 +34,7 @@ function remember(key: string, value: Availability): void {
   }
 }
 
-/** Returns the words for a container that the engine does not create: a device that its machine lacks is named alone. */
+/** Shortens a container creation error if it is caused by a device missing on the host. */
 function withoutDevice(said: string, devices: readonly string[]): string {
   const lacks = /no such file or directory|no such device/i.test(said)
     ? devices.find((device) => said.includes(device))
@@ -44,7 +42,7 @@ function withoutDevice(said: string, devices: readonly string[]): string {
   return lacks === undefined ? said : `the engine’s machine has no ${lacks}`;
 }
 
-/** Returns the image with a kernel, given what would run on another one. */
+/** Returns the target's image with the kernel's layer added, if it has one. */
 export function imageWith(name: KernelName, of: Pick<Tried, 'image'>, builds?: Builds): Image {
   const image = of.image(builds);
   const { image: withKernel } = kernels[name];
@@ -52,8 +50,8 @@ export function imageWith(name: KernelName, of: Pick<Tried, 'image'>, builds?: B
 }
 
 /**
- * Probes whether a kernel can do what is tried on this engine, by using it; a positive result is cached. The image must
- * exist. Throws the engine's refusal if its authorisation lets nobody try.
+ * Tests whether a kernel supports the target on this engine, and caches a positive result. The image must exist.
+ * @throws EngineError if the engine denies access.
  */
 export async function probeKernel(
   engine: Engine,
@@ -76,7 +74,7 @@ export async function probeKernel(
   const result = await engine
     .runOnce(image, kernel.probe(trial), needs, { 'lvslab.probe': name })
     .catch((error: unknown) => {
-      if (isStatus(error, 403)) throw error; // no kernel is to blame
+      if (isStatus(error, 403)) throw error; // not a kernel problem
       return { code: 1, stdout: `\n${withoutDevice((error as Error).message, needs.devices)}` };
     });
   const [version = '', ...rest] = result.stdout.trim().split('\n');
@@ -85,7 +83,7 @@ export async function probeKernel(
     ? [trial.works, ...rest.slice(-1)].join(': ')
     : (rest.filter((l) => l.trim() !== '').at(-1) ?? version ?? 'the probe printed nothing');
   const found: Availability = { usable, version, why };
-  // The cause of a failure may be fixed at any time: an inaccessible device, a missing module.
+  // Failures are not cached, because a missing device or module may be fixed at any time.
   if (usable) remember(key, found);
   return found;
 }

@@ -8,20 +8,16 @@ import { script } from '../shell.ts';
 import { carrierOf, GUEST_DEVICES, guestCards, guestFiles, loadLine } from './guest.ts';
 import type { Kernel } from './kernel.ts';
 
-/** Megabytes that a node's kernel may use. */
 const NODE_MB = 256;
-/** The same for a node of which a program has the cards, beside that program's huge pages: DPVS takes 75 of them. */
+/** Guest memory with NIC passthrough, excluding huge pages. DPVS uses 75 MB of it. */
 const GIVING_MB = 384;
-/** Returns the memory of a node's kernel, as qemu.sh reads it: its megabytes, and how many of them are huge pages, if any. */
+/** Formats the memory argument of qemu.sh: `TOTAL_MB[,HUGE_PAGES_MB]`. */
 function memory(hugeMb: number | undefined): string {
   return hugeMb === undefined ? String(NODE_MB) : `${GIVING_MB + hugeMb},${hugeMb}`;
 }
-/**
- * Seconds in which a trial must have booted: 3 to 5 s under TCG on an idle machine, many times that on one that is short
- * of processor time.
- */
+/** Booting takes 3 to 5 s under TCG on an idle machine, and many times longer on a busy one. */
 const TRIAL_S = 120;
-/** Milliseconds for a node to start: with DPVS on its cards, one takes a minute under TCG. */
+/** A node running DPVS with NIC passthrough takes a minute to boot under TCG. */
 const START_MS = 300_000;
 
 function kernelNamed(builds: Builds | undefined): Named | undefined {
@@ -29,9 +25,8 @@ function kernelNamed(builds: Builds | undefined): Named | undefined {
 }
 
 /**
- * Returns what the image of a kernel is made of that LAB_QEMU or the lab file names: a version that a Debian release
- * carries, or a folder of the user with bzImage or vmlinux, and lib/modules/NAME. Without it, the image has Debian's
- * newest.
+ * Returns the image options for the kernel set in LAB_QEMU or the lab file: a Debian kernel version, or a folder with
+ * bzImage or vmlinux and lib/modules/NAME. The default is Debian's latest kernel.
  */
 function ownKernel(builds?: Builds): Pick<Image, 'arguments' | 'brings'> {
   const named = kernelNamed(builds);
@@ -40,7 +35,7 @@ function ownKernel(builds?: Builds): Pick<Image, 'arguments' | 'brings'> {
   return { arguments: { KERNEL: 'brought' }, brings: resolve(named.value) };
 }
 
-/** Returns why the kernel that the user names cannot be taken; undefined if it can, or none is named. */
+/** Returns an error message if a custom kernel is specified but unusable. */
 function whyNoKernel(builds?: Builds): string | undefined {
   const named = kernelNamed(builds);
   if (!named || STOCK_KERNELS.includes(named.value)) return undefined;
@@ -53,7 +48,7 @@ function whyNoKernel(builds?: Builds): string | undefined {
   return `${named.by} ${folder}, which has not both bzImage and lib/modules; name ${stock}, or such a folder (make modules_install INSTALL_MOD_PATH=${folder})`;
 }
 
-/** A stock distribution kernel under QEMU, as a program in its container. */
+/** A stock distribution kernel, run by QEMU inside the node's container. */
 export const qemu: Kernel = {
   name: 'qemu',
   own: true,

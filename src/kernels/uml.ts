@@ -3,14 +3,11 @@ import { script } from '../shell.ts';
 import { carrierOf, GUEST_DEVICES, guestCards, guestFiles, isWhole, loadLine } from './guest.ts';
 import type { Hop, Kernel } from './kernel.ts';
 
-/** Megabytes that a node's kernel may use. */
 const NODE_MB = 192;
-/** Megabytes of a hop's kernel: it only forwards frames. */
+/** A netem hop only forwards frames. */
 const HOP_MB = 64;
-/** Seconds in which a trial must have booted. */
 const TRIAL_S = 10;
 
-/** What a container that boots such a kernel needs. */
 const NEEDS: Kernel['needs'] = {
   capabilities: ['NET_ADMIN', 'NET_RAW'],
   devices: ['/dev/net/tun'],
@@ -25,20 +22,19 @@ const hop: Hop = {
   command: (init, taps, mtu) => script('uml', String(HOP_MB), init, ...taps.map((tap) => `tap,${tap},${mtu}`)),
 };
 
-/** The container's process performs file operations for a guest (hostfs), with the rights of the container. */
+/** With hostfs, the guest's file operations run with the container's privileges. */
 const FILE_CAPABILITIES: readonly string[] = ['CHOWN', 'DAC_OVERRIDE', 'FOWNER'];
 
 /**
- * Returns how a node's wires are attached. A packet socket is the fastest wire, but it receives its own frames, which a
- * bridge would forward in a loop, and the container's kernel removes VLAN tags before the socket sees them. Therefore
- * each wire of a node that stacks devices has a tap that is bridged to it (including LACP's frames, which a bridge does
- * not forward by default).
+ * Chooses how guest NICs attach to their links. A packet socket is fastest, but it receives its own frames, which would
+ * loop through a bridge, and the host kernel strips VLAN tags before it sees them. Nodes that stack devices therefore
+ * use a bridged tap, configured to pass LACP too.
  */
 function attached(node: LabNode): 'raw' | 'tap' {
   return isWhole(node) ? 'tap' : 'raw';
 }
 
-/** User-Mode Linux: a node's own kernel, as a program in its container. x86-64 only. */
+/** User-Mode Linux: a guest kernel that runs as a process in the node's container. x86-64 only. */
 export const uml: Kernel = {
   name: 'uml',
   own: true,

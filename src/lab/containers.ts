@@ -3,12 +3,13 @@ import { PLAIN } from '../kernels/index.ts';
 import type { Lab } from '../model/lab.ts';
 import type { LabNode } from '../model/node.ts';
 
-/** IDs of containers of the user, by the nodes of which they take the place. */
+/** IDs of user-provided containers, keyed by the node that each one replaces. */
 export type Containers = Readonly<Record<string, string>>;
 
 /**
- * Returns a lab in which containers of the user take the place of nodes: real servers and clients, whose network lvslab
- * sets up as the lab file says, while their own programs run in it. Throws a usage failure if one cannot.
+ * Replaces real servers or clients with user-provided containers. lvslab configures their network from the lab file,
+ * and they keep running their own programs.
+ * @throws Failure if a node does not exist or cannot be replaced.
  */
 export function withContainers(lab: Lab, containers: Containers): Lab {
   const names = Object.keys(containers);
@@ -31,7 +32,7 @@ export function withContainers(lab: Lab, containers: Containers): Lab {
   };
 }
 
-/** Returns why a container cannot take the place of a node, as the end of a sentence; undefined if it can. */
+/** Returns a clause that explains why a container cannot replace the node, or undefined if it can. */
 function whyNot(lab: Lab, node: LabNode): string | undefined {
   if (node.kind !== 'realserver' && node.kind !== 'client')
     return `it is a ${node.kind}, not a real server or a client`;
@@ -42,7 +43,7 @@ function whyNot(lab: Lab, node: LabNode): string | undefined {
   return undefined;
 }
 
-/** Returns a node whose cards have names that the engine gives to none of a container's own. */
+/** Renames ethN to labN to avoid conflicts with the interfaces that the engine creates. */
 function withOwnCards(node: LabNode): LabNode {
   const named = (name: string) => name.replace(/^eth(\d+)$/, 'lab$1');
   return {

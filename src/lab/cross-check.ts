@@ -19,7 +19,9 @@ import { reportMarks } from './resolve-entry.ts';
 import type { Resolver } from './resolver.ts';
 import type { Path } from './source.ts';
 
-/** Reports mistakes that only the whole lab shows: VIPs that no director announces, modes that lack a requirement. */
+/**
+ * Reports errors that involve several sections, such as a VIP that no director announces or an unmet mode requirement.
+ */
 export function crossCheck(
   r: Resolver,
   nodes: readonly LabNode[],
@@ -82,13 +84,16 @@ export function crossCheck(
       r.wrong(['nodes', client.name], `client "${client.name}" has no address, so it can ask nobody`, 'key');
 }
 
-/** Returns whether the file gives a node an address on a segment; if it is invalid, that is told at its place. */
+/** Returns whether the lab file gives a node an address on any segment. Invalid addresses are reported elsewhere. */
 function isPlaced(r: Resolver, node: string): boolean {
   const written: Readonly<Record<string, unknown>> = r.raw.nodes[node] ?? {};
   return [...r.segments.keys()].some((s) => written[s] !== undefined && written[s] !== 'none');
 }
 
-/** Reports real servers that would get GRE with and without a checksum: a tunnel of Linux drops what differs from its own. */
+/**
+ * Reports real servers that would receive GRE both with and without a checksum. A Linux tunnel accepts only one of the
+ * two.
+ */
 function reportChecksums(r: Resolver, services: readonly Service[]): void {
   const wrapped = services.filter((s) => s.tunnel?.kind === 'gre');
   for (const [i, service] of wrapped.entries()) {
@@ -103,7 +108,7 @@ function reportChecksums(r: Resolver, services: readonly Service[]): void {
   }
 }
 
-/** Reports what drivers do not support of the lab for their directors, each once. */
+/** Reports each feature that a director's driver does not support, without duplicates. */
 function reportRefused(r: Resolver, balancers: readonly LabNode[], parts: Parts): void {
   const reported = new Set<string>();
   for (const { path, why } of balancers.flatMap((node) => driverOf(node).refusesOf(parts, node))) {
@@ -126,7 +131,7 @@ function withoutLip(service: Service, balancers: readonly LabNode[]): readonly {
     }));
 }
 
-/** Reports LIPs of a service that are no LIPs of its directors, and directors that have none of them. */
+/** Reports service LIPs that no director has, and directors that have none of the service's LIPs. */
 function reportLips(r: Resolver, service: Service, balancers: readonly LabNode[]): void {
   const { name, mode, lips } = service;
   if (lips === undefined || r.incomplete('nodes')) return;
@@ -151,7 +156,7 @@ function reportLips(r: Resolver, service: Service, balancers: readonly LabNode[]
       r.wrong(path, `director "${director.name}" has none of these LIPs; each director uses its own`, 'key');
 }
 
-/** Returns directors and real servers between which only a router leads, if a service's mode needs a shared segment. */
+/** Finds real servers that a director cannot reach at layer 2, if the mode requires a shared segment. */
 function apart(
   { mode, reals }: Service,
   balancers: readonly LabNode[],
@@ -164,7 +169,7 @@ function apart(
     balancers
       .filter((d) => {
         const link = linkBeside(d, real.address);
-        // A route may lead onto another wire.
+        // A device route may point at a different segment.
         return !link || !(linkTo(d, real.address) || wires(real.node).includes(segmentOf(d, link)));
       })
       .map((d) => {
@@ -178,7 +183,7 @@ function apart(
   );
 }
 
-/** Returns the parts of a service that are not on a driver's lists. */
+/** Finds the options of a service that a driver does not support. */
 function unsupported(driver: Driver, service: Service): readonly Refused[] {
   const { name, modes: forwards, families, schedulers, protocols } = driver;
   const asked = [
@@ -197,7 +202,7 @@ function unsupported(driver: Driver, service: Service): readonly Refused[] {
     .map(({ key, word, list }) => ({ key, why: `driver ${name} cannot do ${word}; it can do ${list.join(', ')}` }));
 }
 
-/** Reports entries of the lab file that nothing needs: otherwise they would be ignored silently. */
+/** Reports settings that would otherwise be silently ignored. */
 export function reportUnused(r: Resolver, nodes: readonly LabNode[], services: readonly Service[]): void {
   if (r.raw.driver !== undefined && !r.incomplete('nodes') && directors({ nodes }).length === 0)
     r.wrong(['driver'], 'the lab has no director to run it', 'key');

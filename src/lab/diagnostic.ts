@@ -3,22 +3,22 @@ import { counted } from '../counted.ts';
 import type { Redactor } from '../secrets.ts';
 import { visibleLine } from '../visible.ts';
 
-/** A place in a file: line and column from 1, and its length in characters on that line. */
+/** A span on one line of a file. Line and column are 1-based, and the length is in characters. */
 export interface Place {
   readonly line: number;
   readonly column: number;
   readonly length: number;
 }
 
-/** A mistake in a lab file: its place, and what was expected, in the user's words. */
+/** An error in a lab file. */
 export interface Diagnostic {
   readonly file: string;
   readonly message: string;
-  /** Absent when the file as a whole is wrong (missing, binary, too large). */
+  /** Absent if the error concerns the entire file (missing, binary, too large). */
   readonly place?: Place;
   /** The source line at `place`. */
   readonly source?: string;
-  /** Another place that matters: "first used here". */
+  /** A related location, such as "first used here". */
   readonly related?: { readonly message: string; readonly line: number };
 }
 
@@ -34,7 +34,7 @@ export function redactDiagnostic(diagnostic: Diagnostic, redactor: Redactor): Di
 
 const WIDTH = 160;
 
-/** Formats `file:line:column message`, the source line and its underline; all are safe for a terminal. */
+/** Formats `file:line:column message` and the underlined source line, escaped for terminal output. */
 export function formatDiagnostic(d: Diagnostic): string {
   const [file, message] = [visibleLine(d.file), visibleLine(d.message)];
   if (!d.place) return `${file}: ${message}`;
@@ -55,13 +55,10 @@ export function formatDiagnostic(d: Diagnostic): string {
   );
 }
 
-/** Maximum number of mistakes that are reported in full; of the rest, only the number is reported. */
+/** Errors beyond this number are only counted. */
 const MOST_SHOWN = 50;
 
-/**
- * The mistakes of a file, collected as they are found: up to the maximum in full, then only counted, so that their
- * places are not computed.
- */
+/** Collects the errors of a file. Past the limit it only counts them, which avoids computing their locations. */
 export class Mistakes {
   readonly #file: string;
   readonly #shown: Diagnostic[] = [];
@@ -75,19 +72,19 @@ export class Mistakes {
     return this.#count;
   }
 
-  /** Adds a mistake; computes it only if it will be reported. */
+  /** Adds an error. The callback runs only if the error will be shown. */
   add(mistake: () => Diagnostic): void {
     this.#count++;
     if (this.#shown.length < MOST_SHOWN) this.#shown.push(mistake());
   }
 
-  /** Adds the mistakes of another collection. */
+  /** Adds the errors of another collector. */
   take(other: Mistakes): void {
     for (const mistake of other.#shown) this.add(() => mistake);
     this.#count += other.#count - other.#shown.length;
   }
 
-  /** Returns all mistakes in the order of the file, followed by the number of further ones. */
+  /** Returns the errors in file order, followed by a count of any that were omitted. */
   all(): readonly Diagnostic[] {
     const more = this.#count - this.#shown.length;
     const message = `${counted(more, 'more mistake')}, not shown`;

@@ -1,8 +1,8 @@
 import { CST, Lexer, Parser } from 'yaml';
 
-/** Limits of a lab file; a lab of 300 nodes uses a tenth of them. docs/writing.md lists them. */
+/** Size limits for a lab file, as listed in docs/writing.md. A 300-node lab uses about a tenth of each. */
 export const LIMITS = {
-  /** Bytes of the file. */
+  /** File size. */
   bytes: 1024 * 1024,
   /** YAML tokens: values, colons, brackets, the spaces between them, comments, line ends. */
   tokens: 60_000,
@@ -12,7 +12,7 @@ export const LIMITS = {
   entries: 1000,
   /** Aliases (`*name`). */
   aliases: 1000,
-  /** Keys and values; those behind an alias count each time that it is used. */
+  /** Keys and values. Aliased values count once per use. */
   values: 20_000,
 } as const;
 
@@ -28,8 +28,8 @@ export function excess(what: string, most: number): string {
 }
 
 /**
- * Returns the first syntactic limit that a text exceeds, found while it is read token by token: the rest is not read,
- * and nothing is built from it, so that the time depends only on the maximum number of tokens.
+ * Scans YAML token by token and stops at the first exceeded limit. No document is built, so the token limit bounds the
+ * running time.
  */
 export function excessOf(text: string): Excess | undefined {
   const parser = new Parser();
@@ -39,7 +39,7 @@ export function excessOf(text: string): Excess | undefined {
     tokens++;
     if (CST.tokenType(token) === 'alias') aliases++;
     for (const _ of parser.next(token));
-    // For every token: nothing is allocated here.
+    // This runs for every token, so avoid allocations.
     let [depth, entries] = [0, 0];
     for (const open of parser.stack) {
       if (!('items' in open)) continue;

@@ -50,23 +50,20 @@ function knownKeys(schema: unknown, path: Path): readonly string[] {
   return Object.keys(at?.def?.shape ?? {});
 }
 
-/** Returns what to write if a text is a key and its value without the space that makes them two; else an empty string. */
+/** Returns a hint if the text is `key:value` without a space after the colon, or else an empty string. */
 function withoutSpace(text: string, known: readonly string[]): string {
   const key = known.find((k) => text.startsWith(`${k}:`) && text.length > k.length + 1);
   return key === undefined ? '' : `; after the colon stands a space: "${key}: ${text.slice(key.length + 1)}"`;
 }
 
-/**
- * Returns whether a path is a key of a node. To the schema, a node's unknown key may be a segment: only the lab knows
- * which segments exist.
- */
+/** Returns whether a path is a node key that the schema does not define. Such a key may be a segment name. */
 function isNodeKey(path: Path): boolean {
   return path.length === 3 && path[0] === 'nodes' && !NODE_KEYS.includes(String(path[2]));
 }
 
 /**
- * Returns what is wrong inside a value that may have several forms, if it has the form of one of them: a mapping with a mistake
- * is no wrong number.
+ * Returns the issues of the union branch that matches the value's shape, so that an error inside a mapping is not
+ * reported as "expected a number".
  */
 function innermost(issue: Issue): readonly Issue[] {
   if (issue.code !== 'invalid_union') return [issue];
@@ -91,7 +88,7 @@ function report(source: Source, issue: Issue, mistakes: Mistakes): void {
     if (inner) wrong(path, () => `invalid name "${String(path.at(-1))}": ${inner.message}`, 'key');
     return;
   }
-  // resolve reports it, because it knows the segments
+  // Keys that are not segment names are handled by `reportUnknownNodeKeys`.
   if (isNodeKey(path) && valueAt(source.value, ['segments', String(path[2])]) === undefined) return;
   if (value === undefined && path.length > 0) {
     const parent = path.slice(0, -1);
@@ -109,18 +106,15 @@ function report(source: Source, issue: Issue, mistakes: Mistakes): void {
   wrong(path, words, value !== null && typeof value === 'object' ? 'key' : 'value');
 }
 
-/** The readable part of a file. */
+/** The part of a lab file that passed schema validation. */
 export interface Shape {
   /** The file without its invalid entries; undefined if too little is left to check further. */
   readonly raw: RawLab | undefined;
-  /** Entries that were left out, such as `nodes.rs1`: references to them are not mistakes. */
+  /** Entries that were removed, such as `nodes.rs1`. References to them are not reported as errors. */
   readonly dropped: ReadonlySet<string>;
 }
 
-/**
- * Checks a parsed file against the schema: adds every mistake of shape to `mistakes`, and returns the part that can
- * still be checked.
- */
+/** Validates a parsed file against the schema. Adds all errors to `diagnostics` and returns the valid remainder. */
 export function checkShape(source: Source, mistakes: Mistakes): Shape {
   const parsed = labFile.safeParse(source.value);
   if (parsed.success && source.unread.size === 0) {
@@ -130,7 +124,7 @@ export function checkShape(source: Source, mistakes: Mistakes): Shape {
   const issues = (parsed.error?.issues ?? []).flatMap(innermost).flatMap((issue) => readable(source, issue));
   for (const issue of issues) report(source, issue, mistakes);
   unknownNodeKeys(source, valueAt(source.value, ['segments']), mistakes);
-  // Unless all segments are known, addresses have no meaning.
+  // Addresses cannot be validated unless all segments are known.
   if (source.unread.has('segments.')) return { raw: undefined, dropped: new Set() };
   const { value, dropped } = withoutMistakes(source.value, issues, unreadOf(source));
   if ([...dropped].some((entry) => entry.startsWith('segments.'))) return { raw: undefined, dropped };
@@ -138,7 +132,7 @@ export function checkShape(source: Source, mistakes: Mistakes): Shape {
   return { raw: rest.success ? withoutPrototypes(rest.data) : undefined, dropped };
 }
 
-/** Returns an issue as far as it does not come from a syntax mistake; nothing if it may. */
+/** Drops an issue, or those of its keys, that a syntax error may have caused. */
 function readable(source: Source, issue: Issue): readonly Issue[] {
   const path = issue.path as Path;
   if (!isUnread(source, path)) return [issue];
@@ -147,7 +141,7 @@ function readable(source: Source, issue: Issue): readonly Issue[] {
   return keys.length > 0 ? [{ ...issue, keys }] : [];
 }
 
-/** Returns whether nothing is known of a place, because there is a syntax mistake at it or before it. */
+/** Returns whether a syntax error at or before a path prevented it from being parsed. */
 function isUnread(source: Source, [section, entry, key]: Path): boolean {
   const all = unreadOf(source);
   if (section === undefined) return false;
@@ -156,7 +150,7 @@ function isUnread(source: Source, [section, entry, key]: Path): boolean {
   return all.has(`${section}.${entry}`) && !source.read.has(`${section}.${entry}.${key}`);
 }
 
-/** Returns what could not be read, including missing sections: a syntax mistake may have absorbed them. */
+/** Returns the paths that could not be parsed. Includes missing sections, which a syntax error may have swallowed. */
 function unreadOf({ unread, value }: Source): ReadonlySet<string> {
   if (unread.size === 0) return unread;
   const missing = Object.keys(labFile.shape).filter((section) => valueAt(value, [section]) === undefined);
@@ -175,8 +169,8 @@ function withoutPrototypes<T>(value: T): T {
 }
 
 /**
- * Returns the value without its unreadable parts, and without the subjects of the issues: only an unknown key,
- * otherwise the whole entry (a node, a service, a step) that contains it.
+ * Returns a copy without the unparsed and invalid parts. An unknown key is removed by itself; any other issue removes
+ * the entire node, service or step.
  */
 function withoutMistakes(
   value: unknown,

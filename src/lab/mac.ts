@@ -2,14 +2,14 @@ import { createHash } from 'node:crypto';
 import type { HostAddress } from '../model/node.ts';
 import { parseAddress } from '../net/cidr.ts';
 
-/** The MAC addresses of a lab; each is given once. */
+/** Allocates unique MAC addresses within a lab. */
 export class Macs {
   readonly #given = new Set<string>();
 
   /**
-   * Returns a MAC address that is unique in the lab. If possible it is readable: 02:00 (for IPv6: 02:06) and the last
-   * four bytes of the first address, so 02:00:c0:a8:64:0b is 192.168.100.11. Without an address, or if an earlier
-   * address has the same ending, it is derived from `seed`, which is unique among the lab's cards and devices.
+   * Allocates a MAC address. Where possible it is 02:00 (02:06 for IPv6) plus the last four bytes of the first IP
+   * address, so 192.168.100.11 gets 02:00:c0:a8:64:0b. With no IP address, or on a collision, it is derived from
+   * `seed`, which must be unique among the lab's interfaces and devices.
    */
   give(addresses: readonly HostAddress[], seed: string): string {
     let mac = readable(addresses[0]);

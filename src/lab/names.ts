@@ -7,7 +7,7 @@ export function labFolders(): readonly string[] {
   return [...new Set([resolve('labs'), join(HOME, 'labs')])];
 }
 
-/** Returns the names of the labs that need no path. */
+/** Lists the labs that can be referred to by name. */
 export function labNames(): readonly string[] {
   return [...new Set(labFolders().flatMap((folder) => readFolder(folder)))].sort();
 }
@@ -25,7 +25,7 @@ export function isFile(path: string): boolean {
   return statOf(path)?.isFile() ?? false;
 }
 
-/** Returns what is at a path, links followed; undefined if nothing is. */
+/** Stats a path, following symlinks. Returns undefined on failure. */
 export function statOf(path: string): Stats | undefined {
   try {
     return statSync(path);

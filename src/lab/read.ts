@@ -10,19 +10,19 @@ import { checkLab, type Override } from './resolve.ts';
 import { readSource, type Source } from './source.ts';
 import { findBuild, megabytes, type Taken, takeFile } from './take.ts';
 
-/** Returns whether an argument names a lab by its path, not by its name. */
+/** Returns whether an argument is a path rather than a lab name. */
 export function isPath(argument: string): boolean {
   return /\/|^\.\.?$|\.ya?ml$/.test(argument);
 }
 
 /**
- * Returns the lab file that an argument names: a folder of labs/, a folder with a lab.yaml, or a file. Throws a usage
- * failure with the nearest lab's name if there is none.
+ * Resolves a lab name, a folder containing lab.yaml, or a file path to a lab file.
+ * @throws Failure if there is none. The message suggests the closest lab name.
  */
 export function findLabFile(argument: string): string {
   if (isPath(argument)) {
     const there = statOf(argument);
-    if (there && !there.isDirectory()) return argument; // if it is not a regular file, reading it reports this
+    if (there && !there.isDirectory()) return argument; // A non-regular file is reported when it is read.
     if (isFile(join(argument, 'lab.yaml'))) return join(argument, 'lab.yaml');
     throw new Failure('no-lab-file', { path: argument });
   }
@@ -41,18 +41,18 @@ export function findLabFile(argument: string): string {
 export interface ReadOptions extends Override {
   /** Whether files may come from anywhere on this machine, not only from the lab's folder. */
   readonly allowOutside?: boolean | undefined;
-  /** What is read in place of the file's own content: a text that is not saved yet. */
+  /** Unsaved content to use instead of the file on disk. */
   readonly bytes?: Buffer;
 }
 
-/** Maximum bytes of one file of a lab: files are copied into the running lab. */
+/** Size limit for each referenced file, since files are copied into the running lab. */
 export const MOST_OF_A_FILE = 1024 * 1024;
-/** Maximum bytes of all files of a lab, each counted once per node that uses it. */
+/** Size limit for all referenced files together. A file counts once for each node that uses it. */
 export const MOST_OF_A_LAB = 8 * 1024 * 1024;
 
 /**
- * Reads, checks and resolves a lab file, and reads the files that it names: only from within its folder, unless an
- * option allows others. Fails with all mistakes at once.
+ * Reads, validates and resolves a lab file. Referenced files must be inside its folder unless `allowOutside` is set. On
+ * failure, returns all errors together.
  */
 export function readLab(file: string, options: ReadOptions = {}): Result<Lab, readonly Diagnostic[]> {
   const read = readLabFile(file, options);
@@ -63,11 +63,11 @@ export function readLab(file: string, options: ReadOptions = {}): Result<Lab, re
 export interface LabFile {
   readonly lab: Lab;
   readonly source: Source;
-  /** The folder that the file's paths start from. */
+  /** The base folder for relative paths in the file. */
   readonly folder: string;
 }
 
-/** Reads a lab file as `readLab` does; returns the source, too, in which a part of the lab has its place. */
+/** Like `readLab`, but also returns the source, which maps parts of the lab to file locations. */
 export function readLabFile(file: string, options: ReadOptions = {}): Result<LabFile, readonly Diagnostic[]> {
   const shown = relative('', file).startsWith('..') ? file : relative('', file) || basename(file);
   const folder = realpathSync(dirname(file));

@@ -28,10 +28,7 @@ function below(schema: Schema, at: string): string[] {
   return schema.type === 'array' && schema.items ? rowsOf(schema.items, `${at}[]`) : rowsOf(schema, at);
 }
 
-/**
- * Returns the reference of the lab file as Markdown, from the schema: every key, whether it is required, and its
- * meaning.
- */
+/** Generates the Markdown reference of all lab file keys from the schema. */
 export function reference(): string {
   return `# The lab file
 

@@ -4,8 +4,8 @@ import type { Resolver } from './resolver.ts';
 import type { Path } from './source.ts';
 
 /**
- * Reports an address that no node can have and no packet can be sent to: multicast, loopback and similar ones, or one
- * that its subnet reserves (the lab's subnet, or `own` if the address is written with a prefix).
+ * Reports an address that cannot be assigned: multicast, loopback and the like, or one reserved in the lab's subnet or
+ * in `explicitSubnet` (for an address written with a prefix).
  */
 export function reportUnusable(r: Resolver, address: Address, path: Path, own?: Subnet): void {
   const kind = notAHost(address);
@@ -47,7 +47,7 @@ export function onSegment(
   return { address: address.text, prefix: placed?.prefix ?? subnet?.prefix ?? 0 };
 }
 
-/** Resolves an address of a device: with its own prefix, or in a subnet of the lab. */
+/** Resolves a device address, which needs an explicit prefix unless it is in one of the lab's subnets. */
 export function onDevice(r: Resolver, text: string, path: Path, what: string): HostAddress | undefined {
   const placed = parseSubnet(text);
   const address = placed?.address ?? parseAddress(text);

@@ -8,15 +8,15 @@ import type { RawLab } from './schema.ts';
 
 type RawService = NonNullable<RawLab['services']>[string];
 
-/** The app of a port in a node's own list that is not HTTP. */
+/** The app for each `serve` protocol that is not plain HTTP. */
 const SERVED: Readonly<Partial<Record<ServedProtocol, App>>> = { tls: 'https', dns: 'dns' };
 
-/** Returns how a node's own list names a port that answers as an app does: a sorry server has no other way to serve it. */
+/** Returns the `serve` protocol that provides an app. A sorry server can only provide the app through `serve`. */
 export function servedAs<P extends string>(app: App, protocol: P): ServedProtocol | P {
   return SERVED_PROTOCOLS.find((word) => SERVED[word] === app) ?? protocol;
 }
 
-/** The app that a health check of the real servers' own port needs. */
+/** The app that each health check type expects on the real server's port. */
 const CHECKED = [
   { check: 'ssl', app: 'https', not: 'http', says: 'TLS' },
   { check: 'dns', app: 'dns', not: 'http', says: 'DNS' },
@@ -24,8 +24,8 @@ const CHECKED = [
 ] as const;
 
 /**
- * Returns the app of a service: the one that the lab file names; else the one that its real servers serve on that port;
- * else the one that its health check speaks to; else HTTP.
+ * Determines the app of a service from, in order: the `app` key, what its real servers serve on the port, and its
+ * health check type. Defaults to HTTP.
  */
 export function appFor(
   raw: RawService,
@@ -43,7 +43,7 @@ export function appFor(
   const { health } = raw;
   const checked = CHECKED.find(({ check }) => health?.[check] !== undefined && health.port === undefined);
   if (checked) return over(checked.app) ? checked.app : 'http';
-  // A name server has its port by UDP and by TCP: there is no room for a web server.
+  // A DNS server binds both UDP and TCP, so a web server cannot share its port.
   const names = all.some((s) => s !== raw && s.port === raw.port && isNameServer(s) && sharesServer(s, raw));
   return names && over('dns') ? 'dns' : 'http';
 }
@@ -52,14 +52,14 @@ function isNameServer({ app, health }: RawService): boolean {
   return app === undefined ? health?.dns !== undefined && health.port === undefined : app === 'dns';
 }
 
-/** Returns whether one node is a real server of two services. */
+/** Returns whether two services have a real server node in common. */
 function sharesServer(a: RawService, b: RawService): boolean {
   return Object.keys(a.reals).some((key) => isAmong(b.reals, partsOf(key).node));
 }
 
 /**
- * Reports an app that its service's protocol cannot carry, one that its health check can never find healthy, and one whose
- * requests nobody would see arrive.
+ * Reports an app that is incompatible with the service's protocol or health check, or whose requests could not be
+ * observed.
  */
 export function reportApp(
   r: Resolver,

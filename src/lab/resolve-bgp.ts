@@ -10,7 +10,7 @@ import type { Path } from './source.ts';
 
 type RawBgp = NonNullable<RawLab['bgp']>[string];
 
-/** Resolves a BGP domain of the file. */
+/** Resolves one entry of the `bgp` section. */
 export function resolveBgp(
   r: Resolver,
   name: string,
@@ -51,7 +51,7 @@ export function resolveBgp(
   };
 }
 
-/** Reports what a domain shares with an earlier one: a link of the same family, and the number of an autonomous system. */
+/** Reports conflicts with earlier domains: a shared segment in the same address family, or different AS numbers. */
 function reportTwins(r: Resolver, name: string, raw: RawBgp, path: Path): void {
   const others = before(r.raw.bgp, name);
   reportShared(r, raw, others, path);

@@ -6,17 +6,17 @@ import type { Resolver } from './resolver.ts';
 import type { RawLab } from './schema.ts';
 
 /**
- * Finds a file or folder of the user's build that the lab file names. Returns its absolute path; fails with what is wrong
- * with it, as the end of a sentence that begins with its name.
+ * Returns the absolute path of a custom build. An error is a phrase to append to the build's name, such as "does not
+ * exist".
  */
 export type FindBuild = (path: string, kind: 'file' | 'folder' | 'file or folder') => Result<string, string>;
 
-/** Returns the kernel of a lab's nodes that need their own. */
+/** Returns the lab-wide kernel choice. */
 export function kernelOf({ kernel }: RawLab): KernelChoice {
   return typeof kernel === 'object' ? VERSIONED : (kernel ?? 'auto');
 }
 
-/** Returns what the lab file names in place of the images' own; undefined if nothing. Reports what cannot be taken. */
+/** Resolves the custom builds, if any, and reports those that cannot be used. */
 export function resolveBuilds(r: Resolver, find: FindBuild = ok): Builds | undefined {
   const { kernel, builds } = r.raw;
   const at = (

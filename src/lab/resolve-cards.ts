@@ -9,19 +9,19 @@ import type { Path } from './source.ts';
 
 type RawNode = RawLab['nodes'][string];
 
-/** A card in the file: its segment and addresses, and its name with the name's place, if the file gives one. */
+/** An interface as declared in the lab file. */
 interface Wanted {
   readonly segment: string;
   readonly value: unknown;
   readonly path: Path;
   readonly named: { readonly name: string; readonly path: Path } | undefined;
-  /** The MTU that the file gives the card itself. */
+  /** The MTU set explicitly on the interface. */
   readonly mtu?: number | undefined;
 }
 
 /**
- * Resolves the cards: one for each segment that the node names, in the order of the segments, then those of its own
- * list. A card without a name in the file is called by its place: eth0, eth1 and so on, unless `called` says otherwise.
+ * Resolves a node's interfaces: one per segment key, in segment order, then those in its `interfaces` list. Unnamed
+ * interfaces are named by index with `getDefaultName` (eth0, eth1 and so on by default).
  */
 export function resolveCards(r: Resolver, node: string, raw: RawNode, called = plain): Interface[] {
   const wanted = wantedCards(r, node, raw);
@@ -43,7 +43,6 @@ export function resolveCards(r: Resolver, node: string, raw: RawNode, called = p
   });
 }
 
-/** Returns the name of a card for which the file gives none. */
 function plain(index: number): string {
   return `eth${index}`;
 }
@@ -82,7 +81,7 @@ function wantedCards(r: Resolver, node: string, raw: RawNode): readonly Wanted[]
   return wanted;
 }
 
-/** Reports names that no card can have, that two cards would have, or that mean another segment of the node. */
+/** Reports interface names that are reserved, duplicated, or equal to the name of another of the node's segments. */
 function reportNames(r: Resolver, node: string, wanted: readonly Wanted[], called: typeof plain): void {
   for (const [i, { segment, named }] of wanted.entries()) {
     if (!named) continue;

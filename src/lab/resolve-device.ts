@@ -11,7 +11,7 @@ import type { Path } from './source.ts';
 type RawNode = RawLab['nodes'][string];
 type RawDevice = NonNullable<RawNode['devices']>[string];
 
-/** Resolves bonds, VLANs, bridges and tunnels of a node, each after the devices below it. */
+/** Resolves a node's bonds, VLANs, bridges and tunnels. Each must be declared after its lower devices. */
 export function resolveDevices(r: Resolver, node: string, raw: RawNode, interfaces: readonly Interface[]): Device[] {
   const made: Device[] = [];
   for (const [name, device] of Object.entries(raw.devices ?? {})) {
@@ -47,7 +47,7 @@ export function resolveDevices(r: Resolver, node: string, raw: RawNode, interfac
   return made;
 }
 
-/** A device in the file, with the links below it. */
+/** A device as declared in the lab file, with its lower links resolved. */
 interface NamedDevice {
   readonly name: string;
   readonly raw: RawDevice;
@@ -55,7 +55,7 @@ interface NamedDevice {
   readonly addresses: readonly HostAddress[];
 }
 
-/** Returns the device, or what it lacks. */
+/** Returns the device, or an error message. */
 function deviceOf(r: Resolver, node: string, { name, raw, below, addresses }: NamedDevice): Device | string {
   const base = { name, addresses };
   const own = () => r.macs.give(addresses, `${node}/${name}`);
@@ -79,7 +79,7 @@ function deviceOf(r: Resolver, node: string, { name, raw, below, addresses }: Na
   return { ...base, mac: '', kind, local: tunnel.local, remote: tunnel.remote };
 }
 
-/** Reports invalid ends of a tunnel: not IPv4, not an address of a host, or both the same. */
+/** Checks that the tunnel endpoints are two different, assignable IPv4 addresses. */
 function reportEnds(r: Resolver, ends: { readonly local: string; readonly remote: string }, path: Path): void {
   for (const end of ['local', 'remote'] as const) {
     const address = parseAddress(ends[end]);

@@ -8,16 +8,16 @@ import type { Resolver } from './resolver.ts';
 import type { RawLab } from './schema.ts';
 import type { Path } from './source.ts';
 
-/** A domain of the file, of any routing protocol. */
+/** An OSPF or BGP domain as written in the lab file. */
 type RawDomain = NonNullable<RawLab['ospf']>[string] | NonNullable<RawLab['bgp']>[string];
 
-/** Returns the default of a VIP's family: IPv4. */
+/** Returns the address family of a domain's first VIP. Defaults to IPv4. */
 export function familyOfDomain(raw: RawDomain, services: readonly Service[]): 4 | 6 {
   const first = services.find((s) => s.name === raw.addresses[0]);
   return first ? familyOf(first.vip) : 4;
 }
 
-/** Reports names in a domain that the lab does not have, and VIPs of two families. */
+/** Reports unknown segments and services, and VIPs of mixed address families. */
 export function reportNames(r: Resolver, raw: RawDomain, services: readonly Service[], path: Path): void {
   for (const [i, segment] of raw.on.entries()) {
     if (!r.segments.has(segment) && !r.isDropped(`segments.${segment}`))
@@ -38,19 +38,19 @@ export function reportNames(r: Resolver, raw: RawDomain, services: readonly Serv
   }
 }
 
-/** Returns the services that a domain announces: those that it names, and all others at their VIPs. */
+/** Returns the services that a domain lists, plus all others that share their VIPs. */
 export function announced({ addresses }: RawDomain, services: readonly Service[]): readonly string[] {
   const vips = services.filter((s) => addresses.includes(s.name)).map((s) => s.vip);
   const others = services.filter((s) => vips.includes(s.vip) && !addresses.includes(s.name));
   return [...addresses, ...others.map((s) => s.name)];
 }
 
-/** Returns the BFD of a domain's neighbours, if it has any. */
+/** Resolves a domain's BFD settings, if any. */
 export function bfdOf({ bfd }: RawDomain): { readonly bfd?: Bfd } {
   return bfd ? { bfd: { every: ms(bfd.interval ?? '300ms'), misses: bfd.multiplier ?? 3 } } : {};
 }
 
-/** Returns the domains of a section that stand before one of that name. */
+/** Returns the domains declared before `name` in a section. */
 export function before<T>(section: Readonly<Record<string, T>> | undefined, name: string): readonly [string, T][] {
   const all = Object.entries(section ?? {});
   return all.slice(
@@ -59,12 +59,12 @@ export function before<T>(section: Readonly<Record<string, T>> | undefined, name
   );
 }
 
-/** Returns whether a domain's VIPs are IPv6, by the file alone. */
+/** Returns whether a domain's VIPs are IPv6, based on the unresolved lab file. */
 export function isSix(r: Resolver, { addresses: [first = ''] }: RawDomain): boolean {
   return r.raw.services?.[first]?.vip.includes(':') === true;
 }
 
-/** Reports links that a domain shares with an earlier one of its family: a link has one domain of each. */
+/** Reports segments that already belong to an earlier domain of the same address family. */
 export function reportShared(r: Resolver, raw: RawDomain, others: readonly [string, RawDomain][], path: Path): void {
   for (const [i, segment] of raw.on.entries()) {
     const other = others.find(([, o]) => o.on.includes(segment) && isSix(r, o) === isSix(r, raw));
@@ -72,7 +72,7 @@ export function reportShared(r: Resolver, raw: RawDomain, others: readonly [stri
   }
 }
 
-/** Returns the directors and routers on a domain's links; reports a domain without one of them. */
+/** Returns the directors and routers on a domain's segments. Reports an error if either is missing. */
 export function endsOf(
   r: Resolver,
   raw: RawDomain,

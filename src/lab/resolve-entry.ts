@@ -9,12 +9,11 @@ import { isAmong, partsOf } from './real-key.ts';
 import type { Resolver } from './resolver.ts';
 import type { Path } from './source.ts';
 
-/** How many ports clients ask of a service that takes every port, if its real servers list none. */
+/** Number of ports to test on a wildcard-port service whose real servers list none. */
 const ASKED = 2;
-/** The ports among which those are chosen. */
 const USUAL = [80, 8080, 8000, 8008, 8081, 8888, 9000, 9090];
 
-/** Returns the entry of a director's table that takes a service's packets, if it is not its VIP and port. */
+/** Resolves the table entry of a wildcard-port or firewall-mark service. Returns undefined for a normal service. */
 export function entryOf(r: Resolver, name: string, raw: RawService, nodes: readonly LabNode[]): Entry | undefined {
   const path = ['services', name];
   if (raw.port !== 0) return raw.mark === undefined ? undefined : { kind: 'mark', mark: raw.mark };
@@ -35,8 +34,8 @@ export function entryOf(r: Resolver, name: string, raw: RawService, nodes: reado
 }
 
 /**
- * Returns the ports that clients ask of a service that takes every port: those that all its real servers list, else some
- * usual ones, on which the app then answers; none that another service of the VIP has.
+ * Chooses the ports to test on a wildcard-port service: those that all real servers list, or else common ports, on
+ * which the app is then started. Skips ports used by other services on the VIP.
  */
 function portsAsked(r: Resolver, name: string, raw: RawService, nodes: readonly LabNode[]): readonly number[] {
   const path = ['services', name];
@@ -70,7 +69,7 @@ function portsAsked(r: Resolver, name: string, raw: RawService, nodes: readonly 
     ...others.flatMap(([, s]) => [s.port, ...Object.values(s.reals).flatMap((real) => portOf(real) ?? [])]),
     ...reals.flatMap((n) => n.serve.map((s) => s.port)),
   ]);
-  // Ports of services elsewhere can be shared, if they have the same app.
+  // Ports of services on other VIPs can be shared if the app is the same.
   const free = USUAL.filter((p) => !taken.has(p));
   return [...free, ...USUAL.filter((p) => !beside.includes(p))].slice(0, ASKED);
 }
@@ -79,7 +78,7 @@ function portOf(real: RawReal): number | undefined {
   return typeof real === 'number' ? undefined : real.port;
 }
 
-/** Returns the port of a real server in a director's table, if it is another than its own. */
+/** Returns the port to list for a real server in a multi-port table entry. */
 export function listedPort(
   r: Resolver,
   path: Path,
@@ -115,10 +114,10 @@ export function reportOps(r: Resolver, name: string, raw: RawService): void {
     );
 }
 
-/** The keys in which services of one mark must agree, because they are one entry of the table. */
+/** Settings that must match between services with the same mark, because they share one table entry. */
 const SHARED = ['mode', 'scheduler', 'hash', 'persistence', 'ops', 'reals', 'health', 'quorum', 'sorry'] as const;
 
-/** Returns what a service says under each of these keys, as far as a table shows it. */
+/** Serializes the settings that end up in the table entry, for comparison. */
 function shared(s: Service): Readonly<Record<(typeof SHARED)[number], string>> {
   const { mode, scheduler, hashesPort, persistence, ops, reals, health, quorum, sorry } = s;
   const words = (value: unknown) => JSON.stringify(value) ?? '';
@@ -131,14 +130,14 @@ function shared(s: Service): Readonly<Record<(typeof SHARED)[number], string>> {
     reals: words(reals.map(({ port: _, ...rest }) => rest)),
     health: words(health),
     quorum: words(quorum),
-    // The entry has no port of it, either.
+    // The table entry does not include the sorry server's port either.
     sorry: words(sorry?.address),
   };
 }
 
 /**
- * Returns a service whose health check probes what it does for all services of its mark. Where the table lists no port of real
- * servers, each service has its own, and the check that of the first service.
+ * Makes all services with the same mark check the same port. If the table lists real servers without a port, the shared
+ * health check uses the port of the first service.
  */
 export function withSharedCheck(services: readonly Service[], service: Service): Service {
   const [first] = marked(services, service);
@@ -148,7 +147,7 @@ export function withSharedCheck(services: readonly Service[], service: Service):
   return { ...service, health: { ...health, port: real.port } };
 }
 
-/** Reports services of one mark that differ in what their common entry of the table says. */
+/** Reports services that share a mark but have conflicting settings. */
 export function reportMarks(r: Resolver, services: readonly Service[]): void {
   for (const service of services) {
     const [first] = marked(services, service);

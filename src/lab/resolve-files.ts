@@ -5,7 +5,7 @@ import { SCRIPTS } from '../shell.ts';
 import type { Resolver } from './resolver.ts';
 import type { RawLab } from './schema.ts';
 
-/** Folders that are reserved for lab and the kernel. */
+/** Folders reserved for lvslab and the kernel. */
 const KEPT: Readonly<Record<string, string>> = {
   '/lab': 'reserved for lab’s own files',
   [SCRIPTS]: 'reserved for lab’s own programs',
@@ -15,11 +15,11 @@ const KEPT: Readonly<Record<string, string>> = {
 };
 /** The only folder below /dev that may hold the user's files. */
 const SHARED = '/dev/shm/';
-/** The project's programs in a node (images/node/Dockerfile), in addition to those of its kernel. */
+/** lvslab's programs in a node (images/node/Dockerfile), excluding kernel-specific ones. */
 const PROGRAMS = ['nodectl', 'svc', 'probe', 'heartbeat', 'request', 'ask', 'udp-server', 'answer', 'tcp-reset'].map(
   (p) => `/usr/local/bin/${p}`,
 );
-/** Directories that every node has, where no file can be. */
+/** Directories that exist in every node and cannot be replaced by a file. */
 const DIRECTORIES = [
   ...['/', '/bin', '/boot', '/etc', '/home', '/lib', '/lib64', '/media', '/mnt', '/opt', '/root', '/run', '/sbin'],
   ...['/srv', '/tmp', '/usr', '/var', '/usr/bin', '/usr/lib', '/usr/libexec', '/usr/local', '/usr/local/bin'],
@@ -27,11 +27,12 @@ const DIRECTORIES = [
   ...['/var/tmp', '/etc/frr', '/etc/iproute2', '/etc/keepalived', '/etc/mysql', '/etc/nginx', '/run/frr', '/dev/shm'],
 ];
 /**
- * Maximum bytes of a path, which is first stored below a folder of the lab, and of one name in it (path_resolution(7)).
+ * Length limits for a path and for one component (path_resolution(7)). The path limit leaves room for the staging
+ * folder.
  */
 const LONGEST = { path: 4000, name: 255 };
 
-/** Resolves the user's files by their path in the node: each path is valid there and unique. */
+/** Reads a node's custom files and validates their target paths. */
 export function resolveFiles(r: Resolver, node: string, raw: RawLab['nodes'][string]): Record<string, UserFile> {
   const targets = Object.keys(raw.files ?? {});
   return Object.fromEntries(
@@ -46,7 +47,7 @@ export function resolveFiles(r: Resolver, node: string, raw: RawLab['nodes'][str
   );
 }
 
-/** Returns why no file can be at an absolute path in a node; undefined if one can. */
+/** Returns the reason that an absolute path is not a valid target, or undefined if it is valid. */
 function wrongPlace(path: string): string | undefined {
   // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is looked for
   if (/[\x00-\x1f\x7f]/.test(path)) return 'it contains a control character';

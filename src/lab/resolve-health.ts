@@ -9,7 +9,7 @@ type RawHealth = NonNullable<RawService['health']>;
 type RawPage = Exclude<NonNullable<RawHealth['http']>, readonly unknown[]>;
 type RawRule = NonNullable<RawLab['snat']>[string];
 
-/** Returns what keepalived checks of a service or an SNAT rule of the file. */
+/** Resolves the health check and quorum settings of a service or SNAT rule. */
 export function supervisionOf({ health, quorum, alpha, omega }: RawService | RawRule): Supervision {
   return {
     ...(health ? { health: healthOf(health) } : {}),
@@ -19,13 +19,13 @@ export function supervisionOf({ health, quorum, alpha, omega }: RawService | Raw
   };
 }
 
-/** What is checked, and the sum of its weights; undefined if the checks set the weights. */
+/** The targets of a health check. `totalWeight` is undefined if the check sets weights dynamically. */
 interface Checked {
   readonly what: string;
   readonly whole: number | undefined;
 }
 
-/** Reports keys about health that have no effect without another one, and a quorum that is never reached. */
+/** Reports health options that have no effect on their own, and a quorum that cannot be reached. */
 export function reportIdle(r: Resolver, raw: RawService | RawRule, path: Path, { what, whole }: Checked): void {
   if (raw.quorum && whole !== undefined && raw.quorum.weight > whole)
     r.wrong(
@@ -48,9 +48,7 @@ export function reportIdle(r: Resolver, raw: RawService | RawRule, path: Path, {
     );
 }
 
-/** Default time for an attempt. */
 const CHECK_TIMEOUT = '3s';
-/** Default pause before keepalived repeats an attempt. */
 const CHECK_PAUSE = '1s';
 
 function healthOf(raw: RawHealth): HealthCheck {

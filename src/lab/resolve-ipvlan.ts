@@ -3,7 +3,7 @@ import { parseAddress } from '../net/cidr.ts';
 import type { Resolver } from './resolver.ts';
 import type { RawLab } from './schema.ts';
 
-/** Returns an instance's members with their own addresses on its IPvlan devices, if it has such devices. */
+/** Adds each member's IPvlan address, if the instance uses IPvlan. */
 export function resolveIpvlan(
   r: Resolver,
   instance: string,

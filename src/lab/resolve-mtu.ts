@@ -19,14 +19,17 @@ export function reportSegmentMtus(r: Resolver): void {
   }
 }
 
-/** A card in the file: its segment, its addresses and the MTU that the file gives it itself. */
+/** An interface as declared in the lab file. */
 interface RawCard {
   readonly segment: string;
   readonly addresses: readonly HostAddress[];
   readonly mtu: number | undefined;
 }
 
-/** Returns the MTU of a card, its own or its segment's; reports one that its wire does not carry. `path` is its address. */
+/**
+ * Returns an interface's explicit MTU, or else its segment's. Reports an MTU above the segment's. `path` points to the
+ * interface's address.
+ */
 export function mtuOfCard(r: Resolver, { segment, addresses, mtu }: RawCard, path: Path): number | undefined {
   const wire = r.mtus.get(segment);
   if (mtu === undefined) return wire;
@@ -37,13 +40,13 @@ export function mtuOfCard(r: Resolver, { segment, addresses, mtu }: RawCard, pat
   return mtu;
 }
 
-/** An MTU in the file, and the links below the device. */
+/** A device's explicit MTU, if any, and its lower links. */
 interface RawMtu {
   readonly raw: number | undefined;
   readonly below: readonly Link[];
 }
 
-/** Returns the MTU of a device, its own or what the links below allow; reports one that they do not allow. */
+/** Returns a device's explicit MTU, or else the smallest of its lower links. Reports an MTU that exceeds theirs. */
 export function mtuOfDevice(r: Resolver, device: Device, { raw, below }: RawMtu, path: Path): number | undefined {
   const lowest = below.length === 0 ? undefined : Math.min(...below.map((l) => l.mtu ?? WIRE_MTU));
   if (raw === undefined) return below.some((l) => l.mtu !== undefined) ? lowest : undefined;

@@ -15,10 +15,10 @@ import type { Resolver } from './resolver.ts';
 import type { RawLab } from './schema.ts';
 
 type RawNode = RawLab['nodes'][string];
-/** Maximum bytes of an interface's name (IFNAMSIZ without its terminating zero). */
+/** IFNAMSIZ, excluding the terminating NUL. */
 const LONGEST_NAME = 15;
 
-/** Resolves a node of the file: cards, devices, addresses, routes and files. */
+/** Resolves a node's interfaces, devices, addresses, routes and files. */
 export function resolveNode(r: Resolver, name: string): LabNode {
   const raw = r.raw.nodes[name] as RawNode;
   const path = ['nodes', name];
@@ -85,7 +85,7 @@ export function resolveNode(r: Resolver, name: string): LabNode {
   return { ...bare, ...(kni.length > 0 ? { kni } : {}), lips: lips(r, bare, raw), routes: resolveRoutes(r, bare, raw) };
 }
 
-/** Reports workers of a node whose driver has none, or fewer. */
+/** Reports a worker count that the node's driver does not support. */
 function reportWorkers(r: Resolver, name: string, raw: RawNode, driver: DriverName | undefined): void {
   if (raw.workers === undefined) return;
   const path = ['nodes', name, 'workers'];
@@ -95,7 +95,7 @@ function reportWorkers(r: Resolver, name: string, raw: RawNode, driver: DriverNa
   else if (raw.workers > most) r.wrong(path, `driver ${driver} has at most ${most} workers here`);
 }
 
-/** Returns whether any part of the lab depends on the node noticing that its wires are dead. */
+/** Returns whether the lab relies on the node detecting carrier loss. */
 function watched(raw: RawLab, node: string): boolean {
   return Object.values(raw.vrrp ?? {}).some(
     (v) =>
@@ -126,7 +126,7 @@ function lips(r: Resolver, node: LabNode, raw: RawNode): Lip[] {
   });
 }
 
-/** Resolves the addresses on KNI devices, each on the card of its subnet. */
+/** Resolves KNI addresses, assigning each to the interface on its subnet. */
 function kniOf(r: Resolver, node: LabNode, raw: RawNode): readonly KniAddress[] {
   if (raw.kni && raw.kind !== 'director')
     r.wrong(['nodes', node.name, 'kni'], `only a director has KNI devices; "${node.name}" is a ${raw.kind}`, 'key');

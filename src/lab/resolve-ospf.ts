@@ -18,10 +18,10 @@ import type { Path } from './source.ts';
 
 type RawOspf = NonNullable<RawLab['ospf']>[string];
 
-/** Default time between two versions of an announcement (RFC 2328, MinLSInterval). */
+/** Default minimum time between updates of an LSA (RFC 2328, MinLSInterval). */
 const THROTTLE = '5s';
 
-/** Resolves an OSPF domain of the file. */
+/** Resolves one entry of the `ospf` section. */
 export function resolveOspf(
   r: Resolver,
   name: string,
@@ -52,9 +52,7 @@ export function resolveOspf(
   };
 }
 
-/**
- * Reports what a domain shares with an earlier one: a link has one domain, and a router has the same timers for all.
- */
+/** Reports conflicts with earlier domains: a shared segment or a different throttle. */
 function reportTwins(r: Resolver, name: string, raw: RawOspf, path: Path): void {
   const others = before(r.raw.ospf, name);
   reportShared(r, raw, others, path);

@@ -7,7 +7,7 @@ import type { Protocol } from '../model/words.ts';
 import type { Resolver } from './resolver.ts';
 import type { Path } from './source.ts';
 
-/** A port on which a server of a node listens, and its place in the lab file. */
+/** A listening port on a node, and where the lab file declares it. */
 interface Claim {
   readonly port: number;
   readonly word: PortWord;
@@ -77,7 +77,7 @@ function reportClashes(r: Resolver, node: string, claims: readonly Claim[]): voi
   }
 }
 
-/** Reports another port of a server that runs once per node and listens on one port. */
+/** Reports a second port for a server that supports only one per node. */
 function reportSecond(r: Resolver, node: string, claims: readonly Claim[], word: PortWord, what: string): void {
   const [first, ...more] = claims.filter((c) => c.word === word);
   const second = more.find((c) => c.port !== first?.port);

@@ -16,10 +16,7 @@ import type { Resolver } from './resolver.ts';
 import type { RawLab } from './schema.ts';
 import type { Path } from './source.ts';
 
-/**
- * Resolves a node's routes: each to a different network, through a gateway on a link of the node, through a device, or
- * dropped.
- */
+/** Resolves a node's gateway, device and blackhole routes. Each destination must be unique. */
 export function resolveRoutes(r: Resolver, node: LabNode, raw: RawLab['nodes'][string]): Route[] {
   const known = new Map<string, string>();
   return Object.entries(raw.routes ?? {}).flatMap(([to, by]): Route[] => {
@@ -49,8 +46,7 @@ export function resolveRoutes(r: Resolver, node: LabNode, raw: RawLab['nodes'][s
 }
 
 /**
- * Returns the link by which a node reaches a gateway. Every link with an IPv6 address has the same link-local network too, which
- * tells only if there is one such link.
+ * Finds the link that reaches a gateway. A link-local gateway is unambiguous only if the node has a single IPv6 link.
  */
 function linkToGateway(node: LabNode, gateway: Address): Link | undefined {
   const near = linkTo(node, gateway.text);

@@ -17,7 +17,7 @@ import type { Resolver } from './resolver.ts';
 import { SELF } from './schema-words.ts';
 import type { Path } from './source.ts';
 
-/** Resolves a service of the file; returns undefined if its VIP cannot be read. */
+/** Resolves one entry of the `services` section. Returns undefined if its VIP is invalid. */
 export function resolveService(r: Resolver, name: string, nodes: readonly LabNode[]): Service | undefined {
   const raw = r.raw.services?.[name] as RawService;
   const path = ['services', name];
@@ -104,8 +104,8 @@ export function resolveService(r: Resolver, name: string, nodes: readonly LabNod
 }
 
 /**
- * Reports a VIP that another node has. A director that is alone may take clients at its own address, unless its real servers
- * have the VIP, too: they take its ARP requests for their own, and reply to none.
+ * Reports a VIP that is already assigned to a node. A single director may use its own address as the VIP, unless the
+ * real servers also have the VIP: they would ignore ARP requests that come from it.
  */
 function reportTaken(r: Resolver, raw: RawService, vip: Address, path: Path, nodes: readonly LabNode[]): void {
   const [director, ...others] = directors({ nodes });
@@ -125,8 +125,8 @@ function reportTaken(r: Resolver, raw: RawService, vip: Address, path: Path, nod
 }
 
 /**
- * Returns whether the directors' own rules hide the clients of a service, by the lab file or else by a director's setup
- * script. Only a mode whose replies pass the director can.
+ * Returns whether the directors masquerade clients, according to the lab file or else a director's setup script. This
+ * requires a mode in which replies pass through the director.
  */
 function masquerades(r: Resolver, name: string, raw: RawService, nodes: readonly LabNode[]): boolean {
   const { reply, source } = modes[raw.mode].wire;
@@ -141,12 +141,12 @@ function masquerades(r: Resolver, name: string, raw: RawService, nodes: readonly
   return can && (raw.masquerade ?? directors({ nodes }).some((d) => hidesClients(d, raw.vip)));
 }
 
-/** A real server of a service in the file. */
+/** A real server as declared in the lab file. */
 interface NamedReal {
   readonly service: string;
   readonly raw: RawService;
   readonly entry: Entry | undefined;
-  /** The service's port, or the first that is asked of it. */
+  /** The service port, or the first tested port of a wildcard-port service. */
   readonly port: number;
   readonly key: string;
   readonly value: RawReal;
@@ -263,7 +263,7 @@ function refuse(r: Resolver, name: string, raw: RawService, protocol: Protocol):
   reportIdle(r, raw, path, { what: 'real server', whole });
   if (raw.suspend === true && !health)
     r.wrong([...path, 'suspend'], 'without a health check there is nothing to suspend; add health:', 'key');
-  // validate_check_config in check/check_data.c of keepalived
+  // See validate_check_config in keepalived's check/check_data.c.
   if (raw.suspend === true && raw.mark !== undefined)
     r.wrong(
       [...path, 'suspend'],
@@ -278,7 +278,7 @@ function refuse(r: Resolver, name: string, raw: RawService, protocol: Protocol):
     );
 }
 
-/** Resolves how packets are wrapped, if not plainly in IP. */
+/** Resolves the tunnel options. Plain IP-in-IP is the default and is omitted. */
 function tunnelOf(r: Resolver, name: string, { tunnel, mode, reals }: RawService): Pick<Service, 'tunnel'> {
   if (tunnel === undefined) return {};
   const path = ['services', name, 'tunnel'];
@@ -291,13 +291,13 @@ function tunnelOf(r: Resolver, name: string, { tunnel, mode, reals }: RawService
   return {};
 }
 
-/** The nodes of a lab, and how their own lists name a port that answers as a service does. */
+/** The lab's nodes, and the `serve` protocol that a sorry server must provide. */
 interface Serving {
   readonly nodes: readonly LabNode[];
   readonly spoken: ServedProtocol;
 }
 
-/** Resolves a sorry server that is each director itself. */
+/** Resolves a sorry server that runs locally on each director. */
 function selfSorry(
   r: Resolver,
   raw: RawService,
@@ -317,14 +317,14 @@ function selfSorry(
   return { node: 'each director itself', address, port: raw.port };
 }
 
-/** Returns the port on which a node is a real server of a service; undefined if it is none. */
+/** Returns a node's port as a real server of the service, or undefined if it is not one. */
 function ownPort({ reals, port }: RawService, node: string): number | undefined {
   if (!Object.hasOwn(reals, node)) return undefined;
   const real = reals[node];
   return (typeof real === 'object' ? real.port : undefined) ?? port;
 }
 
-/** Resolves the sorry server, by its address of the service's family. */
+/** Resolves the sorry server, using its address in the VIP's family. */
 function sorryOf(r: Resolver, name: string, raw: RawService, { nodes, spoken }: Serving): Service['sorry'] {
   if (raw.sorry === undefined) return undefined;
   const path = ['services', name, 'sorry'];
@@ -338,7 +338,7 @@ function sorryOf(r: Resolver, name: string, raw: RawService, { nodes, spoken }: 
   if (port === undefined)
     r.wrong(path, `"${node.name}" serves no ${spoken} port; add serve: [${raw.port}/${spoken}] to it`);
   else if (modes[raw.mode].wire.target === 'vip') {
-    // It gets the packets of clients as they are, as the real servers do.
+    // Like the real servers, it receives client packets unmodified.
     if (node.kind === 'host' || node.kind === 'client')
       r.wrong(path, `in ${raw.mode} the sorry server must hold the VIP; make "${node.name}" kind: realserver`);
     if (raw.port !== 0 && port !== raw.port)

@@ -11,7 +11,7 @@ import type { Path } from './source.ts';
 
 type RawRule = NonNullable<RawLab['snat']>[string];
 
-/** Resolves an SNAT rule of the file; returns undefined if no director can carry it. */
+/** Resolves one entry of the `snat` section. Returns undefined if no director can apply the rule. */
 export function resolveSnat(
   r: Resolver,
   name: string,
@@ -93,7 +93,7 @@ export function resolveSnat(
   };
 }
 
-/** Returns the directors that hold an address, or get it by VRRP: the best one first. */
+/** Returns the directors that have an address statically or through VRRP, highest priority first. */
 function holdersOf(address: string, nodes: readonly LabNode[], vrrp: readonly VrrpInstance[]): readonly LabNode[] {
   const own = nodes.find((n) => n.kind === 'director' && hasAddress(n, address));
   if (own) return [own];
@@ -101,7 +101,7 @@ function holdersOf(address: string, nodes: readonly LabNode[], vrrp: readonly Vr
   return (moving?.members ?? []).flatMap((m) => nodes.find((n) => n.name === m.node) ?? []);
 }
 
-/** Returns a director with its devices for a rule; reports those that it does not have. */
+/** Resolves a rule's incoming and outgoing devices on a director, and reports missing ones. */
 function carrierOf(r: Resolver, raw: RawRule, director: LabNode, path: Path): SnatCarrier | undefined {
   const out = linkNamed(director, raw.out);
   if (!out && !r.incomplete('segments'))
@@ -114,12 +114,12 @@ function carrierOf(r: Resolver, raw: RawRule, director: LabNode, path: Path): Sn
   return out && { director: director.name, out: out.name, ...(arrives ? { in: arrives.name } : {}) };
 }
 
-/** Returns the link of a director by the name of its segment, or its own. */
+/** Finds a director's link by segment name or link name. */
 function linkNamed(director: LabNode, name: string): Link | undefined {
   return director.interfaces.find((i) => i.segment === name) ?? linksOf(director).find((l) => l.name === name);
 }
 
-/** Returns the network to which alone packets are translated; reports one that is none, or of another family. */
+/** Resolves the destination filter. Reports host bits and a mismatched address family. */
 function destinationOf(r: Resolver, { destination }: RawRule, path: Path, to: Address): Subnet | undefined {
   const subnet = destination === undefined ? undefined : parseSubnet(destination);
   if (destination === undefined || !subnet) return undefined;
@@ -129,7 +129,7 @@ function destinationOf(r: Resolver, { destination }: RawRule, path: Path, to: Ad
   return network;
 }
 
-/** Returns whether a node has an address in a network; any node does if there is none. */
+/** Returns whether a node has an address in a network. An undefined network matches every node. */
 function lies(node: LabNode, network: Subnet | undefined): boolean {
   if (network === undefined) return true;
   return addressesOf(node).some((address) => {

@@ -8,7 +8,7 @@ import type { Known } from './steps/step-word.ts';
 
 type RawStep = NonNullable<RawLab['scenario']>[number];
 
-/** Resolves the scenario: the one of the file, or the contract of everything in it. */
+/** Resolves the scenario. The default is one contract step for each service and SNAT rule. */
 export function resolveSteps(r: Resolver, known: Known): readonly Step[] {
   const all = [...known.services, ...known.snat].map((s): RawStep => ({ contract: s.name }));
   return (r.raw.scenario ?? all).flatMap((step, i) => resolveStep(r, known, step, ['scenario', i]) ?? []);

@@ -3,14 +3,14 @@ import { type Link, linksOf } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { Resolver } from './resolver.ts';
 
-/** A sysctl of one device, with its name: what follows has neither a dot nor a slash (sysctl(8)). */
+/** Matches a per-device sysctl and captures the device name. The last component has no dot or slash (sysctl(8)). */
 const OF_DEVICE = /^net[./]ipv[46][./](?:conf|neigh)[./](.+)[./]\w+$/;
-/** Sysctls whose value is one integer of 32 bits: of a device, of IPVS (but for a pair and a list), and those of IP itself. */
+/** Matches the per-device, IPVS and IP sysctls that take a single 32-bit integer. */
 const INTEGER =
   /^net[./]ipv[46][./](?:(?:conf|neigh)[./].+[./](?!stable_secret$)|vs[./](?!(?:sync_threshold|est_cpulist)$)|(?:ip_forward|ip_nonlocal_bind|bindv6only)$)/;
 const MOST = 2 ** 31;
 
-/** Resolves the sysctls of a node, which has its links. A device that is not there and a value that no kernel takes are mistakes. */
+/** Resolves a node's sysctls. Reports unknown devices and values that the kernel would reject. */
 export function resolveSysctls(
   r: Resolver,
   { name: node, ...links }: Pick<LabNode, 'name' | 'interfaces' | 'devices'>,

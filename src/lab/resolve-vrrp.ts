@@ -13,10 +13,10 @@ import type { Path } from './source.ts';
 
 type RawVrrp = NonNullable<RawLab['vrrp']>[string];
 
-/** Maximum milliseconds between two adverts: twelve bits of centiseconds (RFC 5798 §5.2.7). */
+/** The VRRPv3 interval field holds 12 bits of centiseconds (RFC 5798 §5.2.7). */
 const MOST_ADVERT_3 = 40_950;
 
-/** Resolves a VRRP instance of the file. */
+/** Resolves one entry of the `vrrp` section. */
 export function resolveVrrp(
   r: Resolver,
   name: string,
@@ -79,7 +79,7 @@ export function resolveVrrp(
     unicast: raw.unicast ?? false,
     preempt: raw.preempt !== false,
     preemptDelay: typeof raw.preempt === 'string' ? ms(raw.preempt) : 0,
-    // keepalived has one for all its instances.
+    // The startup delay is a global setting in keepalived.
     startupDelay: Math.max(0, ...Object.values(r.raw.vrrp ?? {}).map((v) => ms(v.startup ?? '0s'))),
     refresh: ms(raw.refresh ?? '0s'),
     syncDaemon: raw.syncdaemon ?? false,
@@ -94,7 +94,7 @@ export function resolveVrrp(
   };
 }
 
-/** Returns the family of an instance's adverts: IPv6 if it moves nothing else, or with version 3 if it moves that first. */
+/** Returns the address family of adverts: IPv6 if all addresses are IPv6, or in version 3 if the first one is. */
 function advertFamily({ addresses, version }: RawVrrp, services: readonly Service[]): 4 | 6 {
   const families = addresses.map(
     (text) =>
@@ -103,7 +103,7 @@ function advertFamily({ addresses, version }: RawVrrp, services: readonly Servic
   return families.includes(4) && !(version === 3 && families[0] === 6) ? 4 : 6;
 }
 
-/** The highest priority that weights make of another (vrrp_set_effective_priority in keepalived's vrrp_scheduler.c). */
+/** Track weights cannot raise a priority above this (vrrp_set_effective_priority in keepalived's vrrp_scheduler.c). */
 const HIGHEST = 254;
 
 function resolveMembers(r: Resolver, raw: RawVrrp, nodes: readonly LabNode[], path: Path): VrrpMember[] {
@@ -126,7 +126,7 @@ function resolveMembers(r: Resolver, raw: RawVrrp, nodes: readonly LabNode[], pa
   return members;
 }
 
-/** Reports what has no effect on a director that owns the addresses, and a second owner (RFC 5798 §5.2.4). */
+/** Reports a second address owner, and options that have no effect on an owner (RFC 5798 §5.2.4). */
 function reportOwner(r: Resolver, raw: RawVrrp, members: readonly VrrpMember[], path: Path): void {
   const [owner, second] = members.filter((m) => m.priority === OWNER);
   if (!owner) return;
@@ -150,7 +150,7 @@ function reportOwner(r: Resolver, raw: RawVrrp, members: readonly VrrpMember[], 
       );
 }
 
-/** Returns instances with what those of one sync group have to do with one another. */
+/** Records, for each instance, the other members that are the preferred master elsewhere in its sync group. */
 export function withRivals(all: readonly VrrpInstance[]): readonly VrrpInstance[] {
   return all.map((own) => {
     const group = all.filter((v) => v.sync !== undefined && v.sync === own.sync);
@@ -162,8 +162,8 @@ export function withRivals(all: readonly VrrpInstance[]): readonly VrrpInstance[
 }
 
 /**
- * Sorts members as masters that meet decide: the highest priority first, of equal ones the higher address from which
- * adverts come, in IPv6 the card's link-local one (RFC 5798 §6.4.3).
+ * Sorts members by descending priority, then by descending advert source address, which in IPv6 is the link-local
+ * address (RFC 5798 §6.4.3).
  */
 function byElection(members: readonly VrrpMember[], nodes: readonly LabNode[], family: 4 | 6): readonly VrrpMember[] {
   const source = ({ node, device }: VrrpMember) => {
@@ -191,8 +191,8 @@ function linkOn(r: Resolver, node: LabNode, segment: string): Link | undefined {
 }
 
 /**
- * Resolves the addresses that move: VIPs of services, each once, and plain addresses; a plain address that is also a
- * VIP sets its prefix.
+ * Resolves the virtual addresses from service names and literal addresses. A literal that equals a VIP sets that VIP's
+ * prefix length.
  */
 function resolveAddresses(
   r: Resolver,
@@ -232,12 +232,12 @@ function resolveAddresses(
     }
     vips.set(address.text, { address: address.text, prefix: placed?.prefix ?? whole(address.text) });
   }
-  // Every service at an address that moves goes with it.
+  // All services on a virtual address fail over with it.
   const others = services.filter((s) => vips.has(s.vip) && !moved.includes(s.name)).map((s) => s.name);
   return { addresses: [...vips.values()], moved: [...moved, ...others] };
 }
 
-/** Reports a VIP that an earlier instance also moves: two directors would hold it at once. */
+/** Reports a VIP that an earlier instance also manages, which could put it on two directors at the same time. */
 function reportMover(r: Resolver, name: string, vip: string, services: readonly Service[], at: Path): void {
   const all = Object.entries(r.raw.vrrp ?? {});
   const before = all.slice(
@@ -265,8 +265,8 @@ function reportDaemon(r: Resolver, name: string, raw: RawVrrp, path: Path): void
 }
 
 /**
- * Reports a director whose card has no address of a family that it gets: adverts are sent from one, over IPv4 if the
- * instance moves both. An address on the subnet of another card goes there.
+ * Reports a director whose VRRP interface has no address in a required family. Adverts need a source address (IPv4 for
+ * a mixed instance). Virtual addresses on another interface's subnet are ignored.
  */
 function reportFamilies(
   r: Resolver,

@@ -25,19 +25,19 @@ import type { Source } from './source.ts';
 
 /** Options that the caller gives in addition to the lab file. */
 export interface Override {
-  /** The running copy's name, if it is not the lab's own. */
+  /** The name of the running instance. Defaults to the lab name. */
   readonly name?: string | undefined;
-  /** The driver of directors for which the lab file names none. */
+  /** The driver for directors that do not specify one. */
   readonly driver?: DriverName | undefined;
-  /** How DPVS has the cards of directors for which the lab file does not say it. */
+  /** The DPVS port backend for directors that do not specify one. */
   readonly dpvsPorts?: Ports | undefined;
-  /** Finds the builds that the lab file names; without it, they are taken as they are written. */
+  /** Locates custom builds. By default their paths are used as written. */
   readonly findBuild?: FindBuild | undefined;
 }
 
 /**
- * Builds a Lab from a file, as far as the file could be read. Fails with every mistake in it at once: in syntax, in
- * shape, and in names, addresses and combinations of everything that has the right shape.
+ * Validates a parsed lab file and builds the model. On failure, returns all syntax, schema and semantic errors
+ * together.
  */
 export function checkLab(
   source: Source,
@@ -92,13 +92,13 @@ export function checkLab(
   return mistakes.count > 0 ? fail(mistakes.all()) : ok(lab);
 }
 
-/** Returns the mistakes in the earlier values of keys that are given twice. */
+/** Returns the errors in values that a duplicate key overrides. */
 function inEarlier({ earlier }: Source, readBeside: ReadBeside, override: Override): readonly Diagnostic[] {
   const lab = earlier && checkLab(earlier.source, readBeside, override);
   return lab && !lab.ok ? lab.error.filter(earlier.has) : [];
 }
 
-/** Reports faults of programs that do not run on their nodes: which do is known from the whole lab. */
+/** Reports faults that target a program that does not run on the node. This needs the complete model. */
 function reportPrograms(r: Resolver, lab: Lab): void {
   for (const [i, step] of lab.scenario.entries()) {
     const mistake = step.kind === 'fault' ? missesProgram(lab, step.fault) : undefined;
@@ -107,7 +107,7 @@ function reportPrograms(r: Resolver, lab: Lab): void {
   }
 }
 
-/** Returns the services that the lab leaves untested, as tables name them. */
+/** Resolves the `untested` list to IPVS table notation. */
 function resolveUntested(r: Resolver, services: readonly Service[]): readonly string[] {
   return (r.raw.untested ?? []).flatMap((text, i) => {
     const entry = parseEntry(text);
@@ -119,7 +119,7 @@ function resolveUntested(r: Resolver, services: readonly Service[]): readonly st
   });
 }
 
-/** Returns the advice that a lab turns off, without the rest, whose reasons are absent. */
+/** Returns the lint rules that the lab suppresses, each with its reason. */
 function offOf(raw: NonNullable<RawLab['lint_ignore']>): NonNullable<Lab['advice']> {
   return Object.fromEntries(Object.entries(raw).filter(([, reason]) => reason !== undefined));
 }

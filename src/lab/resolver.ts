@@ -12,24 +12,20 @@ import type { StepResolver } from './steps/step-resolver.ts';
 import type { Taken } from './take.ts';
 
 /**
- * Reads a file that the lab file names; fails with what is wrong with it, as the end of a sentence that begins with its
- * name.
+ * Reads a file referenced by the lab file. An error is a phrase to append to the file name, such as "does not exist".
  */
 export type ReadBeside = (path: string) => Result<Taken, string>;
 
-/**
- * The state that all parts of resolving share: the file, its segments, the owner of each address, and the mistakes
- * found so far.
- */
+/** Shared state for resolving a lab file: its content, segments, address assignments and the errors found so far. */
 export class Resolver implements StepResolver {
   readonly segments = new Map<string, readonly Subnet[]>();
-  /** The MTU of each segment for which the file gives one. */
+  /** Explicit MTUs, by segment. */
   readonly mtus = new Map<string, number>();
   readonly macs = new Macs();
   readonly raw: RawLab;
-  /** The driver from the command line, for directors for which the lab file names none. */
+  /** The default driver from the command line. */
   readonly driver: DriverName | undefined;
-  /** How drivers have their cards, from the command line, for directors for which the lab file does not say it. */
+  /** The default port backend from the command line. */
   readonly ports: Ports | undefined;
   readonly #taken = new Map<string, { path: Path; what: string }>();
   readonly #source: Source;
@@ -39,8 +35,8 @@ export class Resolver implements StepResolver {
   readonly #mistakes: Mistakes;
 
   /**
-   * `dropped` names entries that are invalid themselves and left out: `nodes.rs1`; `nodes.` if any node may be missing.
-   * Mistakes are added to `mistakes`.
+   * `dropped` lists the entries that were removed as invalid, such as `nodes.rs1`, or `nodes.` if any node may be
+   * missing. Errors are added to `diagnostics`.
    */
   constructor(
     raw: RawLab,
@@ -59,12 +55,12 @@ export class Resolver implements StepResolver {
     this.#mistakes = mistakes;
   }
 
-  /** Returns whether an entry of a section was left out: this may be why something is missing. */
+  /** Returns whether invalid entries were removed from a section. Used to suppress follow-on errors. */
   incomplete(section: string): boolean {
     return this.#incomplete.has(section);
   }
 
-  /** Returns whether that entry was left out. */
+  /** Returns whether an entry was removed as invalid. */
   isDropped(entry: string): boolean {
     return this.#dropped.has(entry) || this.#dropped.has(entry.slice(0, entry.indexOf('.') + 1));
   }
@@ -78,7 +74,7 @@ export class Resolver implements StepResolver {
     this.#mistakes.add(() => this.#source.at(path, message, where, related));
   }
 
-  /** Records the owner of an address, and reports a second one. */
+  /** Records an address as used, or reports a conflict. */
   claim(address: Address, path: Path, what: string): void {
     const other = this.#taken.get(address.text);
     if (other) this.#reportTaken(address, path, other);
@@ -139,7 +135,7 @@ export class Resolver implements StepResolver {
     return network;
   }
 
-  /** Returns the network of a subnet of the file; reports host bits, which a network does not have. */
+  /** Clears the host bits of a subnet, and reports an error if any were set. */
   network(text: string, subnet: Subnet, path: Path, at: 'key' | 'value' = 'value'): Subnet {
     const network = networkOf(subnet);
     if (network.address.text !== subnet.address.text)
@@ -156,7 +152,7 @@ export class Resolver implements StepResolver {
     return undefined;
   }
 
-  /** Reads a file that the lab file names; reports a mistake at `path` if it cannot be read. */
+  /** Reads a referenced file, or reports an error at `path`. */
   file(name: string, path: Path): UserFile | undefined {
     const taken = this.#readBeside(name);
     if (!taken.ok) {
@@ -167,7 +163,7 @@ export class Resolver implements StepResolver {
     return { path: name, base64: bytes.toString('base64'), mode };
   }
 
-  /** Returns the node with a name in the file, if it exists and is of the right kind; reports a mistake otherwise. */
+  /** Finds a node by name. Reports an error if it does not exist or has the wrong kind. */
   lookup(
     nodes: readonly LabNode[],
     name: string,

@@ -2,9 +2,9 @@ import * as z from 'zod';
 import { announced, bfd, on } from './schema-ospf.ts';
 import { duration, mapping, whole } from './schema-words.ts';
 
-/** The highest number of an autonomous system (RFC 6793). */
+/** The highest usable AS number (RFC 6793). */
 const MOST_AS = 4_294_967_294;
-/** Stands for a longer number where a speaker knows only 16 bits (AS_TRANS, RFC 6793): no system has it. */
+/** Reserved as a placeholder for 32-bit AS numbers on 16-bit speakers (RFC 6793). */
 const AS_TRANS = 23_456;
 
 const system = (description: string) =>
@@ -12,7 +12,7 @@ const system = (description: string) =>
     error: `${AS_TRANS} is reserved (AS_TRANS, RFC 6793); private numbers are 64512 to 65534`,
   });
 
-/** A BGP domain of a lab file. */
+/** An entry of the `bgp` section. */
 export const bgp = z
   .strictObject(
     {

@@ -36,7 +36,7 @@ const onSegment = z
       'The node’s address on the segment of that name, a list of several, or `none` for a card without addresses',
   });
 
-/** A card of a real machine has any name that Linux gives: ens192, enP4p1s0, bond0.100. */
+/** Accepts the interface names found on real machines, such as ens192, enP4p1s0 and bond0.100. */
 const cardName = (description: string) => text(CARD_NAME, description, () => true, /^[A-Za-z][A-Za-z0-9_.-]{0,14}$/);
 const CARD_NAME = 'a name of at most 15 letters, digits, dots, hyphens and underscores, such as ens192';
 
@@ -100,7 +100,7 @@ const device = z
     ],
   });
 
-/** A list of what a kernel must be able to do. */
+/** A list of required kernel features. */
 export function needs(description: string) {
   return z
     .array(oneOf('A need', NEEDS), mapping('a list such as [netfilter, sctp]'))
@@ -108,7 +108,7 @@ export function needs(description: string) {
     .meta({ description });
 }
 
-/** A node of a lab file. */
+/** An entry of the `nodes` section. */
 export const node = z
   .object(
     {

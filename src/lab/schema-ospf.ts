@@ -2,7 +2,7 @@ import * as z from 'zod';
 import { parseAddress } from '../net/cidr.ts';
 import { duration, mapping, nodeName, text, whole } from './schema-words.ts';
 
-/** Returns whether a text is an area's number: plain, or written like an IPv4 address. */
+/** Returns whether a string is an OSPF area ID, in decimal or dotted-quad notation. */
 function isArea(value: string): boolean {
   return /^\d+$/.test(value) ? Number(value) < 2 ** 32 : parseAddress(value)?.family === 4;
 }
@@ -19,13 +19,13 @@ export const bfd = (description: string) =>
     )
     .meta({ description });
 
-/** The links of a domain. */
+/** The segments of an OSPF or BGP domain. */
 export const on = z
   .array(nodeName('A segment'), mapping('a list of segments'))
   .min(1, { error: 'expected at least one segment' })
   .meta({ description: 'The links between directors and routers (nodes of kind switch)' });
 
-/** What a domain announces. */
+/** The services that an OSPF or BGP domain announces. */
 export const announced = z
   .array(
     text('a service’s name', 'A service', () => true),
@@ -34,7 +34,7 @@ export const announced = z
   .min(1, { error: 'expected at least one service' })
   .meta({ description: 'The services whose VIPs every director announces, as /32 or /128; all of one family' });
 
-/** An OSPF domain of a lab file. */
+/** An entry of the `ospf` section. */
 export const ospf = z
   .strictObject(
     {

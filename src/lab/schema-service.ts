@@ -19,7 +19,7 @@ import {
   yes,
 } from './schema-words.ts';
 
-/** Range and unit of connection times (ip_vs: whole seconds, at most a month). */
+/** Minimum, maximum and granularity of IPVS timeouts: whole seconds, up to a month. */
 const PERSISTS = ['1s', '44640m', '1s'] as const;
 
 const URL_PATH = 'a path such as /health?deep=1, other characters than letters, digits and -._~%:@&=+,;*()?/ as %20';
@@ -52,7 +52,7 @@ const page = z.union([
   }),
 ]);
 
-/** Most pages that a health check requests, one after the other. */
+/** Maximum number of pages in one health check. */
 const MOST_PAGES = 100;
 const pageCount = `expected one to ${MOST_PAGES} pages`;
 
@@ -106,7 +106,8 @@ const health = z
       dns: z
         .strictObject(
           {
-            // dns_name_handler in check/check_dns.c of keepalived 2.3 takes the dot after one character for an empty label.
+            // keepalived 2.3 misreads a dot after one character as an empty label (dns_name_handler in
+            // check/check_dns.c).
             name: text('a name such as www.example.com, or . alone', 'Name to query', isDnsName).refine(
               (name) => !/^[^.]\../.test(name),
               {
@@ -166,7 +167,7 @@ const quorum = z
     examples: [{ weight: 2, up: 'echo up >> /tmp/quorum', down: 'echo down >> /tmp/quorum' }],
   });
 
-/** The keys of a service and of an SNAT rule by which keepalived starts and stops them. */
+/** keepalived startup and shutdown options, shared by services and SNAT rules. */
 const ends = {
   alpha: yes('A server counts as down until its first good check (alpha)').optional(),
   omega: yes('The command `down` of the quorum also runs when keepalived stops (omega)').optional(),
@@ -240,7 +241,7 @@ const tunnel = z
     description: `For tun: how packets are wrapped: ${TUNNELS.join(', ')} (UDP port ${GUE_PORT}), or \`{ kind, checksum }\` (default ipip)`,
   });
 
-/** A balanced service of a lab file. */
+/** An entry of the `services` section. */
 export const service = z
   .strictObject(
     {
@@ -336,7 +337,7 @@ const snatHealth = z
   )
   .meta({ description: 'Health check that keepalived runs for each protocol of the rule: a command (dpvs)' });
 
-/** An SNAT rule of a lab file. */
+/** An entry of the `snat` section. */
 export const snat = z
   .strictObject(
     {
@@ -371,7 +372,7 @@ export const snat = z
     examples: [{ from: '192.168.100.0/24', to: '10.0.0.1', out: 'wan' }],
   });
 
-/** Connection times of a lab file. */
+/** The `timeouts` section. */
 export const timeouts = z
   .strictObject(
     {

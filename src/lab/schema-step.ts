@@ -5,7 +5,7 @@ import { stepWords } from './steps/index.ts';
 
 type Shapes = { readonly [K in StepWord]: z.ZodOptional<(typeof stepWords)[K]['shape']> };
 
-/** A step of a scenario: an object with one word, and what it shows. */
+/** A scenario step: exactly one step keyword, plus optional `covers` labels. */
 export const step = z
   .strictObject(
     {

@@ -3,7 +3,7 @@ import { OWNER, PASSWORD } from '../model/vrrp.ts';
 import { parseAddress, parseSubnet } from '../net/cidr.ts';
 import { address, command, duration, freeName, mapping, nodeName, text, whole, within, yes } from './schema-words.ts';
 
-/** preempt_delay (keepalived.conf(5)). */
+/** The range of preempt_delay (keepalived.conf(5)). */
 const DELAY = ['0s', '1000s'] as const;
 
 const track = z
@@ -37,7 +37,7 @@ const track = z
     ],
   });
 
-/** A VRRP instance of a lab file. */
+/** An entry of the `vrrp` section. */
 export const vrrp = z
   .strictObject(
     {

@@ -2,7 +2,7 @@ import * as z from 'zod';
 import { parseAddress, parseSubnet } from '../net/cidr.ts';
 import { parseDuration } from '../net/duration.ts';
 
-/** A text that passes a test; `expects` describes valid values in the message for a mistake. */
+/** A validated string. `expected` describes the valid values in error messages. */
 export function text(expects: string, description: string, test: (value: string) => boolean, pattern?: RegExp) {
   const base = pattern
     ? z.string({ error: `expected ${expects}` }).regex(pattern, { error: `expected ${expects}` })
@@ -10,7 +10,7 @@ export function text(expects: string, description: string, test: (value: string)
   return base.refine(test, { error: `expected ${expects}` }).meta({ description: `${description}: ${expects}` });
 }
 
-/** A whole number within bounds. */
+/** An integer in an inclusive range. */
 export function whole(description: string, min: number, max: number) {
   const expects = `a whole number from ${min} to ${max}`;
   const error = `expected ${expects}`;
@@ -21,33 +21,32 @@ export function whole(description: string, min: number, max: number) {
     .meta({ description: `${description}: ${expects}` });
 }
 
-/** One of a few words. */
+/** One of a fixed set of keywords. */
 export function oneOf<const T extends readonly [string, ...string[]]>(description: string, values: T) {
   return z.enum(values, { error: `expected one of ${values.join(', ')}` }).meta({ description });
 }
 
-/** True or false. */
+/** A boolean. */
 export function yes(description: string) {
   return z.boolean({ error: 'expected true or false' }).meta({ description });
 }
 
-/** The message for a mapping or list of the wrong shape. */
+/** Builds the zod options that report "expected ..." for a value of the wrong type. */
 export function mapping(what: string) {
   return { error: `expected ${what}` };
 }
 
-/** An address. */
+/** An IPv4 or IPv6 address. */
 export const address = (description: string) =>
   text('an address such as 192.168.100.11', description, (v) => parseAddress(v) !== undefined);
-/** The addresses by which each node means itself. */
 export const SELF: readonly string[] = ['127.0.0.1', '::1'];
-/** The message for a time out of range. */
+/** Describes the valid range of a duration, for error messages and documentation. */
 export const within = (least: string, most: string, unit?: string) =>
   `a time such as ${unit === undefined ? '500ms, 3s or 1.5s' : '3s or 1m'}, from ${least} to ${most}${unit === undefined ? '' : `, in steps of ${unit}`}`;
 
 /**
- * A time from `least` to `most`, both in the notation of a lab file; a multiple of `unit` if the program that uses it
- * counts in that unit.
+ * A duration from `min` to `max`, both in lab file notation. Pass `unit` if the consuming program accepts only
+ * multiples of it.
  */
 export function duration(description: string, least: string, most: string, unit?: string) {
   const [from, to, step] = [least, most, unit ?? '1ms'].map((t) => parseDuration(t) ?? Number.NaN) as [
@@ -62,7 +61,7 @@ export function duration(description: string, least: string, most: string, unit?
 }
 /** A shell command, on one or more lines. */
 export const command = (description: string) => text('a command', description, isCommand);
-/** Returns whether a text is a shell command. */
+/** Returns whether a string can be passed to a shell: it is not blank and contains no NUL. */
 export function isCommand(value: string): boolean {
   return value.trim() !== '' && !value.includes('\0');
 }
@@ -116,10 +115,7 @@ export function oneOrMore<T extends z.ZodType>(item: T, expects: string, descrip
 
 /** One address or several. */
 export const addresses = (description: string) => oneOrMore(placed(description), PLACED, description);
-/**
- * The bytes that an IP packet may have, from what every host accepts (RFC 791 §3.1) to the largest Ethernet frames in
- * use.
- */
+/** An MTU, from the minimum that every host accepts (RFC 791 §3.1) to the largest common jumbo frame. */
 export const mtu = (description: string) => whole(description, 576, 9216);
 /** A port. */
 export const port = (description: string) => whole(description, 1, 65535);

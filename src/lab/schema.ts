@@ -9,7 +9,7 @@ import { step } from './schema-step.ts';
 import { vrrp } from './schema-vrrp.ts';
 import { freeName, mapping, mtu, network, nodeName, oneOf, text } from './schema-words.ts';
 
-/** Subnets of a segment, as they are written in place of it or under `subnet`. */
+/** The ways to write a segment's subnets, either directly or under `subnet`. */
 const subnets = [
   z.literal('none'),
   network('Its subnet'),
@@ -52,7 +52,7 @@ const kernel = z
       'Kernel for the nodes that need their own (default auto): `auto`, `host`, `uml`, `qemu`, or `{ qemu: VERSION }`: `qemu` with Debian’s kernel 6.1, 6.12 or "5.10", or with a folder of your own that has bzImage and lib/modules',
   });
 
-/** A build of the user's, or a version of Debian's: a number of YAML loses the end of 10.10. */
+/** A custom build or a Debian package version. Versions must be strings, because YAML would read 10.10 as 10.1. */
 const program = (description: string, version: string) =>
   text(
     `a path relative to the lab file, or in quotation marks a version that a Debian release carries ("${version}")`,
@@ -73,15 +73,15 @@ const builds = z.strictObject(
 
 const reason = text('the reason, in words', 'Why it does not apply to this lab', (v) => v.trim() !== '').optional();
 
-/** Advice that a lab turns off. */
+/** Lint rules that the lab suppresses. */
 const advice = z.strictObject(
   Object.fromEntries(ADVICE.map((id) => [id, reason])) as Record<(typeof ADVICE)[number], typeof reason>,
   mapping('advice with the reason why it does not apply: { equal-priorities: "the first master stays it" }'),
 );
 
 /**
- * The lab file. The schema is the single source of types, parser, JSON Schema and reference. Each leaf has the message
- * for a mistake.
+ * The lab file schema: the single source for the types, parser, JSON Schema and reference. Every leaf defines its error
+ * message.
  */
 export const labFile = z
   .strictObject(
@@ -159,7 +159,7 @@ export const labFile = z
     description: 'A load-balancer testbed: segments, nodes, services, VRRP, and the scenario to test.',
   });
 
-/** A lab file that has the right shape; its names and addresses are not yet checked against each other. */
+/** A lab file that matches the schema. Its names and addresses have not been cross-checked yet. */
 export type RawLab = z.infer<typeof labFile>;
 
 /** Returns the lab file's JSON Schema (draft 2020-12), for editors. */

@@ -23,38 +23,35 @@ import { findSourceSecrets, type SourceSecrets } from './source-secrets.ts';
 import { syntaxMistakes } from './syntax.ts';
 import { megabytes } from './take.ts';
 
-/** A path into the file: keys and indexes from the top. */
+/** The keys and indexes from the document root to a value. */
 export type Path = readonly (string | number)[];
 
-/** A YAML file as far as it could be read: its plain value, and the place of each part. */
+/** A parsed YAML file, possibly partial, with the source location of every value. */
 export interface Source {
   readonly file: string;
   readonly value: unknown;
   readonly lines: readonly string[];
   /** Uses of deprecated keys and values. `value` contains only current names. */
   readonly deprecations: readonly Diagnostic[];
-  /** Mistakes of form: syntax, duplicate keys. */
+  /** Syntax errors and duplicate keys. */
   readonly mistakes: Mistakes;
   /**
-   * Parts after a syntax mistake, such as `nodes.rs1`, of which nothing is known: the part with the mistake and those
-   * that follow it in its section; `nodes.` if more than these may be missing.
+   * Entries that a syntax error made unreliable, such as `nodes.rs1`: the entry with the error and the rest of its
+   * section. `nodes.` means that further entries may be missing.
    */
   readonly unread: ReadonlySet<string>;
-  /** Keys of the first unread entry that stand before the part with its mistake, such as `nodes.rs1.kind`. */
+  /** Keys of the first unparsed entry that precede its syntax error, such as `nodes.rs1.kind`. */
   readonly read: ReadonlySet<string>;
-  /** The file with the earlier value of each key that is given twice; absent if there is none. */
+  /** Present only if the file has duplicate keys. */
   readonly earlier?: Earlier | undefined;
-  /**
-   * Returns a diagnostic at the value of `path`, or at its key; at the nearest enclosing part if nothing is at the
-   * path.
-   */
+  /** Creates a diagnostic at the key or value of `path`, or at the nearest ancestor that exists. */
   at(path: Path, message: string, where?: 'key' | 'value', related?: { message: string; path: Path }): Diagnostic;
 }
 
-/** A file in which a key that is given twice has its earlier value, to find the mistakes in that. */
+/** The file parsed with the first value of each duplicate key, so that errors in those values are reported too. */
 export interface Earlier {
   readonly source: Source;
-  /** Returns whether a mistake stands in one of these values: others are found without them. */
+  /** Returns whether a diagnostic lies in a shadowed value. The main pass finds all others. */
   has(mistake: Diagnostic): boolean;
 }
 
@@ -154,8 +151,8 @@ function beginOf(item: unknown): number {
 }
 
 /**
- * Returns the items of a mapping or list with their keys or indexes, from the last one that begins before an offset: an
- * item without its end is noticed where the next one begins.
+ * Returns a collection's items with their keys or indexes, starting at the last item that begins before `offset`. The
+ * parser reports an unterminated item at the start of the next one.
  */
 function itemsFrom(node: unknown, offset: number): readonly (readonly [string, unknown])[] {
   if (!isMap(node) && !isSeq(node)) return [];
@@ -173,16 +170,13 @@ function itemsFrom(node: unknown, offset: number): readonly (readonly [string, u
     );
 }
 
-/**
- * Returns the unreadable parts of a document with a syntax mistake at an offset: from the entry with the mistake to the
- * end of its section.
- */
+/** Returns the paths affected by a syntax error: from the entry that contains it to the end of its section. */
 function unreadAt(contents: unknown, offset: number): readonly string[] {
   const [[section, entries] = ['', undefined]] = itemsFrom(contents, offset);
   return [`${section}.`, ...itemsFrom(entries, offset).map(([entry]) => `${section}.${entry}`)];
 }
 
-/** Returns the keys of the entry with a syntax mistake at an offset that stand before the part with the mistake. */
+/** Returns the keys that precede a syntax error within the same entry. */
 function readBefore(contents: unknown, offset: number): readonly string[] {
   const [[section, entries] = ['', undefined]] = itemsFrom(contents, offset);
   const [[entry, parts] = ['', undefined]] = itemsFrom(entries, offset);
@@ -197,15 +191,15 @@ function spanOf(node: Node, isValue: boolean): readonly [number, number] {
 }
 
 /**
- * Finds mistakes in a document whose syntax is right: aliases that name no anchor, are inside their own target, or
- * expand the document beyond the limits of a lab file; keys that are not words. One walk, in the order of the text.
+ * Walks a document once, in text order. Reports undefined or circular aliases and non-scalar keys, and counts the
+ * values that aliases expand to.
  */
 class Walk {
   readonly mistakes: Mistakes;
   readonly #source: YamlSource;
   readonly #anchors = new Map<string, Node>();
   readonly #open = new Set<Node>();
-  /** Number of values in each part, including those behind its aliases. */
+  /** The number of values in each anchored node, with aliases expanded. */
   readonly #sizes = new Map<Node, number>();
 
   constructor(source: YamlSource) {
@@ -213,7 +207,7 @@ class Walk {
     this.mistakes = new Mistakes(source.file);
   }
 
-  /** Walks a part of the document. Returns how many values it has. */
+  /** Validates a node and returns the number of values it contains. */
   values(node: unknown): number {
     if (isAlias(node)) return this.#named(node);
     if (!isNode(node)) return 0;
@@ -246,8 +240,8 @@ class Walk {
   }
 
   /**
-   * Reports a merge key (a symbol in `yaml`) whose value cannot be merged; an alias without a target is reported
-   * already.
+   * Reports a merge key (a symbol in `yaml`) whose value cannot be merged. Undefined aliases have already been
+   * reported.
    */
   #lookAtMerged(key: Node, value: unknown): void {
     const parts = isSeq(value) ? value.items : [value];
@@ -271,7 +265,7 @@ function parse(text: string, counter: LineCounter): Document {
   return parseDocument(text, { lineCounter: counter, merge: true, prettyErrors: false, logLevel: 'error' });
 }
 
-/** Returns a file with the first value of each key that is given twice; undefined if it cannot be read so. */
+/** Parses the file again, keeping the first value of each duplicate key. Returns undefined if that fails. */
 function earlierOf({ file, unread, read }: Source, text: string): Earlier | undefined {
   const counter = new LineCounter();
   const document = parse(text, counter);
@@ -292,7 +286,7 @@ function earlierOf({ file, unread, read }: Source, text: string): Earlier | unde
   for (const part of unread) source.unread.add(part);
   for (const part of read) source.read.add(part);
   const walk = new Walk(source);
-  // Without a later anchor of the same name, an alias may stand for more.
+  // Removing a later anchor with the same name can make an alias expand to more values.
   if (walk.values(document.contents) > LIMITS.values || walk.mistakes.count > 0) return undefined;
   try {
     source.setValue(document.toJS({ maxAliasCount: -1 }));
@@ -306,13 +300,13 @@ function earlierOf({ file, unread, read }: Source, text: string): Earlier | unde
   return { source, has };
 }
 
-/** Mistakes that leave the document readable. */
+/** Parser errors that leave the document usable. */
 const READABLE: readonly string[] = ['DUPLICATE_KEY', 'MULTIPLE_DOCS'];
 
 /**
- * Parses the text of a lab file, with positions. Syntax mistakes and duplicate keys are added to the source's
- * `mistakes`; the source contains everything else that is readable. Fails if nothing is: binary, oversized or empty
- * text, invalid aliases.
+ * Parses a lab file with source positions. Syntax errors and duplicate keys are collected in the source's
+ * `diagnostics`, and the rest remains usable. Fails only if nothing is usable: binary, oversized or empty input, or
+ * invalid aliases.
  */
 export function readSource(file: string, bytes: Buffer): Result<Source, readonly Diagnostic[]> {
   if (bytes.length > LIMITS.bytes)
@@ -356,7 +350,7 @@ export function readSource(file: string, bytes: Buffer): Result<Source, readonly
   if (values > LIMITS.values)
     return fail([{ file, message: excess('keys and values, with its aliases followed', LIMITS.values) }]);
   try {
-    source.setValue(document.toJS({ maxAliasCount: -1 })); // the values behind aliases are counted already
+    source.setValue(document.toJS({ maxAliasCount: -1 })); // Alias expansion was checked above.
   } catch (error) {
     if (mistakes.count > 0) return fail(mistakes.all());
     return fail([{ file, message: `its merge keys cannot be resolved: ${lowerFirst((error as Error).message)}` }]);
@@ -365,7 +359,7 @@ export function readSource(file: string, bytes: Buffer): Result<Source, readonly
   return ok(source);
 }
 
-/** Returns the diagnostic for an exceeded limit, in a text that is not parsed. */
+/** Creates a diagnostic at an offset in unparsed text. */
 function placed(file: string, text: string, { at, message }: Excess): Diagnostic {
   const before = text.slice(0, at).split('\n');
   const column = (before.at(-1) ?? '').length + 1;

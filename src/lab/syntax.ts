@@ -1,13 +1,13 @@
 import { type Document, isScalar, visit, type YAMLError } from 'yaml';
 
-/** A mistake of YAML's form: its range in the text, and what is wrong, for readers who do not know YAML's terms. */
+/** A YAML syntax error, with a message that avoids YAML jargon. */
 export interface SyntaxMistake {
   readonly start: number;
   readonly end: number;
   readonly message: string;
 }
 
-/** Plain words for the parser's messages, by their code. */
+/** Friendlier replacements for parser messages, by error code. */
 const BY_CODE: Readonly<Record<string, string>> = {
   DUPLICATE_KEY: 'this key is given twice; remove one of them',
   TAB_AS_INDENT: 'a tab is used for indentation; YAML needs spaces',
@@ -19,7 +19,7 @@ const BY_CODE: Readonly<Record<string, string>> = {
     'this is not YAML: between entries in { } or [ ] stands a comma; a text with a colon and a space needs quotation marks',
 };
 
-/** The same for codes that stand for several mistakes, by the parser's words. */
+/** Replacements for error codes that cover several problems, matched by the parser's message. */
 const BY_WORDS: readonly (readonly [RegExp, string])[] = [
   [/^Nested mappings/, 'this is not YAML: a text with a colon and a space needs quotation marks'],
   [/^A block sequence/, 'this is not YAML: a list and keys stand beside each other; indent the list below its key'],
@@ -28,7 +28,9 @@ const BY_WORDS: readonly (readonly [RegExp, string])[] = [
   [/^Unexpected flow-seq-end/, 'this is not YAML: this ] closes nothing'],
 ];
 
-/** Returns where the brace, bracket or quotation mark is that an error misses the end of; the parser names the end. */
+/**
+ * Finds the offset of an unclosed brace, bracket or quote. The parser reports only where it expected the closing one.
+ */
 function openedAt(document: Document, text: string, { message, pos }: YAMLError): number | undefined {
   const quote = /^Missing closing (["'])/.exec(message)?.[1];
   const closing = /end with an? ([}\]])$/.exec(message)?.[1];
@@ -56,11 +58,11 @@ function told(document: Document, text: string, error: YAMLError): SyntaxMistake
 }
 
 /**
- * Returns the mistakes of form in a document. Of several on one line the parser finds most only because of the first,
- * and after a brace or bracket too many it reads nothing more.
+ * Returns a document's syntax errors, without the follow-on errors that the parser reports on the same line or after an
+ * unmatched closing bracket.
  */
 export function syntaxMistakes(document: Document, text: string): readonly SyntaxMistake[] {
-  // The parser only warns of tags and directives that it does not know, and goes on without them.
+  // The parser only warns about unknown tags and directives, then ignores them.
   const all: readonly YAMLError[] = [...document.errors, ...document.warnings];
   const surplus = all.find((e) => e.code === 'UNEXPECTED_TOKEN');
   const lineOf = (e: YAMLError) => text.lastIndexOf('\n', e.pos[0] - 1);

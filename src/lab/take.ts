@@ -14,21 +14,19 @@ import {
 import { isAbsolute, join, relative, sep } from 'node:path';
 import { fail, ok, type Result } from '../result.ts';
 
-/** The complete content of a file on the caller's machine. */
+/** The content and permissions of a local file. */
 export interface Taken {
   readonly bytes: Buffer;
-  /** Its permission bits (chmod(2)). */
+  /** Permission bits (chmod(2)). */
   readonly mode: number;
 }
 
 /** Limits for reading a file. */
 export interface Bounds {
   /**
-   * The folder, with symbolic links resolved, that must contain the file after its links are resolved; any folder if
-   * absent.
+   * The real path of the folder that must contain the file once symlinks are resolved. Undefined allows any location.
    */
   readonly within: string | undefined;
-  /** Maximum bytes. */
   readonly most: number;
 }
 
@@ -38,10 +36,9 @@ const PERMISSIONS = 0o777;
 const CHUNK = 64 * 1024;
 
 /**
- * Reads a regular file of limited size from the caller's machine. Fails with what it is instead, as the end of a
- * sentence that begins with its name: `is a FIFO`. Opens only regular files (opening a device may have an effect);
- * opening and reading never block (some regular files in /proc do), and no more than the limit is read, whatever size
- * the file reports. A path that changes meanwhile is refused: the file that was checked is the file that is read.
+ * Reads a local file that may be untrusted. An error is a phrase to append to the file name, such as `is a FIFO`.
+ * Opens only regular files, because opening a device can have side effects. Never blocks (some files in /proc would),
+ * and enforces the limit regardless of the reported size. Fails if the path is swapped between the check and the read.
  */
 export function takeFile(path: string, bounds: Bounds): Result<Taken, string> {
   try {
@@ -51,13 +48,12 @@ export function takeFile(path: string, bounds: Bounds): Result<Taken, string> {
   }
 }
 
-/** Maximum bytes of a build that a lab file names: it is copied into an image. */
+/** Size limit for a custom build, which is copied into an image. */
 const MOST_OF_A_BUILD = 4 * 1024 ** 3;
 
 /**
- * Finds the file or folder of a build that a lab file names; returns its absolute path, links followed. It and everything
- * that links in it lead to is within a folder, if one is given; links that lead nowhere are left out. Fails as `takeFile`
- * does.
+ * Returns the real path of a custom build. If `rootDir` is given, the build and all of its symlink targets must be
+ * inside it. Dangling symlinks are ignored. Errors have the same form as in `readFileSafely`.
  */
 export function findBuild(
   path: string,
@@ -86,7 +82,7 @@ export function findBuild(
   }
 }
 
-/** Returns everything in a folder and those below it that is no folder itself. */
+/** Recursively yields every entry that is not a folder. */
 function* filesBelow(folder: string): Generator<string> {
   for (const entry of readdirSync(folder, { withFileTypes: true })) {
     const path = join(folder, entry.name);
@@ -95,7 +91,7 @@ function* filesBelow(folder: string): Generator<string> {
   }
 }
 
-/** Returns where a link leads, if something is there. */
+/** Resolves symlinks. Returns undefined for a dangling link. */
 function leadsTo(link: string): string | undefined {
   try {
     return realpathSync(link);
@@ -108,7 +104,7 @@ function outside(real: string): string {
   return `is outside the lab's folder, at ${real}; copy it into the folder, or use --allow-outside`;
 }
 
-/** Formats the maximum size. */
+/** Formats a byte count, for example `1.5 MB`. */
 export function megabytes(bytes: number): string {
   return `${Number((bytes / 1024 / 1024).toFixed(1))} MB`;
 }
@@ -131,7 +127,7 @@ function take(path: string, { within, most }: Bounds): Result<Taken, string> {
   }
 }
 
-/** Returns the path of an open file, which no exchanged folder or link can falsify; undefined where the system does not tell it. */
+/** Returns the path of an open file, which is immune to symlink races. Returns undefined on systems without /proc. */
 function pathOf(fd: number): string | undefined {
   try {
     return readlinkSync(`/proc/self/fd/${fd}`);

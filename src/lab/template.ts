@@ -2,25 +2,25 @@ import { MODES } from '../model/words.ts';
 import { modes, modesThat, routesBack } from '../modes/index.ts';
 import type { Mode } from '../modes/mode.ts';
 
-/** The modes of a new lab. */
+/** The modes that `lab init` offers. */
 export const TEMPLATE_MODES = [...MODES, 'snat'] as const;
 export const TEMPLATE_ARMS = ['one', 'two'] as const;
 export const TEMPLATE_FAMILIES = ['4', '6'] as const;
 export const TEMPLATE_PROTOCOLS = ['tcp', 'udp', 'both'] as const;
 export const TEMPLATE_HA = ['none', 'vrrp'] as const;
 
-/** The choices for a new lab. */
+/** The options of `lab init`. */
 export interface Template {
   readonly name: string;
   readonly mode: (typeof TEMPLATE_MODES)[number];
-  /** One: clients and real servers on one wire; two: the director between two wires. */
+  /** `one`: clients and real servers share a segment. `two`: the director sits between two segments. */
   readonly arm: (typeof TEMPLATE_ARMS)[number];
   readonly family: (typeof TEMPLATE_FAMILIES)[number];
   readonly protocol: (typeof TEMPLATE_PROTOCOLS)[number];
   readonly ha: (typeof TEMPLATE_HA)[number];
 }
 
-/** The networks of a family: the clients' side, the real servers' side, and the notation of an address in them. */
+/** The client-side and server-side subnets of an address family, and how to write host addresses in them. */
 interface Plan {
   readonly wan: string;
   readonly lan: string;
@@ -56,12 +56,12 @@ const HOST = {
   gateway: 254,
 } as const;
 
-/** Returns the forwarding mode of a choice; undefined for SNAT, which has no service. */
+/** Returns the template's forwarding mode, or undefined for SNAT, which has no service. */
 function modeOf({ mode }: Template): Mode | undefined {
   return mode === 'snat' ? undefined : modes[mode];
 }
 
-/** Returns why a choice is not available; undefined if it is. */
+/** Returns an error message if the combination of options is unsupported. */
 export function refusal(t: Template): string | undefined {
   if (t.ha === 'none') return undefined;
   const mode = modeOf(t);
@@ -72,7 +72,7 @@ export function refusal(t: Template): string | undefined {
   return undefined;
 }
 
-/** Returns the lab file of an available choice: it is valid, and its test passes. */
+/** Generates a working lab file from options that passed `validateTemplate`. */
 export function fromTemplate(t: Template): string {
   const plan = PLANS[t.family];
   const mode = modeOf(t);
@@ -80,7 +80,10 @@ export function fromTemplate(t: Template): string {
   return `lab: ${t.name}\nsource: lab init (${t.mode}, ${t.arm}-arm, IPv${t.family}${t.ha === 'vrrp' ? ', VRRP' : ''})\n\n${lines.join('\n')}\n`;
 }
 
-/** Returns the segments. On one wire, modes that route between client and real server need both subnets on it. */
+/**
+ * Renders the segments. In a one-arm lab, modes that route between client and real server need both subnets on the one
+ * segment.
+ */
 function segments(t: Template, plan: Plan): string[] {
   const mode = modeOf(t);
   const routed = !mode || routesBack(mode.wire);

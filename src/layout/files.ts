@@ -9,10 +9,7 @@ import { devices, mtuLine } from '../nodes/devices.ts';
 import { addAddress, LATE, type NodeFile, nothing } from '../nodes/part.ts';
 import { partOf } from './part-of.ts';
 
-/**
- * The folder that holds the user's files, with paths as below the root, until the node's own kernel has mounted its
- * file systems.
- */
+/** User files are staged here, under their final paths, until the guest kernel has mounted its file systems. */
 const STAGED = '/lab/files';
 /** The path of the user's setup script inside the node. */
 const SETUP = '/lab/setup.sh';
@@ -26,7 +23,7 @@ export function sysctlsOf(lab: Lab, node: LabNode): Readonly<Record<string, stri
   );
   const stack = stackOf(lab, node);
   return {
-    // Of a container of the user, the lab's own cards alone.
+    // In a user's container, only change the interfaces that the lab added.
     ...(node.container === undefined || family6
       ? {
           'net.ipv6.conf.all.disable_ipv6': family6 ? '0' : '1',
@@ -41,8 +38,8 @@ export function sysctlsOf(lab: Lab, node: LabNode): Readonly<Record<string, stri
 }
 
 /**
- * Returns every file of a node, by its path inside: the input of the image's own init script (images/node/lib/init.sh),
- * the list of programs, their configuration, and the user's files.
+ * Builds all files of a node, keyed by path: the input for images/node/lib/init.sh, the program list, configuration
+ * files and user files.
  */
 export function nodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonly<Record<string, NodeFile>> {
   const part = partOf(lab, node);
@@ -92,7 +89,7 @@ export function nodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonly<Rec
   };
 }
 
-/** Returns the files that set up a node's own links: at once, or when a program has made them. */
+/** Returns the link setup files, applied either at boot or after a program has created the links. */
 function ofLinks(
   files: Readonly<Record<keyof typeof LATE, string>>,
   { cards }: Stack,
@@ -103,14 +100,14 @@ function ofLinks(
     : { '/lab/ip.batch': '', '/lab/sysctl-links.conf': '', [LATE.ip]: files.ip, [LATE.sysctls]: files.sysctls };
 }
 
-/** Returns the files that faults of the scenario bring to a node. */
+/** Returns the files that the scenario's faults need on a node. */
 function brought(lab: Lab, node: LabNode): readonly UserFile[] {
   return lab.scenario.flatMap((step) =>
     step.kind === 'fault' && step.fault.node === node.name ? (step.fault.brings ?? []) : [],
   );
 }
 
-/** Returns the path, in its node, of a file that a fault brings. */
+/** Returns the in-node path of a file supplied with a fault. */
 export function broughtPath({ base64 }: UserFile): string {
   return `/lab/brought/${createHash('sha256').update(base64).digest('hex').slice(0, 16)}`;
 }
@@ -121,16 +118,15 @@ export function needsModules(lab: Lab, node: LabNode): boolean {
   return made.length + partOf(lab, node).modules.length > 0;
 }
 
-/** Returns what the kernel sets up of a node's network: everything, unless the driver of a director says otherwise. */
+/** Returns which parts of a node's network the kernel manages: all of them, unless its driver takes some over. */
 export function stackOf(lab: Lab, node: LabNode): Stack {
   return node.driver ? driverOf(node).stack(lab, node) : { cards: true, addresses: true, devices: true };
 }
 
 /**
- * Returns the IPv6 sysctls of each link, which must be set before it is up. Duplicate address detection of the
- * link-local address takes up to two seconds, in which a router does not resolve neighbours. And a node that forwards a
- * packet out of the card on which it arrived sends a redirect, which cannot be switched off in Linux: hosts that
- * accepted it would bypass a one-arm director.
+ * Returns per-link IPv6 sysctls, which must be set before the link is up. Duplicate address detection is off because it
+ * blocks neighbour resolution for up to two seconds. Redirects are ignored because Linux always sends them when
+ * forwarding out of the incoming interface, and hosts would then bypass a one-arm director.
  */
 function ofLinks6(node: LabNode): Readonly<Record<string, string>> {
   return Object.fromEntries(

@@ -3,42 +3,39 @@ import type { LabNode } from '../model/node.ts';
 import { NEEDS, type Need } from '../model/words.ts';
 import { needsModules } from './files.ts';
 
-/** Something that a node needs of its kernel in addition to its modules, and why, in words. */
+/** A kernel feature that a node needs in addition to its modules, and the reason. */
 export interface KernelNeed {
   readonly need: Need;
   readonly why: string;
 }
 
-/**
- * A line of a script that is a command of netfilter, which must succeed: a script that goes on without it (`||`, `&&`, `if`)
- * needs nothing.
- */
+/** Matches a netfilter command that must succeed. Commands guarded by `||`, `&&` or `if` are optional. */
 const NETFILTER = /^\s*(?:sudo\s+)?(?:\/\S*\/)?(ip6?tables(?:-[a-z-]+)?|nft)\s(?!.*(?:\|\||&&))/;
 
-/** Returns whether a node needs anything of its kernel that every kernel does not have: modules, or more. */
+/** Returns whether a node needs modules or features that not every kernel has. */
 export function needsKernel(lab: Lab, node: LabNode): boolean {
   return needsModules(lab, node) || kernelNeeds(lab, node).length > 0;
 }
 
-/** Returns what a node needs of its kernel: by its own list and by its setup script. */
+/**
+ * Collects a node's kernel requirements from its services, its `needs` list, its keepalived configuration and its setup
+ * script.
+ */
 export function kernelNeeds(lab: Lab, node: LabNode): readonly KernelNeed[] {
   const all: readonly KernelNeed[] = [
     ...byService(lab, node),
     ...node.needs.map((need) => ({ need, why: 'the lab file says so' })),
     ...byKeepalived(node),
-    // a node without modules of its own has the engine's kernel anyway, and its script finds out what that has
+    // A node without modules runs on the host kernel, and its script has to cope with that kernel's features.
     ...(needsModules(lab, node) ? byScript(node) : []),
   ];
   return all.filter((n, i) => all.findIndex((other) => other.need === n.need) === i);
 }
 
-/** How programs say that the kernel has no such device, protocol or rule (ip, tc and nft). */
+/** Errors from ip, tc and nft about a missing kernel feature. */
 const LACKING = /Unknown device type|Operation not supported|Protocol not supported/;
 
-/**
- * Returns what to do if a node's last words say that its kernel lacks something; undefined if they do not. `own`: whether that is
- * a kernel of its own already.
- */
+/** Suggests another kernel if a node's log reports a missing kernel feature. */
 export function lackingHint(words: string, { own }: { readonly own: boolean }): string | undefined {
   const [said] = LACKING.exec(words) ?? [];
   if (said === undefined) return undefined;
@@ -46,7 +43,7 @@ export function lackingHint(words: string, { own }: { readonly own: boolean }): 
   return `"${said}": the node’s kernel lacks what its script asks for. ${other}\`kernel: qemu\` gives it one with all modules of Debian’s`;
 }
 
-/** A service over SCTP: its clients, its directors and its real servers speak it. */
+/** An SCTP service requires SCTP on its clients, directors and real servers. */
 function byService(lab: Lab, node: LabNode): readonly KernelNeed[] {
   const over = lab.services.find((s) => s.protocol === 'sctp');
   const speaks = node.kind === 'client' || node.kind === 'director' || over?.reals.some((r) => r.node === node.name);
@@ -56,15 +53,15 @@ function byService(lab: Lab, node: LabNode): readonly KernelNeed[] {
 }
 
 /**
- * The words of keepalived.conf(5) that need more of a kernel, without which keepalived leaves out what they say: by some, it drops
- * packets to the addresses of an instance, and by one it hears of processes that begin and end.
+ * keepalived.conf(5) keywords that have no effect without a kernel feature: netfilter to drop packets to the VIPs, or
+ * process events to track processes.
  */
 const OF_KEEPALIVED: Readonly<Partial<Record<Need, RegExp>>> = {
   netfilter: /^[ \t]*(vrrp_strict|no_accept|strict_mode[ \t]+(?:on|yes|true))\b/m,
   processes: /^[ \t]*(vrrp_track_process)\b/m,
 };
 
-/** What a configuration of the user's own needs. */
+/** Returns the requirements of a custom keepalived configuration. */
 function byKeepalived({ keepalived, files }: LabNode): readonly KernelNeed[] {
   if (!keepalived) return [];
   const parts = Object.entries(files).flatMap(([path, file]) => (path.startsWith('/etc/keepalived/') ? [file] : []));
@@ -80,22 +77,22 @@ function byScript(node: LabNode): readonly KernelNeed[] {
   return command === undefined ? [] : [{ need: 'netfilter', why: `${node.setup?.path} calls ${command}` }];
 }
 
-/** Returns the lines of a node's setup script, each command on one. */
+/** Returns the lines of a node's setup script, with continuation lines joined. */
 function commandsOf({ setup }: LabNode): readonly string[] {
   return setup ? Buffer.from(setup.base64, 'base64').toString('utf8').replaceAll('\\\n', ' ').split('\n') : [];
 }
 
-/** What a rule of iptables that replaces the source of what leaves has, in this order. */
+/** The parts of an iptables source NAT rule, in order. */
 const HIDES = [/\bip6?tables\b/, /\bPOSTROUTING\b/, /-j\s+(?:MASQUERADE|SNAT)\b/];
 /** The VIP to which a rule is limited. */
 const FOR_VIP = /--vaddr\s+([0-9a-fA-F.:]+)/;
 
-/** Returns whether a director's setup script hides the clients of a VIP from its real servers. */
+/** Returns whether a director's setup script applies source NAT to the clients of a VIP. */
 export function hidesClients(director: LabNode, vip: string): boolean {
   return commandsOf(director).some((line) => hides(line) && (FOR_VIP.exec(line)?.[1] ?? vip) === vip);
 }
 
-/** One expression for all parts would take a time that grows with the third power of the line's length. */
+/** Matches the patterns one at a time, because a single regular expression would take cubic time. */
 function hides(line: string): boolean {
   let [rest = ''] = line.split('#', 1);
   return HIDES.every((part) => {

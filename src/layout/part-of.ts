@@ -8,20 +8,20 @@ import { hiddenVips, realserver } from '../nodes/realserver.ts';
 import { serversOf } from './servers.ts';
 
 /**
- * A network namespace forwards packets if the machine does. A client that asked from many addresses would send late replies to them
- * back onto the wire, with errors and redirects.
+ * A network namespace inherits forwarding from the host. A client that used many source addresses would then forward
+ * late replies back onto the segment, causing ICMP errors and redirects.
  */
 const ENDING: Readonly<Record<string, string>> = { 'net.ipv4.ip_forward': '0' };
 
-/** Returns what a node needs in addition to its own links and addresses: the parts of its kind, and its servers. */
+/** Builds a node's configuration apart from its links and addresses: its role, routing and servers. */
 export function partOf(lab: Lab, node: LabNode): NodePart {
   const announced = node.driver ? driverOf(node).announces : 'addresses';
   return join([purpose(lab, node), routing(lab, node, announced), serversOf(lab, node), root(lab, node)]);
 }
 
 /**
- * Returns the capabilities that root expects: to write every file of its node, which people do at a shell; and where the
- * lab's own script or commands run, full control of the node's files, processes and ports.
+ * Lets root write any file, as users expect in a shell. Nodes that run user scripts or commands also get full control
+ * of files, processes and ports.
  */
 function root(lab: Lab, node: LabNode): NodePart {
   const all = ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'KILL', 'NET_BIND_SERVICE', 'SETGID', 'SETUID'];

@@ -13,13 +13,13 @@ function askedAt(service: Service, real: Real): string {
   return modes[modeOf(service, real)].wire.target === 'vip' ? service.vip : real.address;
 }
 
-/** A port of a node, and the server that answers on it. */
+/** A port and the server that listens on it. */
 interface Served {
   readonly server: Server;
   readonly port: ServerPort;
 }
 
-/** Returns the ports on which a node answers: those of services of which it is a real server, and with its own list all. */
+/** Returns a node's listeners. `balanced` are those behind a service, and `all` adds the node's `serve` list. */
 function portsOf(lab: Lab, node: LabNode): Readonly<Record<'balanced' | 'all', readonly Served[]>> {
   const balanced = (node.container === undefined ? lab.services : []).flatMap((s) => {
     const app = appOf(s);
@@ -35,14 +35,14 @@ function portsOf(lab: Lab, node: LabNode): Readonly<Record<'balanced' | 'all', r
   return { balanced, all: [...balanced, ...listed] };
 }
 
-/** Returns an image with the programs of a node's servers that have an image of their own. */
+/** Adds the image layers that a node's servers require. */
 export function withServers(on: Image, lab: Lab, node: LabNode): Image {
   const needed = new Set(portsOf(lab, node).all.map(({ server }) => server));
   const images = servers.flatMap((server) => (needed.has(server) && server.image ? [server.image] : []));
   return images.reduce(withBelow, on);
 }
 
-/** Returns the servers of a node: for the services of which it is a real server, and for its own list of ports. */
+/** Configures the servers for a node's services and its `serve` list. */
 export function serversOf(lab: Lab, node: LabNode): NodePart {
   const { balanced, all } = portsOf(lab, node);
   const isOfService = (server: Server) => balanced.some((p) => p.server === server);
@@ -55,15 +55,15 @@ export function serversOf(lab: Lab, node: LabNode): NodePart {
 }
 
 /**
- * Returns a part whose programs start when those of services are ready: a health check that asks a port of the node's own
- * list brings a real server back that then answers.
+ * Delays programs until the service's servers are ready, so that a health check on a separate port cannot pass before
+ * the real server can respond.
  */
 function later(part: NodePart, after: readonly string[]): NodePart {
   const programs = Object.entries(part.programs).map(([name, program]) => [name, { ...program, after }] as const);
   return { ...part, programs: Object.fromEntries(programs) };
 }
 
-/** Returns each port once, with all addresses at which it is asked. */
+/** Merges duplicate ports, combining their addresses. */
 function merged(ports: readonly ServerPort[]): readonly ServerPort[] {
   const same = (a: ServerPort, b: ServerPort) => a.word === b.word && a.port === b.port;
   const first = ports.filter((p, i) => ports.findIndex((o) => same(o, p)) === i);

@@ -13,8 +13,8 @@ interface Ear {
 }
 
 /**
- * Returns the command that captures at a place of a lab, and the container in which it runs: as lines of text, or as pcap.
- * Throws a usage failure if there is no such place.
+ * Returns the tcpdump command for a capture location, and the container to run it in.
+ * @throws Failure if the location does not exist.
  */
 export async function captureCommand(
   running: RunningLab,

@@ -3,10 +3,10 @@ import type { ExecStream } from '../engine/engine.ts';
 import { Failure } from '../failure.ts';
 import type { Capture } from './options.ts';
 
-/** The file header of pcap: tcpdump writes it when it captures. */
+/** tcpdump writes the pcap file header once it has started capturing. */
 const HEADER_BYTES = 24;
 
-/** Returns a capture by a command that has been started, once it captures; `interrupt` asks the command to end. */
+/** Wraps a tcpdump process, resolving once it is capturing. `interrupt` must make the process exit. */
 export async function capturing(run: ExecStream, interrupt: () => Promise<unknown>): Promise<Capture> {
   let said = '';
   run.stderr.setEncoding('utf8').on('data', (text: string) => {
@@ -21,7 +21,7 @@ export async function capturing(run: ExecStream, interrupt: () => Promise<unknow
   };
   const dispose = async () => {
     await stop();
-    run.stdout.resume(); // what nobody reads
+    run.stdout.resume(); // discard unread output
     await run.exit;
   };
   return { pcap: run.stdout, stop, [Symbol.asyncDispose]: dispose };

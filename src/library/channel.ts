@@ -1,4 +1,4 @@
-/** Passes on what is sent to everybody who listens at that time, to each at its own pace. */
+/** Broadcasts values to all current listeners. Each listener has its own queue. */
 export class Channel<T> {
   readonly #listeners = new Set<(value: T | undefined) => void>();
   #ended = false;
@@ -11,13 +11,13 @@ export class Channel<T> {
     for (const tell of this.#listeners) tell(value);
   };
 
-  /** Ends what listeners hear; what was sent before is still heard. */
+  /** Closes the channel. Values already queued are still delivered. */
   end(): void {
     this.#ended = true;
     for (const tell of this.#listeners) tell(undefined);
   }
 
-  /** Listens from now on, until the end, or until the iterator is left. */
+  /** Iterates over values sent from now on, until the channel or the iterator is closed. */
   listen(): AsyncIterableIterator<T> {
     const waiting: (T | undefined)[] = this.#ended ? [undefined] : [];
     let wake: () => void = () => undefined;

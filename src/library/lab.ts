@@ -40,21 +40,20 @@ import {
   type UpOptions,
 } from './options.ts';
 
-/** Milliseconds that nodes may take to start, if nothing else is asked for. */
 const START_MS = 60_000;
 
 /**
- * A running lab. `await using lab = await Lab.up('fnat-keepalived')` removes it at the end of the block, whatever happens
- * there; only what `up` has started is removed. All methods throw a Failure with its `reason`, and a `hint` of what to do.
+ * A running lab. With `await using lab = await Lab.up('fnat-keepalived')`, the lab is removed at the end of the block,
+ * unless it was already running. On error, methods throw a `Failure` with a `reason` and a `hint`.
  */
 export class Lab implements AsyncDisposable {
-  /** The name under which it runs. */
+  /** The name of the running instance. */
   readonly name: string;
   readonly #engine: Engine;
   readonly #events: Channel<Event>;
   readonly #signal: AbortSignal;
   readonly #start: number;
-  /** The fabric of the lab, if this object has created it. */
+  /** Set only if this object created the lab. */
   readonly #mine: string | undefined;
   #disposed = false;
 
@@ -68,11 +67,12 @@ export class Lab implements AsyncDisposable {
   }
 
   /**
-   * Starts a lab, unless it runs already: a folder of labs/, or the path of a lab file. Images that are missing are built,
-   * which takes a minute or more. Resolves when every node is ready and every service was asked.
+   * Starts a lab unless it is already running. `lab` is the name of a folder in labs/ or the path to a lab file.
+   * Missing images are built, which takes a minute or more. Resolves once all nodes are ready and every service has
+   * been probed.
    */
   static async up(lab: string, options: UpOptions = {}): Promise<Lab> {
-    useBuild(options); // before the engine is asked for an image of it
+    useBuild(options); // must happen before the drivers look up their images
     const parts = await open(options);
     try {
       const { engine, events, signal, start } = parts;
@@ -95,7 +95,7 @@ export class Lab implements AsyncDisposable {
     }
   }
 
-  /** Returns a lab that runs, also one that others started; it stays when this object is disposed of. */
+  /** Attaches to a running lab. Disposing of the returned object leaves the lab running. */
   static async running(name: string, options: Own = {}): Promise<Lab> {
     const parts = await open(options);
     try {
@@ -107,7 +107,7 @@ export class Lab implements AsyncDisposable {
     }
   }
 
-  /** Runs a command in a node, in the kernel that has its network. A command that fails is a result, not an error. */
+  /** Runs a command in a node (in its guest kernel, if any). Does not throw on a non-zero exit code. */
   async exec(node: string, ...command: readonly string[]): Promise<ExecResult> {
     if (command.length === 0) throw new Failure('no-command', { node });
     const hand = await this.#hand();
@@ -116,13 +116,13 @@ export class Lab implements AsyncDisposable {
     return hand.tryRun(node, command);
   }
 
-  /** Tests the lab by its scenario, as it runs, and returns the report; checks that fail are in it. */
+  /** Runs the lab's scenario and returns the report. Does not throw if checks fail. */
   async test(options: TestOptions = {}): Promise<Report> {
     const { lab } = await this.#running();
     return this.#tested(lab, options);
   }
 
-  /** Injects a fault, such as `kill:lb1`, which stays until `heal`. Returns when it took effect. */
+  /** Injects a fault, such as `kill:lb1`, which stays active until `heal`. Returns the time at which it took effect. */
   async fault(fault: string): Promise<Date> {
     const hand = await this.#hand();
     const wanted = faultIn(hand.lab, fault);
@@ -131,7 +131,7 @@ export class Lab implements AsyncDisposable {
     return new Date(at / 1000);
   }
 
-  /** Heals a fault, or, without one, everything that is active. Returns what was done, in words. */
+  /** Heals one fault, or all active faults and changes. Returns a description of each action. */
   async heal(fault?: string): Promise<readonly string[]> {
     const hand = await this.#hand();
     const done: string[] = [];
@@ -143,7 +143,7 @@ export class Lab implements AsyncDisposable {
     return done;
   }
 
-  /** Injects a fault and heals it, several times, and returns what clients noticed. */
+  /** Injects and heals a fault `runs` times, and measures the impact on clients. */
   async outage(asked: OutageOptions): Promise<OutageResult> {
     const measuring = { runs: 1, flows: 1, ...asked };
     mustBeMeasurable(measuring);
@@ -160,8 +160,8 @@ export class Lab implements AsyncDisposable {
   }
 
   /**
-   * Captures packets of a segment (`lan`), of a node (`lb1`), or of a device in it (`rs1:tunl0`). Resolves when it captures:
-   * each packet after that is in `pcap`, until `stop`.
+   * Captures packets on a segment (`lan`), a node (`lb1`) or a device (`rs1:tunl0`). Resolves once the capture has
+   * started; all packets from then until `stop` appear in `pcap`.
    */
   async capture(where: string, { filter = [], count }: CaptureOptions = {}): Promise<Capture> {
     const running = await this.#running();
@@ -174,12 +174,12 @@ export class Lab implements AsyncDisposable {
     );
   }
 
-  /** What happens to the lab by this object, from now on. Ends when the object is disposed of. */
+  /** Iterates over future events from this object's operations, until it is disposed of. */
   events(): AsyncIterableIterator<Event> {
     return this.#events.listen();
   }
 
-  /** Removes the lab, also one that others started. */
+  /** Removes the lab, regardless of who started it. */
   async down(): Promise<void> {
     await takeDown(this.#engine, this.name, this.#events.send);
   }
@@ -219,10 +219,9 @@ export class Lab implements AsyncDisposable {
   }
 }
 
-/** Options that are no matter of the lab, but of this object. */
+/** Options that configure the `Lab` object rather than the deployment. */
 type Own = Pick<UpOptions, 'signal' | 'startTimeoutMs' | 'start' | 'onEvent'>;
 
-/** What a lab works with. */
 interface Parts {
   readonly engine: Engine;
   readonly events: Channel<Event>;
@@ -230,16 +229,16 @@ interface Parts {
   readonly start: number;
 }
 
-/** Reads a lab file, with containers in the place of nodes. */
+/** Loads a lab file and substitutes the caller's containers for nodes. */
 function wantedLab(argument: string, options: UpOptions): LabModel {
   const lab = withContainers(loadLab(argument, labOptions(options)), options.containers ?? {});
   return options.labels ? { ...lab, labels: options.labels } : lab;
 }
 
-/** Returns a signal, and what aborts it with the Failure that a method then throws. */
+/** Like an AbortController, but aborts with an "interrupted" Failure. */
 function interruptible(): { readonly signal: AbortSignal; readonly abort: () => void } {
   const controller = new AbortController();
-  setMaxListeners(0, controller.signal); // everything that runs in parallel listens to it
+  setMaxListeners(0, controller.signal); // every concurrent operation adds a listener
   return { signal: controller.signal, abort: () => controller.abort(new Failure('interrupted', {})) };
 }
 

@@ -14,26 +14,26 @@ import { adviceBrief } from '../output/advice.ts';
 import { warnDeprecatedInFile } from '../output/deprecation-warnings.ts';
 import { complain } from '../output/print.ts';
 
-/** Overrides of a lab from the command line. */
+/** Command-line overrides for a lab. */
 export interface LabOptions {
   readonly name?: string;
   readonly kernel?: KernelChoice;
   readonly driver?: DriverName;
-  /** How DPVS has its cards. */
+  /** How DPVS attaches to its interfaces. */
   readonly dpvsPorts?: Ports;
-  /** The folder, or the image, of the user's build of DPVS. */
+  /** Folder or image with a custom DPVS build. */
   readonly dpvs?: string;
-  /** The file of the user's keepalived, for directors of kernel LVS. */
+  /** Custom keepalived binary for kernel LVS directors. */
   readonly keepalived?: string;
-  /** The version, or the folder of the user's build, of the kernel of nodes under QEMU. */
+  /** Kernel version, or folder with a custom kernel, for QEMU nodes. */
   readonly qemu?: string;
-  /** The folder of the user's build of FRR, for nodes that run it. */
+  /** Folder with a custom FRR build. */
   readonly frr?: string;
-  /** Whether its files may be outside its folder. */
+  /** Allow the lab to use files outside its folder. */
   readonly allowOutside?: boolean;
 }
 
-/** Takes what is the user's own, as far as the command line names it: before LAB_DPVS, LAB_KEEPALIVED, LAB_QEMU and LAB_FRR. */
+/** Overrides LAB_DPVS, LAB_KEEPALIVED, LAB_QEMU and LAB_FRR with the corresponding options. */
 export function useBuild({
   dpvs,
   keepalived,
@@ -46,7 +46,7 @@ export function useBuild({
   if (frr !== undefined) process.env['LAB_FRR'] = frr;
 }
 
-/** Checks the name of a running copy: container names must allow it, and the schema sets the same limit. */
+/** The name becomes part of container names. The lab file schema has the same rule. */
 function checkName(name: string): void {
   if (!/^[a-z][a-z0-9-]{0,40}$/.test(name)) {
     throw new Failure('invalid-lab-name', { name });
@@ -54,8 +54,8 @@ function checkName(name: string): void {
 }
 
 /**
- * Finds, reads and checks the lab that an argument names. Throws a usage failure with every mistake in it. With
- * `advises`, advice about it is told on stderr, briefly.
+ * Finds, reads and validates a lab. With `printWarnings`, summarises lint warnings on stderr.
+ * @throws Failure listing all errors in the file.
  */
 export function loadLab(argument: string, options: LabOptions = {}, { advises = false } = {}): Lab {
   useBuild(options);
@@ -71,11 +71,11 @@ export function loadLab(argument: string, options: LabOptions = {}, { advises = 
   const brief = advises ? adviceBrief(argument, adviceOn(result.value)) : '';
   if (brief !== '') complain(brief);
   const lab = { ...result.value.lab, ...(labNames().includes(argument) ? {} : { from: resolve(argument) }) };
-  // Who names a version of a kernel wants to see it run.
+  // `--qemu` implies `--kernel qemu`.
   const kernel = options.kernel ?? (options.qemu === undefined ? undefined : VERSIONED);
   if (kernel === undefined) return lab;
-  // A kernel from the command line applies to nodes that need one; a node's own choice in the file stays, and so does the
-  // one that gives its cards to a program.
+  // `--kernel` applies to nodes that need a kernel. It does not override a kernel set in the lab file, or one required
+  // to pass NICs to a userspace program.
   return {
     ...lab,
     nodes: lab.nodes.map((n) =>

@@ -4,25 +4,24 @@ import type { Lab } from '../model/lab.ts';
 import { clientOf, serviceOf } from '../model/lookup.ts';
 import { type FaultStep, MOST_FLOWS } from '../model/step.ts';
 
-/** What is measured. */
 export interface Measuring {
   readonly fault: string;
   readonly runs: number;
-  /** Connections that are held open. */
+  /** Number of connections to keep open. */
   readonly flows: number;
-  /** The service that is asked; the first of the lab if absent. */
+  /** The service to probe. Defaults to the lab's first service. */
   readonly service?: string;
-  /** The clients that ask; the first of the service if absent. */
+  /** The clients that send probes. Defaults to the service's first client. */
   readonly clients?: readonly string[];
 }
 
-/** Throws a usage failure if there is nothing to measure. */
+/** @throws Failure if `runs` or `flows` is out of range. */
 export function mustBeMeasurable({ runs, flows }: Measuring): void {
   if (runs < 1 || !Number.isInteger(runs)) throw new Failure('too-few-runs', {});
   if (flows < 1 || flows > MOST_FLOWS) throw new Failure('flows-out-of-range', { flows, most: MOST_FLOWS });
 }
 
-/** Returns the step that measures a fault. Throws a usage failure if the lab has no such service or client. */
+/** @throws Failure if the service or a client does not exist. */
 export function stepOf(lab: Lab, options: Measuring): FaultStep {
   const service = options.service ?? lab.services[0]?.name;
   if (service === undefined || !lab.services.some((s) => s.name === service))
@@ -41,7 +40,7 @@ export function stepOf(lab: Lab, options: Measuring): FaultStep {
   };
 }
 
-/** Returns the clients that ask a service. Throws a usage failure if the lab has not all that are wanted. */
+/** @throws Failure if a requested client does not exist. */
 function askers(lab: Lab, service: string, wanted: readonly string[] | undefined): readonly string[] {
   const clients = lab.nodes.filter((n) => n.kind === 'client').map((n) => n.name);
   const stranger = wanted?.find((name) => !clients.includes(name));

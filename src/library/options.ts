@@ -5,93 +5,96 @@ import type { Distribution } from '../report/distribution.ts';
 import type { Report } from '../report/report-types.ts';
 import type { LabOptions } from './load-lab.ts';
 
-/** How a lab is started; what is absent is as on the command line. */
+/** Options for `Lab.up`. The defaults match the command line. */
 export interface UpOptions {
-  /** Another name than that of the file, for a second copy beside it. */
+  /** Run a copy of the lab under this name. */
   readonly name?: string;
-  /** The kernel of nodes that leave it open. */
+  /** Kernel for nodes that do not specify one. */
   readonly kernel?: KernelChoice;
-  /** The load balancer of directors that leave it open. */
+  /** Load balancer for directors that do not specify one. */
   readonly driver?: DriverName;
-  /** How DPVS has the cards of directors that leave it open. */
+  /** Port type for DPVS directors that do not specify one. */
   readonly dpvsPorts?: Ports;
-  /** The folder, or the image, of your build of DPVS. */
+  /** Folder or image with a custom DPVS build. */
   readonly dpvs?: string;
-  /** The file of your build of keepalived, for directors of kernel LVS. */
+  /** Custom keepalived binary for kernel LVS directors. */
   readonly keepalived?: string;
-  /** Kernel of nodes with `kernel: qemu`: a version of Debian, or a folder with your own bzImage and lib/modules. */
+  /** Kernel for nodes with `kernel: qemu`: a Debian kernel version, or a folder with bzImage and lib/modules. */
   readonly qemu?: string;
-  /** The folder of your build of FRR, for nodes that run OSPF or BGP. */
+  /** Folder with a custom FRR build, for OSPF and BGP nodes. */
   readonly frr?: string;
-  /** Whether its files may be outside its folder: only for labs that you trust. */
+  /** Allow files outside the lab folder. Use only with labs you trust. */
   readonly allowOutside?: boolean;
   /**
-   * IDs of running containers that take the place of nodes, by the nodes' names: real servers or clients. Each gets the
-   * cards, addresses and routes of its node; its own programs answer or ask.
+   * Maps real server or client names to the IDs of running containers that replace them. Each container gets the node's
+   * interfaces, addresses and routes, and keeps running its own programs.
    */
   readonly containers?: Readonly<Record<string, string>>;
-  /** Labels of the lab's containers, by which others find and remove them. */
+  /** Extra labels for the lab's containers, so that other tools can find and remove them. */
   readonly labels?: Readonly<Record<string, string>>;
-  /** Ends what is under way, with its changes undone. */
+  /** Aborts the current operation and undoes its changes. */
   readonly signal?: AbortSignal;
-  /** Told everything that happens, from the start of the lab on. */
+  /** Called for every event, including those during startup. */
   readonly onEvent?: (event: Event) => void;
-  /** Milliseconds that nodes may take to start; 60,000 if absent. */
+  /** Node startup timeout in milliseconds. Defaults to 60,000. */
   readonly startTimeoutMs?: number;
   /** @deprecated Use `startTimeoutMs`. */
   readonly start?: number;
 }
 
-/** How a lab is tested. */
+/** Options for `Lab.test`. */
 export interface TestOptions {
-  /** The folder of the report, with packets, logs and tables; a temporary one if absent. */
+  /** Folder for the report, captures, logs and tables. Defaults to a temporary folder. */
   readonly report?: string;
-  /** Whether the test ends after the first step with a failed check. */
+  /** Stop after the first step with a failed check. */
   readonly bail?: boolean;
 }
 
-/** What is captured. */
+/** Options for `Lab.capture`. */
 export interface CaptureOptions {
-  /** A filter in the words of pcap-filter(7), such as `['tcp', 'port', '80']`. */
+  /** A pcap-filter(7) expression, such as `['tcp', 'port', '80']`. */
   readonly filter?: readonly string[];
-  /** The number of packets after which it ends by itself. */
+  /** Stop after this many packets. */
   readonly count?: number;
 }
 
 /** A running capture. */
 export interface Capture extends AsyncDisposable {
-  /** What is captured, in the format of pcap files, from its header on. */
+  /** The captured packets in pcap format, including the file header. */
   readonly pcap: Readable;
-  /** Ends the capture: `pcap` ends after the last packet. */
+  /** Stops capturing. `pcap` ends after the last packet. */
   stop(): Promise<void>;
 }
 
-/** What is measured of a fault. */
+/** Options for `Lab.outage`. */
 export interface OutageOptions extends TestOptions {
   /** The fault, such as `kill:lb1`. */
   readonly fault: string;
-  /** How often it is injected and healed; once if absent. */
+  /** Number of times to inject and heal it. Defaults to 1. */
   readonly runs?: number;
-  /** Connections that are held open; one if absent. */
+  /** Number of connections to keep open. Defaults to 1. */
   readonly flows?: number;
-  /** The service that is asked; the first of the lab if absent. */
+  /** The service to probe. Defaults to the lab's first service. */
   readonly service?: string;
-  /** The clients that ask; the first of the service if absent. */
+  /** The clients that send probes. Defaults to the service's first client. */
   readonly clients?: readonly string[];
 }
 
-/** What clients noticed of a fault. */
+/** The measured impact of a fault on clients. */
 export interface OutageResult {
-  /** Distributions over the runs by name, such as `outage` and `first advert`: milliseconds, or percent of held connections. */
+  /**
+   * The distribution of each metric (such as `outage` or `first advert`) across runs, in milliseconds or percent of
+   * open connections.
+   */
   readonly metrics: Readonly<Record<string, Distribution>>;
-  /** The longest outage that the lab promises, in milliseconds, if there is a limit. */
+  /** The maximum expected outage in milliseconds, if there is a limit. */
   readonly budgetMs: number | undefined;
-  /** By how much each time may be wrong, in milliseconds. */
+  /** The measurement uncertainty in milliseconds. */
   readonly uncertaintyMs: number;
   readonly report: Report;
 }
 
-/** A command that has ended. */
+/** The result of `Lab.exec`. */
 export interface ExecResult {
   readonly code: number;
   readonly stdout: string;
@@ -99,7 +102,7 @@ export interface ExecResult {
 }
 
 /**
- * Returns the options that change what a lab file says.
+ * Picks the options that override the lab file.
  * @internal
  */
 export function labOptions({

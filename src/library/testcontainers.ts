@@ -1,4 +1,4 @@
-/** Containers of a suite that uses testcontainers, behind a VIP: `import { TestLab } from 'lvslab/testcontainers'`. */
+/** Puts Testcontainers containers behind a VIP: `import { TestLab } from 'lvslab/testcontainers'`. */
 
 import { Failure } from '../failure.ts';
 import type { Lab as LabModel } from '../model/lab.ts';
@@ -13,9 +13,9 @@ export interface StartedContainer {
   getLabels(): Readonly<Record<string, string>>;
 }
 
-/** The label by which the reaper of testcontainers removes all containers of a session. */
+/** The Testcontainers reaper uses this label to remove a session's containers. */
 const SESSION = 'org.testcontainers.session-id';
-/** Seconds in which a container listens; its own wait strategy has passed already. */
+/** Short, because the container's own wait strategy has already passed. */
 const LISTENS_S = '5';
 
 type Kind = 'realserver' | 'client';
@@ -27,37 +27,37 @@ interface Guest {
 }
 
 /**
- * A lab in which containers of the suite are real servers and clients. They are started as always, with their own networks,
- * mapped ports and wait strategies; each gets the cards, addresses and routes of its node in addition.
+ * A lab that uses your test suite's containers as real servers and clients. Start them as usual, with their own
+ * networks, mapped ports and wait strategies; each also gets the interfaces, addresses and routes of its node.
  *
- *     await using lab = await new TestLab('dr-one-arm').realServer(app).client(browser).start();
+ * await using lab = await new TestLab('dr-one-arm').realServer(app).client(browser).start();
  *
- * The lab belongs to their session: if the suite dies, the reaper removes it with them.
+ * The lab joins their Testcontainers session, so the reaper removes it if the suite crashes.
  */
 export class TestLab {
   readonly #lab: string;
   readonly #options: UpOptions;
   readonly #guests: Guest[] = [];
 
-  /** `lab` is a folder of labs/, or the path of a lab file. Real servers and clients without a container are the lab's own. */
+  /** `lab` is the name of a folder in labs/ or the path to a lab file. Nodes that are not replaced run as usual. */
   constructor(lab: string, options: UpOptions = {}) {
     this.#lab = lab;
     this.#options = options;
   }
 
-  /** Puts a container behind the VIP: as this real server, or as the next one of the lab. */
+  /** Uses a container as the real server `node`, or as the next unassigned one. */
   realServer(container: StartedContainer, node?: string): this {
     this.#guests.push({ kind: 'realserver', container, node });
     return this;
   }
 
-  /** Makes a container this client, or the next one of the lab: what it sends to the VIP is balanced. */
+  /** Uses a container as the client `node`, or as the next unassigned one. */
   client(container: StartedContainer, node?: string): this {
     this.#guests.push({ kind: 'client', container, node });
     return this;
   }
 
-  /** Starts the lab; `Lab.up` says what is thrown. A container must listen where its service sends. */
+  /** Starts the lab. Real server containers must listen on their services' target ports. See `Lab.up` for errors. */
   async start(): Promise<Lab> {
     const model = loadLab(this.#lab, labOptions(this.#options));
     const places = placesOf(model, this.#guests);
@@ -77,7 +77,7 @@ export class TestLab {
   }
 }
 
-/** Returns the container of each node. Containers without a node of their own get the next free one of their kind. */
+/** Maps nodes to containers. A container with no explicit node gets the next free node of its kind. */
 function placesOf(lab: LabModel, guests: readonly Guest[]): ReadonlyMap<string, StartedContainer> {
   const places = new Map(guests.flatMap(({ node, container }) => (node === undefined ? [] : [[node, container]])));
   for (const { kind, container, node } of guests) {
@@ -90,7 +90,7 @@ function placesOf(lab: LabModel, guests: readonly Guest[]): ReadonlyMap<string, 
   return places;
 }
 
-/** Throws if a container does not listen on a port to which a service sends. */
+/** @throws Failure if a container is not listening on a port that a service forwards to. */
 async function mustListen(lab: Lab, { services }: LabModel, nodes: readonly string[]): Promise<void> {
   for (const service of services)
     for (const real of service.reals.filter((r) => nodes.includes(r.node)))

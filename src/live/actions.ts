@@ -20,29 +20,29 @@ import type { Asked } from './asked.ts';
 import type { LogEntry, PageMessage } from './data.ts';
 import type { LabFiles } from './lab-files.ts';
 
-/** Milliseconds that nodes may take to start. */
 const START_MS = 60_000;
-/** Number of lines of a node's output that are shown. */
 const LOG_LINES = 300;
 
-/** What actions work with. */
 export interface Means {
   readonly engine: Engine;
   readonly signal: AbortSignal;
-  /** The labs that a page may start and edit. */
+  /** The labs that the UI may start and edit. */
   readonly files: LabFiles;
-  /** Reads and checks a lab by an argument of the command line; throws a Failure with its mistakes. */
+  /**
+   * Loads and validates a lab by name or path.
+   * @throws Failure listing its errors.
+   */
   readonly load: (argument: string) => Lab;
-  /** Tells of something that happened to a lab, and marks faults at their times (microseconds of the engine's clock). */
+  /** Adds an entry to a lab's event log. Times use the engine's clock. */
   readonly note: (lab: string, kind: LogEntry['kind'], text: string, at?: number) => void;
   readonly mark: (lab: string, kind: 'fault' | 'heal', text: string, at: number) => void;
-  /** Does something while the watch of a lab does not look: until all of it is up, it would look broken. */
+  /** Pauses polling during `work`, because a partly started lab would appear broken. */
   readonly unwatched: <T>(lab: string, work: () => Promise<T>) => Promise<T>;
-  /** Tells the page that asked. */
+  /** Sends a message to the requesting page. */
   readonly tell: (message: PageMessage) => void;
 }
 
-/** What an action of each kind does; returns what was done, in words. Throws a Failure, or what could not be observed. */
+/** One handler per request type. Each returns a status message, or throws a Failure or an observation error. */
 type Does = {
   readonly [K in Exclude<Asked['type'], 'watch' | 'test' | 'stop-test' | 'capture' | 'stop-capture'>]: Action<K>;
 };
@@ -61,7 +61,7 @@ export const actions: Does = {
     const hand = new Hand(engine, await mustRun(engine, lab), signal);
     const parsed = text === undefined ? undefined : parseFault(text, hand.lab);
     const done: string[] = [];
-    // What is no fault, such as a weight, has no name by which it could be healed alone.
+    // Other changes, such as a weight, cannot be healed individually, so they heal everything.
     await healAll(hand, parsed?.ok ? parsed.value : undefined, START_MS, (healed) => {
       done.push(healed.text);
       if (text !== undefined && healed.at !== undefined) mark(lab, 'heal', `${text} healed`, healed.at);
@@ -138,7 +138,7 @@ export const actions: Does = {
   },
 };
 
-/** Returns what writes the events of a lab that comes up or goes into its log. */
+/** Returns an emitter that writes startup and shutdown events to the lab's event log. */
 function telling(lab: string, { note }: Means): Emit {
   return (event: Event) => {
     if (event.type === 'node' && (event.state === 'ready' || event.state === 'failed'))

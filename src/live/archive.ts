@@ -6,7 +6,7 @@ import { createGzip } from 'node:zlib';
 import { pack } from 'tar-stream';
 import { getCopyMode } from '../permissions.ts';
 
-/** Returns a folder without its subfolders as a packed tar archive, whose files are in a folder of this name. */
+/** Streams a folder's files (not its subfolders) as a .tar.gz with the top-level folder `name`. */
 export function archive(folder: string, name: string): Readable {
   const tar = pack();
   const fill = async () => {

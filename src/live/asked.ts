@@ -44,15 +44,15 @@ const SHELL_ASKED = z.discriminatedUnion('type', [
   z.strictObject({ type: z.literal('shell-close'), ...SHELL }),
 ]);
 
-/** What a page does with its shells, which it numbers itself; it is told what they print, and no result. */
+/** A shell operation. The page assigns the shell IDs; the server replies only with shell output. */
 export type ShellAsked = z.infer<typeof SHELL_ASKED>;
 
-/** What a page asks of the server; `id` is the page's own, by which it is told the result. */
+/** A request from the page. The response carries the same `id`. */
 export type Asked = z.infer<typeof ASKED>;
 
 const EITHER = z.discriminatedUnion('type', [ASKED, SHELL_ASKED]);
 
-/** Reads what a page sent; fails with the reason if it is no request. */
+/** Parses and validates a WebSocket message. */
 export function readAsked(text: string): Result<Asked | ShellAsked, string> {
   let value: unknown;
   try {

@@ -8,17 +8,15 @@ import type { FramePage } from '../page/data.ts';
 import { decoded } from '../page/frames.ts';
 import { mustRun } from '../plan/observe.ts';
 
-/** Milliseconds between two deliveries of packets, and the number of packets with which a capture ends by itself. */
 const EVERY_MS = 250;
 const MOST = 20_000;
-/** A filter that every frame passes. */
 const ALL = 'greater 0';
 
-/** Packets of a segment, decoded as they come; see `open`. */
+/** Captures and decodes a segment's packets for the live UI. */
 export class LiveCapture {
   readonly #stop = new AbortController();
   readonly #bytes: readonly Buffer[];
-  /** The name of its file for the server. */
+  /** Identifies the pcap file in download URLs. */
   readonly id: string;
   readonly done: Promise<void>;
 
@@ -32,8 +30,9 @@ export class LiveCapture {
   }
 
   /**
-   * Captures packets of a segment of a running lab that pass a filter (pcap-filter(7)); every one if it is empty. `tell`
-   * receives them several times a second, and at the end that it is over. Throws a Failure if the filter is none.
+   * Starts capturing on a segment. `filter` is a pcap-filter(7) expression; an empty one matches everything.
+   * `onPackets` is called several times a second, and once more when the capture stops.
+   * @throws Failure if the filter is invalid.
    */
   static async open(
     engine: Engine,
@@ -57,18 +56,17 @@ export class LiveCapture {
         captured.forget(next);
         count += packets.length;
         if (packets.length > 0) tell({ id, frames: packets.map((p) => decoded(lab, p, { zero })), runs: true });
-        await delay(EVERY_MS, undefined, { signal }).catch(() => undefined); // it is stopped
+        await delay(EVERY_MS, undefined, { signal }).catch(() => undefined); // aborted by stop()
       }
       tell({ id, frames: [], runs: false });
     });
   }
 
-  /** All its packets so far, as a pcap file. */
+  /** All packets captured so far, in pcap format. */
   get pcap(): Buffer {
     return Buffer.concat(this.#bytes);
   }
 
-  /** Ends it. */
   async stop(): Promise<void> {
     this.#stop.abort();
     await this.done;

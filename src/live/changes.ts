@@ -2,7 +2,7 @@ import type { LiveService, LiveState, LogEntry } from './data.ts';
 
 type Change = Pick<LogEntry, 'kind' | 'text'>;
 
-/** Returns what changed in a lab between two looks, in words: what its event log and `lab watch` tell. */
+/** Describes the differences between two polls of a lab, for the event log and `lab watch`. */
 export function changesBetween(before: LiveState | undefined, after: LiveState): readonly Change[] {
   const isOther = before?.trouble !== after.trouble;
   if (!before && after.up === 'gone') return [{ kind: 'lab', text: 'the lab does not run' }];
@@ -28,7 +28,6 @@ export function changesBetween(before: LiveState | undefined, after: LiveState):
   ];
 }
 
-/** Returns who is master of an instance, in words. */
 export function masterWords(instance: string, nodes: readonly string[]): string {
   if (nodes.length === 0) return `${instance} has no master`;
   return nodes.length === 1
@@ -44,7 +43,7 @@ function upWords({ up, trouble }: LiveState): string {
   return trouble === undefined ? words : up === 'running' ? trouble : `${words}: ${trouble}`;
 }
 
-/** What is told of a lab that is seen again: who is master, and what was injected or healed meanwhile. */
+/** When a lab appears or reappears, reports its masters and the faults injected or healed in the meantime. */
 function firstWords(before: LiveState | undefined, { masters, active }: LiveState): readonly Change[] {
   return [
     ...masters

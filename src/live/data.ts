@@ -1,48 +1,48 @@
 import type { Graph } from '../graph/graph.ts';
 import type { CheckPage, FramePage, Picture, Timeline } from '../page/data.ts';
 
-/** A lab in the engine, as a list shows it. */
+/** An entry in the list of deployed labs. */
 export interface LabRow {
   readonly name: string;
-  /** `running`, `broken`, or how many of its nodes run. */
+  /** `running`, `broken`, or the number of running nodes. */
   readonly state: string;
 }
 
-/** What does not change while a lab runs. */
+/** Information that does not change while a lab is running. */
 export interface LabFacts {
   readonly name: string;
   readonly source: string;
   readonly picture: Picture;
-  /** The same for a terminal. */
+  /** The topology for terminal output. */
   readonly graph: Graph;
-  /** Every fault that it can have, such as `kill:lb1`. */
+  /** All faults that can be injected, such as `kill:lb1`. */
   readonly faults: readonly string[];
   readonly segments: readonly string[];
 }
 
-/** A node as it is now. */
+/** The current state of a node. */
 export interface LiveNode {
   readonly name: string;
   readonly kind: string;
-  /** `running`, `ended`, `gone`, or `not answering`. */
+  /** `running`, `ended`, `gone` or `not responding`. */
   readonly state: string;
 }
 
 /** A real server in the table of a director. */
 export interface LiveReal {
-  /** Its node, or its address if no node has it. */
+  /** The node name, or the address if it belongs to no node. */
   readonly node: string;
   readonly address: string;
   readonly forward: string;
   readonly weight: number;
   readonly active: number;
   readonly inactive: number;
-  /** New connections per second, if the driver tells it. */
+  /** New connections per second, if the driver reports it. */
   readonly rate?: number;
 }
 
 export interface LiveService {
-  /** The service of the lab, or the words of the entry if it is none of the lab's. */
+  /** The service name, or a description of the table entry if the lab does not define it. */
   readonly name: string;
   readonly entry: string;
   readonly scheduler: string;
@@ -54,47 +54,47 @@ export interface LiveTable {
   readonly services: readonly LiveService[];
 }
 
-/** The directors that send adverts of a VRRP instance now. */
+/** The directors currently sending adverts for a VRRP instance. */
 export interface LiveMasters {
   readonly instance: string;
   readonly nodes: readonly string[];
 }
 
-/** A lab as it is now. */
+/** The current state of a lab. */
 export interface LiveState {
   readonly name: string;
   readonly up: 'running' | 'broken' | 'gone' | 'unknown';
-  /** Why it cannot be seen, or what is broken; absent if nothing is. */
+  /** What is broken, or why the lab cannot be observed. */
   readonly trouble?: string;
   readonly nodes: readonly LiveNode[];
   readonly masters: readonly LiveMasters[];
   readonly tables: readonly LiveTable[];
-  /** Active faults and other changes, by the words of `lab heal`. */
+  /** Active faults and other changes, as `lab heal` names them. */
   readonly active: readonly string[];
-  /** Whether a client asks a service all the time, and if not, why. */
+  /** Describes the background probe, or why it is not running. */
   readonly probe: string;
 }
 
-/** Something that happened. `at`: milliseconds of the engine's wall clock. */
+/** An event log entry. `timeMs` uses the engine's wall clock. */
 export interface LogEntry {
   readonly at: number;
   readonly kind: 'fault' | 'heal' | 'master' | 'gap' | 'table' | 'node' | 'lab' | 'told';
   readonly text: string;
 }
 
-/** A test of the lab, as far as it is. */
+/** The progress of a test. */
 export interface TestView {
   readonly runs: boolean;
-  /** What it does now. */
+  /** The current step. */
   readonly step: string;
   readonly checks: readonly CheckPage[];
-  /** How it ended; absent while it runs. */
+  /** Absent while the test is running. */
   readonly ended?: string;
   /** Whether its report can be downloaded. */
   readonly reported?: boolean;
 }
 
-/** A mistake in a lab file, or advice about it, at its place: line and column from 1. */
+/** An error or lint warning in a lab file. Lines and columns are 1-based. */
 export interface Remark {
   readonly kind: 'mistake' | 'advice';
   readonly line: number;
@@ -103,7 +103,7 @@ export interface Remark {
   readonly message: string;
 }
 
-/** A lab file as it is on the disk. `version`: what must still be there when it is saved. */
+/** A lab file as read from disk. `version` detects concurrent changes on save. */
 export interface FileView {
   readonly path: string;
   readonly text: string;
@@ -111,7 +111,7 @@ export interface FileView {
   readonly remarks: readonly Remark[];
 }
 
-/** What the server tells a page. */
+/** A message from the server to the page. */
 export type PageMessage =
   | {
       readonly type: 'labs';
@@ -125,7 +125,7 @@ export type PageMessage =
   | { readonly type: 'log'; readonly lab: string; readonly entries: readonly LogEntry[] }
   | { readonly type: 'test'; readonly lab: string; readonly test: TestView }
   | { readonly type: 'output'; readonly lab: string; readonly node: string; readonly text: string }
-  /** Packets of the page's own capture since the last ones, whether it goes on, and the path of all of them as pcap. */
+  /** New packets from the page's capture. `file` is the download path of the full pcap. */
   | {
       readonly type: 'packets';
       readonly lab: string;
@@ -134,10 +134,10 @@ export type PageMessage =
       readonly file: string;
     }
   | { readonly type: 'file'; readonly lab: string; readonly file: FileView }
-  /** What is wrong in a text that the page has, which it named by a number. */
+  /** Diagnostics for the editor text sent in request `requestId`. */
   | { readonly type: 'remarks'; readonly lab: string; readonly text: number; readonly remarks: readonly Remark[] }
-  /** The page is to show another lab: the one that was started has its own name in its file. */
+  /** Navigate to another lab, because the started lab's file gives it a different name. */
   | { readonly type: 'go'; readonly lab: string }
-  /** What a shell of the page prints, and how it ended, or why it did not begin. */
+  /** Shell output, or the reason the shell exited or failed to start. */
   | { readonly type: 'shell' | 'shell-ended'; readonly shell: number; readonly text: string }
   | { readonly type: 'done'; readonly id: number; readonly ok: boolean; readonly text: string };

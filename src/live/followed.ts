@@ -4,20 +4,20 @@ import type { ExecStream } from '../engine/engine.ts';
 import { eachLine } from '../engine/line-reader.ts';
 import { CannotObserve, type Hand } from '../plan/hand.ts';
 
-/** Milliseconds without a table after which a director is silent: it prints one each second. */
+/** Directors print their table every second; after this long without one, the director is unresponsive. */
 const SILENT_MS = 3000;
 
 interface Following {
   readonly run: ExecStream | undefined;
-  /** Resolves when the first table is there, or is not to be expected. */
+  /** Resolves when the first table arrives, or on timeout or exit. */
   readonly first: Promise<void>;
   table: ServiceTable | undefined;
 }
 
-/** The tables of the directors that print theirs as it changes: one program in each, in place of a new one for each look. */
+/** Streams service tables from one long-running process per director, instead of starting a process for every poll. */
 export class FollowedTables {
   readonly #each = new Map<string, Following>();
-  /** Receives each table; undefined when a director has fallen silent. */
+  /** Called with each table, or with undefined when a director stops responding. */
   readonly #onTable: (node: string, table: ServiceTable | undefined) => void;
   #closed = false;
 
@@ -25,7 +25,10 @@ export class FollowedTables {
     this.#onTable = onTable;
   }
 
-  /** Returns the newest table of a director that runs, after its first one has come; undefined if it is silent. */
+  /**
+   * Returns a running director's latest table, waiting for the first if needed. Returns undefined if it is
+   * unresponsive.
+   */
   async table(hand: Hand, node: string, followed: Followed): Promise<ServiceTable | undefined> {
     const following = this.#each.get(node) ?? (await this.#follow(hand, node, followed));
     await following.first;
@@ -33,8 +36,8 @@ export class FollowedTables {
   }
 
   async #follow(hand: Hand, node: string, { command, read }: Followed): Promise<Following> {
-    const run = await hand.spawn(node, command).catch(() => undefined); // it has just ended; the next look finds out
-    if (this.#closed) run?.stdin.end(); // meanwhile
+    const run = await hand.spawn(node, command).catch(() => undefined); // the node has just exited; the next poll will notice
+    if (this.#closed) run?.stdin.end(); // closed while spawning
     let began = () => {};
     const first = new Promise<void>((resolve) => {
       began = resolve;
@@ -72,7 +75,7 @@ export class FollowedTables {
     return following;
   }
 
-  /** Ends the programs. */
+  /** Stops the processes. */
   close(): void {
     this.#closed = true;
     const all = [...this.#each.values()];
@@ -81,7 +84,7 @@ export class FollowedTables {
   }
 }
 
-/** Returns the table; undefined if another program prints in its place. */
+/** Returns undefined if the output is not a service table. */
 function readable(read: Followed['read'], director: string, text: string): ServiceTable | undefined {
   try {
     return { ...read(text), director };

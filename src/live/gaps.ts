@@ -1,11 +1,14 @@
 import { formatMs } from '../net/duration.ts';
 import type { Sample } from '../scenario/outage.ts';
 
-/** Lost connections in a row after which a gap is reported, and answered ones after which it is over. */
+/** The consecutive failures that start a gap, and the consecutive successes that end it. */
 const LOST = 2;
 const ANSWERED = 3;
 
-/** Finds gaps in what a client gets, as they begin and end: from the start of the first lost connection to that of the next answered one. */
+/**
+ * Detects service gaps in a client's probe samples. A gap lasts from the start of the first failed connection to the
+ * start of the next successful one.
+ */
 export class Gaps {
   readonly #client: string;
   #lost = 0;
@@ -18,7 +21,7 @@ export class Gaps {
     this.#client = client;
   }
 
-  /** Takes the next sample of a new connection; returns what it shows, if anything. Times in microseconds. */
+  /** Processes a new-connection sample. Returns a log message if a gap started or ended. */
   next({ at, ok }: Pick<Sample, 'at' | 'ok'>): { readonly at: number; readonly text: string } | undefined {
     if (!ok) {
       this.#answered = 0;

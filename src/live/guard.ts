@@ -1,31 +1,31 @@
 import { timingSafeEqual } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 
-/** The subprotocol of the page's socket; the token is offered beside it, since a page cannot set headers of a socket. */
+/**
+ * The WebSocket subprotocol. The token is sent as a second subprotocol, because browsers cannot set WebSocket headers.
+ */
 export const PROTOCOL = 'lvslab';
 
-/** The path under which the page gets files: `/file/report/NAME/report.html`, `/file/capture/ID`. */
+/** For example `/file/report/NAME/report.html` or `/file/capture/ID`. */
 export const FILES = '/file/';
 
-/** A request, as far as it matters whether it is allowed. */
+/** The parts of a request that access control uses. */
 export interface Guarded {
   readonly method: string;
   readonly path: string;
   readonly headers: IncomingHttpHeaders;
-  /** Whether it asks for a socket. */
   readonly socket: boolean;
 }
 
-/** Why a request is refused: the HTTP status, and the reason in words. */
 export interface Refused {
   readonly status: 401 | 403 | 404 | 405;
   readonly why: string;
 }
 
 /**
- * Returns why a request is refused; undefined if it is allowed. Its Host must be this server's address (another name that
- * leads here is DNS rebinding), its Origin this page, and everything but the page itself needs the token. The page holds
- * nothing of a lab, and a browser never sends the fragment that has the token.
+ * Returns a rejection, or undefined if the request is allowed. Host must be this server's address (to prevent DNS
+ * rebinding) and Origin must match it. Everything except the page itself requires the token: the page contains no lab
+ * data, and browsers never send the URL fragment that holds the token.
  */
 export function refused({ method, path, headers, socket }: Guarded, port: number, token: string): Refused | undefined {
   const hosts = [`127.0.0.1:${port}`, `localhost:${port}`];
@@ -56,7 +56,7 @@ function bearer(headers: IncomingHttpHeaders): string {
   return /^Bearer (\S+)$/.exec(headers.authorization ?? '')?.[1] ?? '';
 }
 
-/** Compares in a time that tells nothing of where two tokens differ. */
+/** Compares in constant time. */
 function isToken(given: string, token: string): boolean {
   const [a, b] = [Buffer.from(given), Buffer.from(token)];
   return a.length === b.length && timingSafeEqual(a, b);

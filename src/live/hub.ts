@@ -22,19 +22,18 @@ import { LabTest } from './tests.ts';
 import { LabWatch } from './watch.ts';
 
 /**
- * Milliseconds between two looks at which labs run, while somebody looks: if the engine tells of changes, and else; and the
- * least, while much changes.
+ * Polling intervals for the list of labs: with engine events, without them, and the minimum during a burst of changes.
  */
 const TOLD_MS = 10_000;
 const LABS_MS = 2000;
 const LEAST_MS = 250;
-/** Milliseconds for which a lab is watched on after the last page has left it: a page that is loaded again has its log. */
+/** How long to keep watching a lab after its last viewer leaves, so that the event log survives a page reload. */
 const LINGER_MS = 20_000;
 
-/** What only the page that asks is told of. */
+/** Requests whose result goes only to the sender, not to the shared event log. */
 const QUIET: readonly Asked['type'][] = ['watch', 'logs', 'capture', 'stop-capture', 'edit', 'check'];
 
-/** A page that is open: it is told things, and watches one lab. */
+/** A connected browser page. */
 export interface Viewer {
   readonly tell: (message: PageMessage) => void;
 }
@@ -47,7 +46,7 @@ export interface HubOptions {
   readonly load: (argument: string) => Lab;
 }
 
-/** What all open pages share: one watch for each lab that somebody looks at, and the tests that run. */
+/** State shared by all connected pages: one watcher per viewed lab, and the running tests. */
 export class Hub {
   readonly #options: HubOptions;
   /** Each open page, and the lab that it watches. */
@@ -56,7 +55,6 @@ export class Hub {
   readonly #captures = new Map<Viewer, LiveCapture>();
   readonly #shells = new Map<Viewer, Shells>();
   readonly #tests = new Map<string, LabTest>();
-  /** The labs that come up. */
   readonly #away = new Set<string>();
   readonly #under = new Set<Promise<unknown>>();
   #labs: Extract<PageMessage, { type: 'labs' }> | undefined;
@@ -71,7 +69,7 @@ export class Hub {
     this.#looking = this.#look();
   }
 
-  /** Tells a new page which labs run, and from then on what changes. */
+  /** Registers a page and sends it the list of labs, followed by updates. */
   join(viewer: Viewer): void {
     this.#viewers.set(viewer, undefined);
     this.#shells.set(viewer, new Shells(this.#options.engine, viewer.tell));
@@ -89,7 +87,7 @@ export class Hub {
     this.#shells.delete(viewer);
   }
 
-  /** Returns a file by its path: the newest capture of a page that is open, or the report of a lab's newest test. */
+  /** Opens a connected page's latest capture, or a lab's latest test report, by URL path. */
   file(path: string): Readable | undefined {
     const [kind, name = '', file = ''] = path.slice(FILES.length).split('/');
     if (kind === 'capture') {
@@ -101,7 +99,7 @@ export class Hub {
     return file === PAGE_FILE ? createReadStream(join(folder, PAGE_FILE)) : archive(folder, name);
   }
 
-  /** Does what a page asks, and tells it the result. */
+  /** Handles a request from a page and sends the result. */
   async hear(viewer: Viewer, text: string): Promise<void> {
     const read = readAsked(text);
     if (!read.ok) return viewer.tell({ type: 'done', id: -1, ok: false, text: `not understood: ${read.error}` });
@@ -185,12 +183,12 @@ export class Hub {
     return watch;
   }
 
-  /** Ends the watch of a lab at which nobody looks any more, unless somebody comes back soon. */
+  /** Stops a lab's watcher unless it has a viewer again within `LINGER_MS`. */
   async #unwatch(lab: string | undefined): Promise<void> {
     if (lab === undefined) return;
     const back = () => ([...this.#viewers.values()].includes(lab) ? true : undefined);
     const { signal } = this.#stop;
-    const stays = await eventually(back, { within: LINGER_MS, every: 250, signal }).catch(() => true); // `close` ends it
+    const stays = await eventually(back, { within: LINGER_MS, every: 250, signal }).catch(() => true); // `close` stops the watcher itself
     const watch = this.#watches.get(lab);
     if (stays || !watch) return;
     this.#watches.delete(lab);
@@ -211,7 +209,7 @@ export class Hub {
     return `test of ${lab}: ${await test.run(this.#options.engine, lab)}`;
   }
 
-  /** Captures for one page, in place of the capture that it has. */
+  /** Starts a capture for a page, replacing its previous one. */
   async #capture(viewer: Viewer, asked: Extract<Asked, { type: 'capture' }>): Promise<string> {
     const { lab, segment } = asked;
     await this.#captures.get(viewer)?.stop();
@@ -227,7 +225,7 @@ export class Hub {
     for (const [viewer, watched] of this.#viewers) if (watched === lab) viewer.tell(message);
   }
 
-  /** Looks which labs run, as long as somebody looks at the page. */
+  /** Polls the list of labs while any page is connected. */
   async #look(): Promise<void> {
     const { engine, files } = this.#options;
     const { signal } = this.#stop;
@@ -248,13 +246,13 @@ export class Hub {
           this.#labs = message;
           for (const viewer of this.#viewers.keys()) viewer.tell(message);
         }
-        await delay(LEAST_MS, undefined, { signal }).catch(() => undefined); // it is closed
+        await delay(LEAST_MS, undefined, { signal }).catch(() => undefined); // aborted by close()
       }
       await this.#next.wait(this.#follows ? TOLD_MS : LABS_MS, signal);
     }
   }
 
-  /** Looks at once when a container of a lab begins, ends or goes. */
+  /** Triggers a poll whenever a lab container starts, exits or is removed. */
   async #follow(): Promise<void> {
     if (this.#follows) return;
     this.#follows = true;
@@ -262,12 +260,12 @@ export class Hub {
       if (what !== 'command') this.#next.nudge();
     };
     const began = performance.now();
-    await this.#options.engine.follow(LABEL.lab, tell, this.#stop.signal).catch(() => undefined); // it is begun anew
+    await this.#options.engine.follow(LABEL.lab, tell, this.#stop.signal).catch(() => undefined); // the next poll resubscribes
     this.#follows = false;
-    if (performance.now() - began > LABS_MS) this.#next.nudge(); // the engine has gone
+    if (performance.now() - began > LABS_MS) this.#next.nudge(); // lost the connection to the engine
   }
 
-  /** Ends tests, with their changes undone, waits for what is under way, and ends all watches. */
+  /** Stops tests (undoing their changes), waits for pending requests, then stops all captures, shells and watchers. */
   async close(): Promise<void> {
     this.#stop.abort();
     for (const test of this.#tests.values()) test.stop();

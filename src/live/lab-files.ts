@@ -10,13 +10,12 @@ import { takeFile } from '../lab/take.ts';
 import type { FileView, Remark } from './data.ts';
 
 /**
- * The lab files that a page may read, write and start: those that `lab` finds by their names, and those that were named on
- * the command line. No other file can be named, nor reached by a link that leads out of the lab's folder.
+ * The lab files that the UI may read, write and start: those that `lab` finds by name and those given on the command
+ * line. No other file is accessible, even through a symlink out of the lab's folder.
  */
 export class LabFiles {
-  /** By the lab's name, the argument of the command line that names its file. */
   readonly #given: Map<string, string>;
-  /** The same by names that labs had before the page changed them: an open editor still has them. */
+  /** After a lab is renamed in the UI, open editors still use its old name. */
   readonly #former = new Map<string, string>();
 
   constructor(given: readonly string[]) {
@@ -28,7 +27,10 @@ export class LabFiles {
     return [...new Set([...this.#given.keys(), ...labNames()])].sort();
   }
 
-  /** Returns what names a lab on the command line; throws if the page may not have it. */
+  /**
+   * Returns the name or path to load a lab with.
+   * @throws Error if the UI has no access to the lab.
+   */
   argumentOf(name: string): string {
     const known = this.#given.get(name) ?? labNames().find((own) => own === name) ?? this.#former.get(name);
     if (known === undefined)
@@ -38,7 +40,7 @@ export class LabFiles {
     return known;
   }
 
-  /** Reads a lab's file, with what is wrong in it. */
+  /** Reads a lab file along with its diagnostics. */
   read(name: string): FileView {
     const { path, bytes } = this.#take(name);
     const text = bytes.toString('utf8');
@@ -46,7 +48,7 @@ export class LabFiles {
     return { path, text, version: versionOf(bytes), remarks: this.check(name, text) };
   }
 
-  /** Returns what is wrong in a text, or advised, as if the lab's file held it. */
+  /** Returns the errors or lint warnings for `text`, as if it were the content of the lab file. */
   check(name: string, text: string): readonly Remark[] {
     const read = readLabFile(findLabFile(this.argumentOf(name)), { bytes: Buffer.from(text) });
     if (!read.ok) return read.error.map((mistake) => remark('mistake', mistake, mistake.message));
@@ -55,7 +57,10 @@ export class LabFiles {
     );
   }
 
-  /** Writes a lab's file, unless another program has changed it since this version was read. */
+  /**
+   * Writes a lab file.
+   * @throws Error if the file has changed since `version` was read.
+   */
   save(name: string, text: string, version: string): FileView {
     const { path, bytes } = this.#take(name);
     if (versionOf(bytes) !== version)
@@ -84,7 +89,7 @@ export class LabFiles {
   }
 }
 
-/** Returns the name of the lab in a file; while the file has mistakes, that of its folder. */
+/** Falls back to the folder name if the file is invalid. */
 function ownName(path: string): string {
   const read = readLabFile(path);
   return read.ok ? read.value.lab.name : basename(dirname(resolve(path)));

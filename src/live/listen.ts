@@ -3,20 +3,20 @@ import { type Engine, LOOK } from '../engine/engine.ts';
 import { eachLine } from '../engine/line-reader.ts';
 import { changeIn, FOLLOW_JOURNAL, wordsOf } from '../plan/journal.ts';
 
-/** What a listener calls. */
 export interface Told {
-  /** Something has changed. */
   readonly change: () => void;
-  /** A change is noted in the journal, in words; those that stay are told again when another one is undone. */
+  /**
+   * Called with the description of each journal entry. When a change is undone, the remaining entries are reported
+   * again.
+   */
   readonly noted: (text: string) => void;
 }
 
-/** Tells what the engine, which tells the rest, knows nothing of: that keepalived has changed a table, and the lab's journal. */
+/** Detects changes that produce no engine events: table updates by keepalived, and journal entries. */
 export class Listener {
   readonly #engine: Engine;
   readonly #told: Told;
   readonly #signal: AbortSignal;
-  /** The containers whose output is followed. */
   readonly #heard = new Set<string>();
 
   constructor(engine: Engine, told: Told, signal: AbortSignal) {
@@ -25,7 +25,7 @@ export class Listener {
     this.#signal = signal;
   }
 
-  /** Follows the journal of a lab for as long as its fabric runs, unless that is done already. */
+  /** Follows a lab's journal until its fabric exits. Does nothing if already following. */
   async hearJournal(fabric: string): Promise<void> {
     if (this.#heard.has(fabric)) return;
     this.#heard.add(fabric);
@@ -42,12 +42,12 @@ export class Listener {
       });
       await run.exit.finally(() => this.#signal.removeEventListener('abort', end));
     } catch {
-      // The fabric has just ended; the next look finds out.
+      // The fabric has just exited; the next poll will notice.
     }
     this.#heard.delete(fabric);
   }
 
-  /** Follows the output of a running container to its end, unless that is done already. */
+  /** Follows a container's logs until it exits. Does nothing if already following. */
   async hear(id: string): Promise<void> {
     if (this.#heard.has(id)) return;
     this.#heard.add(id);
@@ -59,7 +59,7 @@ export class Listener {
       });
       await new Promise((ended) => log.once('close', ended).once('end', ended));
     } catch {
-      // It has just ended; the next look finds out.
+      // The container has just exited; the next poll will notice.
     }
     this.#heard.delete(id);
   }

@@ -15,13 +15,13 @@ import type { Running } from '../plan/lab-state.ts';
 import type { LiveNode, LiveService, LiveState, LiveTable } from './data.ts';
 import type { FollowedTables } from './followed.ts';
 
-/** Longest time for one look into a director, in milliseconds: a frozen one must not hold up the others. */
+/** Keeps a frozen director from delaying the whole poll. */
 const LOOK_MS = 3000;
 
-/** What a look at a lab shows: all of its state but what the wires and the probe tell. */
+/** The parts of a lab's state that come from polling, rather than from captures or the probe. */
 export type Looked = Pick<LiveState, 'nodes' | 'tables' | 'active' | 'trouble'>;
 
-/** Looks at a running lab: its nodes, the tables of its directors, its active changes, and what is broken. */
+/** Reads a running lab's node states, service tables, active changes and first problem. */
 export async function lookAt(hand: Hand, followed: FollowedTables): Promise<Looked> {
   const { running, lab } = hand;
   const [answers, changes] = await Promise.all([
@@ -44,7 +44,7 @@ function nodeNow(running: Running, { name, kind }: LabNode, silent: readonly str
   return { name, kind, state };
 }
 
-/** Returns the table of a director; that it is silent if it does not answer in time, or has just ended. */
+/** Returns a director's table, or marks the director unresponsive if it times out or has exited. */
 async function tableOf(
   hand: Hand,
   node: LabNode,
@@ -63,7 +63,7 @@ async function tableOf(
     ).stdout;
   try {
     const { followed, control } = driverOf(node);
-    // The image of a lab that an older version started may have no program that prints the table.
+    // Labs started by an older version may not have the program that streams the table.
     const table = (followed && (await tables.table(hand, node.name, followed))) ?? (await control(run, node).table());
     return { node: node.name, services: servicesOf(lab, table) };
   } catch (error) {
@@ -73,14 +73,14 @@ async function tableOf(
   }
 }
 
-/** Returns the name of a table's real server in the lab: by its address, and by its port if there are several. */
+/** Matches a table entry to a real server by address, using the port to break ties. */
 function nameIn(service: Service | undefined, { address, port }: TableReal): string | undefined {
   const here = service?.reals.filter((r) => r.address === address) ?? [];
   const real = here.find((r) => r.port === port) ?? here[0];
   return real && realName(real);
 }
 
-/** Returns the entries of a table under the names of the lab's services and nodes. */
+/** Labels a table's entries with the lab's service and node names. */
 export function servicesOf(lab: Lab, table: ServiceTable): readonly LiveService[] {
   return table.services.map((entry): LiveService => {
     const service = lab.services.find((s) => entriesFor(table, s).some((f) => f.entry === entry));

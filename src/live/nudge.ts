@@ -4,15 +4,15 @@ import { setTimeout as delay } from 'node:timers/promises';
 export class Nudge {
   #nudged = new AbortController();
 
-  /** Ends the wait that is under way, or else the next one before it begins. */
+  /** Ends the current wait. If there is none, the next wait returns immediately. */
   nudge(): void {
     this.#nudged.abort();
   }
 
-  /** Waits for a time in milliseconds, until it is nudged, or until the signal is aborted. */
+  /** Resolves after `durationMs`, on `wake`, or when `signal` is aborted. */
   async wait(ms: number, signal: AbortSignal): Promise<void> {
     const either = AbortSignal.any([this.#nudged.signal, signal]);
-    await delay(ms, undefined, { signal: either }).catch(() => undefined); // what cut it short is no failure
+    await delay(ms, undefined, { signal: either }).catch(() => undefined); // waking early is not an error
     this.#nudged = new AbortController();
   }
 }

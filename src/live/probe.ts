@@ -9,36 +9,32 @@ import { parseSample, type Sample } from '../scenario/outage.ts';
 import { commandsFor } from '../scenario/probe.ts';
 
 /**
- * Milliseconds between two new connections while nothing happens, and while something does: what they cost, nodes included, is
- * most of what an open page costs.
+ * Intervals between probe connections. Probing is the main cost of an open page, so it slows down while the lab is
+ * idle.
  */
 const SELDOM_MS = 1000;
 const OFTEN_MS = 200;
-/** Milliseconds after which a connection is late that is not answered yet. */
+/** A connection with no response after this long is late. */
 const LATE_MS = 300;
 
-/** A client that asks a service. */
 interface Asking {
   readonly hand: Hand;
   readonly client: string;
   readonly service: Service;
-  /** Ends it. */
   readonly end: AbortController;
-  /** Ends the program that asks often; absent while none does. */
+  /** Stops the fast probe process. Absent while it is not running. */
   often?: AbortController;
 }
 
-/** What a probe tells. */
 export interface ProbeHearer {
-  /** Receives each connection as it ends. */
+  /** Called when each connection completes. */
   readonly sample: (sample: Sample) => void;
-  /** Is called when a connection is late. */
   readonly late: () => void;
 }
 
 /**
- * A client that asks the first service of a running lab: once a second, and often while it is hurried. The program that asks
- * once a second goes on meanwhile, with its held connection.
+ * Probes the first service of a running lab once a second. Fast mode adds a second process, so that the first keeps its
+ * long-lived connection.
  */
 export class LiveProbe {
   readonly #hearer: ProbeHearer;
@@ -48,20 +44,20 @@ export class LiveProbe {
     this.#hearer = hearer;
   }
 
-  /** The client that asks; undefined if none does. */
+  /** The probing client, if the probe is running. */
   get client(): string | undefined {
     return 'client' in this.#asking ? this.#asking.client : undefined;
   }
 
-  /** Who asks and how often, or why nobody does. */
+  /** Describes the running probe, or why it is not running. */
   get words(): string {
     if ('why' in this.#asking) return this.#asking.why;
     return `${this.#asking.client} asks ${this.#asking.often ? `every ${OFTEN_MS} ms` : 'once a second'}`;
   }
 
   /**
-   * Lets a client ask all the time, unless a test counts packets meanwhile; call it again and again: it starts the probe anew when
-   * it has ended. `off`: why it must not run, if so.
+   * Starts or restarts the probe as needed; call it on every poll. Stops the probe if `disabledReason` is set or a test
+   * is counting packets.
    */
   async keep(hand: Hand, off: string | undefined): Promise<void> {
     const why = off ?? (await hindrance(hand));
@@ -78,7 +74,7 @@ export class LiveProbe {
     let heard = 0;
     const late = setTimeout(() => {
       const before = heard;
-      setImmediate(() => heard === before && this.#hearer.late()); // what has arrived counts before what is late
+      setImmediate(() => heard === before && this.#hearer.late()); // process buffered samples first
     }, SELDOM_MS + LATE_MS).unref();
     const hear = () => {
       heard++;
@@ -93,7 +89,6 @@ export class LiveProbe {
     });
   }
 
-  /** Lets the client ask often, or no longer. */
   hurry(often: boolean): void {
     const asking = this.#asking;
     if ('why' in asking || often === (asking.often !== undefined)) return;
@@ -108,15 +103,15 @@ export class LiveProbe {
     });
   }
 
-  /** Ends it. `why`: in words, why nobody asks from now on. */
+  /** Stops the probe. `reason` becomes its status. */
   stop(why: string): void {
     if ('end' in this.#asking) this.#asking.end.abort();
     this.#asking = { why };
   }
 
-  /** Runs a program that asks, until it ends or the signal is aborted; `onNew` is called at the end of each new connection. */
+  /** Runs a probe process until it exits or `signal` is aborted. Calls `onNew` after each new connection. */
   async #run({ hand, client }: Asking, command: readonly string[], signal: AbortSignal, onNew?: () => void) {
-    const run = await hand.spawn(client, command).catch(() => undefined); // the client has just ended; the next look finds out
+    const run = await hand.spawn(client, command).catch(() => undefined); // the client has just exited; the next poll will notice
     if (!run) return;
     const end = () => run.stdin.end();
     signal.addEventListener('abort', end, { once: true });
@@ -128,16 +123,15 @@ export class LiveProbe {
       this.#hearer.sample(sample);
     });
     run.stderr.resume();
-    await run.exit.catch(() => undefined); // the engine has gone
+    await run.exit.catch(() => undefined); // lost the connection to the engine
   }
 }
 
-/** Returns the first client of a service that runs; undefined if none does. */
 function runningClient({ lab, running }: Hand, service: Service): LabNode | undefined {
   return clientsOf(lab, service).find((n) => running.nodes.get(n.name)?.running);
 }
 
-/** Returns why no client can ask the first service of a lab now; undefined if one can. */
+/** Returns why the lab's first service cannot be probed now, or undefined if it can. */
 async function hindrance(hand: Hand): Promise<string | undefined> {
   const { engine, running, lab } = hand;
   const [service] = lab.services;

@@ -9,9 +9,9 @@ import { LIMITS } from '../lab/limits.ts';
 import { PROTOCOL, refused } from './guard.ts';
 import type { Hub } from './hub.ts';
 
-/** Longest request of a page, in bytes: a lab file as JSON, with every quotation mark escaped. */
+/** Large enough for a lab file as JSON, even if every character is an escaped quote. */
 const MOST_BYTES = 2 * LIMITS.bytes + 1024;
-/** Bytes that wait for a page which does not read them: it is then cut off, and asks again when it wakes. */
+/** A page with more unread data than this is disconnected. It reconnects when it wakes up. */
 const MOST_WAITING = 8 * 1024 * 1024;
 
 const HEADERS = {
@@ -23,15 +23,14 @@ const HEADERS = {
   'Cross-Origin-Resource-Policy': 'same-origin',
 };
 
-/** The page as it is served. */
 export interface Served {
-  /** Its address, with the token in the fragment. */
+  /** Includes the access token as the fragment. */
   readonly address: string;
   readonly port: number;
   close(): Promise<void>;
 }
 
-/** Serves the page and its socket on the loopback address, for those who have the token. `port`: 0 takes a free one. */
+/** Serves the UI and its WebSocket on the loopback address, protected by a token. Port 0 selects a free port. */
 export async function servePage(hub: Hub, html: string, port: number): Promise<Served> {
   const token = randomBytes(24).toString('base64url');
   let bound = port;
@@ -44,7 +43,7 @@ export async function servePage(hub: Hub, html: string, port: number): Promise<S
     const head = (status: number, type: string) => response.writeHead(status, { ...HEADERS, 'Content-Type': type });
     if (file) {
       head(200, 'application/octet-stream');
-      pipeline(file, response).catch(() => response.destroy()); // the page has gone, or the file has
+      pipeline(file, response).catch(() => response.destroy()); // the client disconnected or the file was removed
     } else if (no || path !== '/') {
       head(no?.status ?? 404, 'text/plain; charset=utf-8').end(`${no?.why ?? 'this file is not there any more'}\n`);
     } else head(200, 'text/html; charset=utf-8').end(html);
@@ -71,7 +70,7 @@ export async function servePage(hub: Hub, html: string, port: number): Promise<S
           else page.send(JSON.stringify(message));
         },
       };
-      page.on('error', () => page.terminate()); // too long, or no text: the page is not ours
+      page.on('error', () => page.terminate()); // oversized or malformed message, which our page never sends
       page.on('message', (data, binary) => {
         if (!binary) hub.hear(viewer, data.toString()).catch(() => page.terminate());
       });

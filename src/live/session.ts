@@ -12,19 +12,19 @@ import type { Sample } from '../scenario/outage.ts';
 import type { LiveMasters } from './data.ts';
 import { LiveProbe, type ProbeHearer } from './probe.ts';
 
-/** Milliseconds that the strip shows, and for which samples and adverts are kept. */
+/** The span of the timeline. Older samples and adverts are discarded. */
 const STRIP_MS = 30_000;
-/** More samples than a strip can have. */
+/** More than the window can hold, so no samples are dropped. */
 const ALL = 10_000;
-/** What moves VIPs: adverts, and announcements of addresses; also under a VLAN tag. */
+/** Matches VRRP adverts and address announcements. `FILTER` also matches them inside a VLAN. */
 const ANNOUNCING = 'arp or icmp6 or ip proto 112 or ip6 proto 112';
 const FILTER = [`${ANNOUNCING} or (vlan and (${ANNOUNCING}))`];
 
-/** The wires and the probe of a running lab, from `open` to `close`, for one fabric. */
+/** The packet capture and probe for one deployment of a lab. */
 export class LiveSession {
   readonly #lab: Lab;
   readonly #wire: Wire | undefined;
-  /** Microseconds by which the engine's wall clock is ahead of this machine's. */
+  /** How far the engine's wall clock is ahead of the local clock. */
   readonly #ahead: number;
   readonly probe: LiveProbe;
   #samples: Sample[] = [];
@@ -40,7 +40,7 @@ export class LiveSession {
     this.probe = new LiveProbe({ sample, late });
   }
 
-  /** Begins to listen to the wires that carry VRRP; `hearer` is told what the probe gets, `heard` is called after packets. */
+  /** Starts capturing on the VRRP segments. `callbacks` receive the probe's results. */
   static async open(hand: Hand, hearer: ProbeHearer, heard: () => void): Promise<LiveSession> {
     const { engine, running, lab, signal } = hand;
     const segments = [...new Set(lab.vrrp.map((v) => v.segment))];
@@ -52,7 +52,7 @@ export class LiveSession {
     return new LiveSession(lab, wire, ahead, hearer);
   }
 
-  /** Whether it no longer hears the wires: the engine has cut it off. */
+  /** Whether the engine has closed the capture. */
   get deaf(): boolean {
     return this.#wire?.ended === true;
   }
@@ -62,7 +62,7 @@ export class LiveSession {
     return Date.now() * 1000 + this.#ahead;
   }
 
-  /** Returns who sends adverts of each instance now. */
+  /** Returns the directors currently sending adverts for each VRRP instance. */
   masters(): readonly LiveMasters[] {
     return this.#lab.vrrp.map((vrrp) => {
       const fresh = 1.5 * vrrp.advert + SCHEDULING_MARGIN_MS;
@@ -73,7 +73,7 @@ export class LiveSession {
     });
   }
 
-  /** Returns the last half minute on one clock, whose zero is now. `marks`: in microseconds. */
+  /** Returns the last 30 seconds, with times relative to now. The times in `marks` are in microseconds. */
   strip(marks: readonly Mark[]): Timeline {
     const { now } = this;
     const from = now - STRIP_MS * 1000;
@@ -101,23 +101,23 @@ export class LiveSession {
     };
   }
 
-  /** Returns a lane in which who is master now reigns until now, not until its last advert. */
+  /** Extends the current master's interval from its last advert to the present. */
   #upToNow(lane: Lane): Lane {
     const is = this.masters().some((m) => m.instance === lane.instance && m.nodes.includes(lane.node));
     const last = lane.reigns.at(-1);
     return is && last ? { ...lane, reigns: [...lane.reigns.slice(0, -1), { ...last, to: 0 }] } : lane;
   }
 
-  /** Ends the probe and the captures. `gone`: whether the lab is gone, so that there is nothing to wait for. */
+  /** Stops the probe and the capture. Does not wait for the capture if the lab is `gone`. */
   async close({ gone }: { readonly gone: boolean }): Promise<void> {
     this.probe.stop('it has ended');
     await this.#wire?.close(gone ? AbortSignal.abort() : undefined);
   }
 }
 
-/** Returns who is master by these packets: all that sent adverts, but for those that fell silent before another began. */
+/** Returns the senders of adverts, except those that stopped before another one started. */
 function mastersIn(lab: Lab, vrrp: VrrpInstance, packets: readonly Packet[]): readonly string[] {
-  const begins = senders(lab, vrrp, [...packets].reverse()); // the first advert of each, in place of the newest
+  const begins = senders(lab, vrrp, [...packets].reverse()); // reversed, so that each sender's "newest" advert is its first
   const heard = senders(lab, vrrp, packets).filter(
     ({ node, newest }) => !begins.some((b) => b.node !== node && b.newest.at > newest.at),
   );

@@ -6,18 +6,18 @@ import { mustHaveNode, mustRun } from '../plan/observe.ts';
 import type { ShellAsked } from './asked.ts';
 import type { PageMessage } from './data.ts';
 
-/** Characters that a page may have to draw yet: a node that prints faster waits, so that Ctrl-C still reaches it. */
+/** Output is paused when the page falls this far behind, so that Ctrl-C stays responsive. */
 const MOST_UNDRAWN = 256 * 1024;
-/** Milliseconds in which the engine has made the terminal of a shell whose size is to be set. */
+/** How long to wait for the engine to create the terminal. */
 const TERMINAL_MS = 5000;
 
-/** A shell as the page has it: what is typed while it starts is kept in order. */
+/** `run` is a promise so that keys typed during startup are queued in order. */
 interface Shell {
   readonly run: Promise<Signalled>;
   undrawn: number;
 }
 
-/** The shells of one page, by the page's own numbers. */
+/** The shells of one page, keyed by the IDs that the page assigns. */
 export class Shells {
   readonly #engine: Engine;
   readonly #tell: (message: PageMessage) => void;
@@ -28,7 +28,7 @@ export class Shells {
     this.#tell = tell;
   }
 
-  /** Opens a shell, or does with an open one what the page asks; what concerns one that has ended is nothing. */
+  /** Requests for a shell that has exited are ignored. */
   async hear(asked: ShellAsked): Promise<void> {
     const { shell: number } = asked;
     if (asked.type === 'shell') {
@@ -36,7 +36,7 @@ export class Shells {
       return;
     }
     const shell = this.#shells.get(number);
-    const run = await shell?.run.catch(() => undefined); // the page was told why it did not start
+    const run = await shell?.run.catch(() => undefined); // the startup error was already sent to the page
     if (!shell || !run) return;
     switch (asked.type) {
       case 'shell-keys':
@@ -85,13 +85,13 @@ export class Shells {
     return run;
   }
 
-  /** Ends them all, as a terminal does that is closed. */
+  /** Sends SIGHUP to all shells. */
   async close(): Promise<void> {
     await Promise.allSettled([...this.#shells.values()].map(async ({ run }) => hangUp(await run)));
   }
 }
 
-/** Sets the size of a terminal; the engine refuses it until the command has begun. */
+/** Retries, because the engine rejects a resize until the command has started. */
 async function resize(run: Signalled, { rows, columns }: { rows: number; columns: number }): Promise<void> {
   const set = () =>
     run.resize(rows, columns).then(
@@ -101,7 +101,7 @@ async function resize(run: Signalled, { rows, columns }: { rows: number; columns
   await eventually(set, { within: TERMINAL_MS, every: 20 });
 }
 
-/** The engine leaves a command alone whose terminal is gone, so it is told. */
+/** The engine does not signal a command when its terminal closes, so send SIGHUP explicitly. */
 async function hangUp(run: Signalled): Promise<void> {
   run.stdout.resume();
   await run.signal('SIGHUP');

@@ -2,8 +2,8 @@ import type { Sign } from '../page/data.ts';
 import type { LiveReal, LiveState, LiveTable } from './data.ts';
 
 /**
- * Returns what each node is at the moment: master or backup; a real server's weights, or that it is out of the tables; or that it
- * does not run; with the connections that a director or a real server gets.
+ * Returns a status badge for each node: master or backup, a real server's weights (or "out" if it is in no table), or
+ * the state of a node that is not running. Includes connection statistics.
  */
 export function signsOf({ nodes, masters, tables }: LiveState): Readonly<Record<string, Sign>> {
   const signs = nodes.flatMap(({ name, kind, state }): readonly (readonly [string, Sign])[] => {
@@ -27,7 +27,7 @@ export function signsOf({ nodes, masters, tables }: LiveState): Readonly<Record<
   return Object.fromEntries(signs);
 }
 
-/** Returns what passes on the ways of each service, by its name: a line for each director, with what it gives to each real server. */
+/** Returns, by service name, one line per director with its traffic to each real server. */
 export function flowsOf(tables: readonly LiveTable[]): Readonly<Record<string, readonly string[]>> {
   const flows: Record<string, string[]> = {};
   for (const { node, services } of tables)

@@ -1,11 +1,11 @@
 import type { Samples, Timeline } from '../page/data.ts';
 
-/** Number of characters of a strip. */
+/** In characters. */
 const WIDTH = 60;
 
 /**
- * Returns a timeline as lines of text, each character a part of its time: for a client `▂` answered, `×` lost, for a
- * director `█` master.
+ * Renders a timeline as text. In client rows, `▂` is a response and `×` a lost connection; in director rows, `█` is
+ * master.
  */
 export function stripText({ from, to, probes, lanes }: Timeline): readonly string[] {
   const step = (to - from) / WIDTH;

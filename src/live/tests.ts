@@ -10,10 +10,9 @@ import { mustRun } from '../plan/observe.ts';
 import { testLab } from '../scenario/test-lab.ts';
 import type { TestView } from './data.ts';
 
-/** Milliseconds that nodes may take to start. */
 const START_MS = 60_000;
 
-/** The test of a lab by its scenario, as it runs: tells its view each time that a check begins or has its verdict. */
+/** A scenario test started from the UI. Calls `onUpdate` whenever a check starts or finishes. */
 export class LabTest {
   readonly #stop = new AbortController();
   readonly #tell: (view: TestView) => void;
@@ -28,17 +27,16 @@ export class LabTest {
     return this.#view;
   }
 
-  /** The folder of its report, once that is complete. */
+  /** Undefined until the report is complete. */
   get report(): string | undefined {
     return this.#view.reported ? this.#folder : undefined;
   }
 
-  /** Removes its report. */
   forget(): void {
     if (this.#folder !== undefined) rmSync(this.#folder, { recursive: true, force: true });
   }
 
-  /** Tests a running lab, which stays; returns how it ended, in words. Changes that it made are undone in any case. */
+  /** Tests a running lab and returns a summary. The lab keeps running, and the test's changes are always undone. */
   async run(engine: Engine, name: string): Promise<string> {
     let ended: string;
     let reported = false;
@@ -61,7 +59,7 @@ export class LabTest {
     return ended;
   }
 
-  /** Ends it; what it changed is undone. */
+  /** Aborts the test and undoes its changes. */
   stop(): void {
     this.#stop.abort(new Failure('interrupted', {}));
   }

@@ -23,30 +23,29 @@ import { lookAt, servicesOf } from './look.ts';
 import { Nudge } from './nudge.ts';
 import { LiveSession } from './session.ts';
 
-/** Milliseconds between two looks at a lab, and between two looks if everything that changes is told of. */
+/** Polling intervals. The longer one applies when every change also arrives as a notification. */
 const LOOK_MS = 1000;
 const NOTIFIED_MS = 5000;
-/** Milliseconds between two pictures of its strip, while something happens and else. */
+/** Intervals between timeline updates. */
 const STRIP_MS = 200;
 const CALM_MS = 5000;
-/** Milliseconds for which the client asks often, and the strip is drawn often, after something has happened. */
+/** How long probing and redrawing stay fast after an event. */
 const LIVELY_MS = 5000;
-/** Number of entries that the log keeps. */
 const MOST_LOG = 300;
-/** Milliseconds in which two marks with one text are the same thing, seen and told. */
+/** Identical markers within this window are one event, reported by both an action and a poll. */
 const SAME_MARK_MS = 5000;
 
 export interface WatchOptions {
-  /** Whether a client asks a service all the time. */
+  /** Whether to probe a service continuously. */
   readonly probe: boolean;
   readonly tell: (message: PageMessage) => void;
-  /** Whether it is not to look now; it looks always if absent. */
+  /** Polling is skipped while this returns true. */
   readonly away?: () => boolean;
 }
 
 /**
- * A lab under observation, whether it runs or not: tells what it is, each time that this changes, and what happens. It goes
- * on while the engine is out of reach, and when the lab is taken down and comes back.
+ * Watches a lab and sends state changes and events. Keeps working while the engine is unreachable, and when the lab is
+ * removed and recreated.
  */
 export class LabWatch {
   readonly name: string;
@@ -57,22 +56,20 @@ export class LabWatch {
   #marks: readonly Mark[] = [];
   #state: LiveState;
   #seen: LiveState | undefined;
-  /** The newest table of each director: what changes while one is silent is told when it answers. */
+  /** Each director's last known table, so that changes made while it was unresponsive are logged once it responds. */
   #tables: readonly LiveTable[] = [];
   #facts: LabFacts | undefined;
   #open: { readonly fabric: string; readonly session: LiveSession; readonly tables: FollowedTables } | undefined;
   readonly #next = new Nudge();
   readonly #listener: Listener;
-  /** The containers of the nodes, by ID, and when the engine told that one has ended. */
+  /** Node containers by ID, with the time at which the engine reported their exit. */
   readonly #containers = new Map<string, { readonly node: string; ended?: number }>();
-  /** When the journal told of each change. */
+  /** When each change was read from the journal. */
   readonly #noted = new Map<string, number>();
   #follows = false;
-  /** Whether each director prints its table as it changes. */
   #notified = false;
-  /** The tables that directors have printed last; their counters are shown with the next picture of the strip. */
+  /** The most recently streamed tables. Their counters are published with the next timeline update. */
   readonly #newest = new Map<string, LiveTable>();
-  /** Until when something happens. */
   #lively = 0;
   #testing = false;
   readonly #done: Promise<unknown>;
@@ -90,7 +87,7 @@ export class LabWatch {
     this.#done = Promise.all([this.#looking(), this.#strips()]);
   }
 
-  /** Tells a newcomer everything that is known. */
+  /** Returns the messages that bring a new viewer up to date. */
   all(): readonly PageMessage[] {
     const lab = this.name;
     return [
@@ -104,25 +101,24 @@ export class LabWatch {
     return this.#state;
   }
 
-  /** Looks again at once: something was changed. */
   nudge(): void {
     this.#next.nudge();
   }
 
-  /** Asks and draws often for a while: something happens, or is about to. */
+  /** Speeds up probing and redrawing for `BUSY_PERIOD_MS`. */
   stir(): void {
     const calm = performance.now() >= this.#lively;
     this.#lively = performance.now() + LIVELY_MS;
-    if (calm) queueMicrotask(() => this.#draw()); // after what has happened is known as a whole
+    if (calm) queueMicrotask(() => this.#draw()); // wait until the current state update is complete
   }
 
-  /** While a test of this process runs, there is no probe: it would count the probe's packets. */
+  /** Pauses the probe during a test, which would otherwise count the probe's packets. */
   set testing(testing: boolean) {
     this.#testing = testing;
     this.nudge();
   }
 
-  /** Notes what happened, at a time in microseconds of the engine's wall clock, or now. */
+  /** Adds an event log entry. `timeUs` uses the engine's wall clock and defaults to now. */
   note(kind: LogEntry['kind'], text: string, at?: number): void {
     const time = (at ?? this.#now()) / 1000;
     const entry = { at: time, kind, text };
@@ -132,7 +128,7 @@ export class LabWatch {
     this.#options.tell({ type: 'log', lab: this.name, entries: [entry] });
   }
 
-  /** Marks a fault or its end on the strip; a mark that was only seen gives way to one whose time is known. */
+  /** Marks a fault or heal on the timeline. A marker with an exact time replaces one detected by polling. */
   mark(kind: 'fault' | 'heal', text: string, at?: number): void {
     const time = at ?? this.#now();
     const same = (m: Mark) => m.kind === kind && m.text === text && Math.abs(m.at - time) < SAME_MARK_MS * 1000;
@@ -140,7 +136,7 @@ export class LabWatch {
     this.#marks = [...this.#marks.filter((m) => !same(m)), { kind, text, at: time }].slice(-50);
   }
 
-  /** Ends it, with its probe and its captures. */
+  /** Stops watching, including the probe and captures. */
   async stop(): Promise<void> {
     this.#stop.abort();
     await this.#done;
@@ -167,16 +163,16 @@ export class LabWatch {
       } catch (error) {
         if (signal.aborted) break;
         await this.#close({ gone: true });
-        if (++failed > 1) this.#lost(error as Error); // once: the lab was taken down under the look
+        if (++failed > 1) this.#lost(error as Error); // a single failure may only mean that the lab was removed mid-poll
       }
-      // Looks take at most half of the time, however much happens: their own commands are among what the engine tells.
+      // Spend at most half the time polling: a poll's own commands cause engine events, which trigger more polls.
       const took = Math.min(LOOK_MS / 2, performance.now() - began);
-      await delay(took, undefined, { signal }).catch(() => undefined); // it is stopped
+      await delay(took, undefined, { signal }).catch(() => undefined); // aborted by stop()
       await this.#next.wait((this.#notified && this.#follows && failed === 0 ? NOTIFIED_MS : LOOK_MS) - took, signal);
     }
   }
 
-  /** Looks at once when the engine tells that something has changed: a node, or a command of another process in it. */
+  /** Triggers a poll on each engine event, such as a node exiting or another process running a command in it. */
   async #follow(): Promise<void> {
     if (this.#follows) return;
     this.#follows = true;
@@ -186,12 +182,12 @@ export class LabWatch {
       this.nudge();
     };
     const began = performance.now();
-    await this.#engine.follow(label, tell, this.#stop.signal).catch(() => undefined); // it is begun anew
+    await this.#engine.follow(label, tell, this.#stop.signal).catch(() => undefined); // the next poll resubscribes
     this.#follows = false;
-    if (performance.now() - began > LOOK_MS) this.nudge(); // the engine has gone, or comes back
+    if (performance.now() - began > LOOK_MS) this.nudge(); // the engine disconnected or is restarting
   }
 
-  /** Tells at once that a container has ended: a whole look takes longer. */
+  /** Publishes the exit immediately, without waiting for a poll. */
   #end(id: string): void {
     const container = this.#containers.get(id);
     if (!container || this.#state.up !== 'running') return;
@@ -200,13 +196,13 @@ export class LabWatch {
     this.#become({ ...this.#state, nodes });
   }
 
-  /** Returns the nodes of a look that began at a time; those that have ended since may still run in it. */
+  /** Corrects a poll result for nodes that exited after the poll started. */
   #corrected(nodes: readonly LiveNode[], began: number): readonly LiveNode[] {
     const ended = [...this.#containers.values()].filter((c) => (c.ended ?? 0) > began).map((c) => c.node);
     return nodes.map((n) => (ended.includes(n.name) ? { ...n, state: 'ended' } : n));
   }
 
-  /** Returns the changes that were noted after a look began: it may have read the journal before. */
+  /** Returns the changes recorded after a poll started, which it may have missed. */
   #notedSince(began: number): readonly string[] {
     return [...this.#noted].filter(([, at]) => at > began).map(([text]) => text);
   }
@@ -263,7 +259,7 @@ export class LabWatch {
       masters: session.masters(),
       probe: session.probe.words,
     };
-    this.#become(this.#withNewest(state)); // a director may have printed another table since it was looked at
+    this.#become(this.#withNewest(state)); // a newer table may have arrived during the poll
   }
 
   async #absent(running: Running): Promise<void> {
@@ -278,7 +274,6 @@ export class LabWatch {
     });
   }
 
-  /** The engine does not answer. */
   #lost(error: Error): void {
     this.#become({ ...this.#state, up: 'unknown', trouble: error.message, masters: [], tables: [], probe: '' });
   }
@@ -299,20 +294,20 @@ export class LabWatch {
     this.#options.tell({ type: 'state', lab: this.name, state });
   }
 
-  /** Tells at once that a fault or another change is active: a whole look takes longer. */
+  /** Publishes a new fault or change immediately, without waiting for a poll. */
   #note(text: string): void {
     this.#noted.set(text, performance.now());
     const { up, active } = this.#state;
     if (up === 'running' && !active.includes(text)) this.#become({ ...this.#state, active: [...active, text] });
   }
 
-  /** Takes what a director has printed: what is set is told at once, counters with the next picture of the strip. */
+  /** Publishes configuration changes immediately; counters wait for the next timeline update. */
   #seeTable(lab: Lab, node: string, table: ServiceTable | undefined): void {
     const services = table ? servicesOf(lab, table) : [];
     if (table) this.#newest.set(node, { node, services });
     else this.#newest.delete(node);
     const known = this.#state.tables.some((t) => t.node === node);
-    if (known !== services.length > 0) this.nudge(); // it has fallen silent, or is back
+    if (known !== services.length > 0) this.nudge(); // the director stopped or resumed responding
     if (!known || services.length === 0) return;
     const next = this.#withNewest(this.#state);
     if (changesBetween(this.#state, next).length > 0) this.#become(next);
@@ -333,7 +328,7 @@ export class LabWatch {
     const { signal } = this.#stop;
     let [drawn, lively] = [0, false];
     while (!signal.aborted) {
-      this.#seeMasters(); // one may have fallen silent
+      this.#seeMasters(); // a master may have stopped sending adverts
       const now = performance.now();
       const before = lively;
       lively = now < this.#lively;
@@ -341,11 +336,11 @@ export class LabWatch {
         this.#draw();
         drawn = now;
       }
-      await delay(STRIP_MS, undefined, { signal }).catch(() => undefined); // it is stopped
+      await delay(STRIP_MS, undefined, { signal }).catch(() => undefined); // aborted by stop()
     }
   }
 
-  /** Tells what the client gets, with the newest counters, and lets it ask as often as the moment needs. */
+  /** Publishes the timeline and the latest counters, and adjusts the probe rate. */
   #draw(): void {
     const session = this.#open?.session;
     if (!session) return;

@@ -4,12 +4,12 @@ import type { Bfd, OspfDomain } from './ospf.ts';
 export interface BgpDomain {
   readonly name: string;
   readonly family: 4 | 6;
-  /** The segments that carry sessions, each between directors and routers. */
+  /** The segments that carry BGP sessions between directors and routers. */
   readonly segments: readonly string[];
-  /** The autonomous systems of the directors, and of the routers. */
+  /** AS numbers of the directors (`as`) and the routers (`peer`). */
   readonly as: number;
   readonly peer: number;
-  /** Milliseconds between two keepalives, and without any message until a neighbour counts as dead. */
+  /** The BGP keepalive interval and hold time. */
   readonly keepalive: number;
   readonly hold: number;
   readonly bfd?: Bfd;

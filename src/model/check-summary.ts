@@ -1,12 +1,12 @@
 import type { CheckResult } from '../events.ts';
 
-/** The subject and the promise of a result: known before the first look. */
+/** The fields of a result that are known before the check runs. */
 export type Promised = Pick<CheckResult, 'id' | 'subject' | 'expected'>;
 
-/** How long something may take, in milliseconds, and how this number is derived. */
+/** A time limit and a description of how it was calculated. */
 export interface Budget {
   readonly ms: number;
   readonly words: string;
-  /** Not one request may be lost: no margin covers a loss. */
+  /** No request may be lost, regardless of any margin. */
   readonly lossless?: true;
 }

@@ -4,10 +4,10 @@ import { addressesOf, clientOf, familyOf, linkOut } from './lookup.ts';
 import type { HostAddress } from './node.ts';
 import type { Service } from './service.ts';
 
-/** Number of client addresses that send requests where the client's address decides. */
+/** Number of client addresses used when scheduling depends on the source address. */
 export const SOURCES = 32;
 
-/** What of a lab says which addresses are taken. */
+/** The parts of a lab that allocate addresses. */
 type Addressed = Pick<Lab, 'nodes' | 'services' | 'vrrp'>;
 
 /** Returns the address from which the client reaches a service, if there is one of the service's family. */
@@ -17,15 +17,15 @@ export function ownAddress({ nodes }: Addressed, service: Service): HostAddress 
 }
 
 /**
- * Returns how many more addresses the client can have to ask a service, at most `wanted`; undefined if it has no address of
- * the service's family.
+ * Returns how many extra addresses the client can get, up to `wanted`. Undefined if it has no address in the service's
+ * family.
  */
 export function moreClients(lab: Addressed, service: Service, wanted: number): number | undefined {
   const own = ownAddress(lab, service);
   return own && freeAddresses(lab, own, wanted).length;
 }
 
-/** Returns `n` unused addresses after `own` on its subnet; fewer if the subnet has no room. */
+/** Returns up to `count` unused addresses that follow `clientAddress` in its subnet. */
 export function freeAddresses(lab: Addressed, own: HostAddress, n: number): readonly string[] {
   const subnet = parseSubnet(`${own.address}/${own.prefix}`);
   if (!subnet) return [];

@@ -1,21 +1,21 @@
-/** What a container needs, and its limits. */
+/** The privileges, devices and resource limits of a container. */
 export interface ContainerNeeds {
-  /** All its capabilities: without them every capability is dropped. */
+  /** Linux capabilities to keep. All others are dropped. */
   readonly capabilities: readonly string[];
   readonly devices: readonly string[];
   readonly tmpfs: Readonly<Record<string, string>>;
-  /** /proc/sys/net is writable inside: it belongs to the container. The rest of /proc/sys stays read-only. */
+  /** Makes the container's own /proc/sys/net writable. The rest of /proc/sys stays read-only. */
   readonly writableNetSysctls: boolean;
   /** Maximum memory in megabytes. */
   readonly memoryMb: number;
 }
 
-/** What an image says of itself. */
+/** The result of inspecting an image. */
 export interface ImageDetails {
-  /** The digest of its configuration: another content has another one. */
+  /** The digest of the image configuration. It changes whenever the content does. */
   readonly id: string;
   readonly bytes: number;
-  /** The processor that it is for, in Go's words: amd64, arm64. */
+  /** CPU architecture in GOARCH form: amd64, arm64. */
   readonly arch: string;
   readonly labels: Readonly<Record<string, string>>;
   /** Environment variables of its containers. */

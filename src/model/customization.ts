@@ -2,8 +2,7 @@ import type { LabNode } from './node.ts';
 import { isCommanded, type Step } from './step.ts';
 
 /**
- * Returns whether only the lab itself has configured a node: neither a script nor, in these steps, a command of the
- * user has changed it.
+ * Returns whether a node is still as lvslab configured it: no custom script, and no command in `steps`, has changed it.
  */
 export function isAsMade(node: LabNode, steps: readonly Step[]): boolean {
   return !node.manual && node.setup === undefined && !isCommanded(node, steps);

@@ -1,6 +1,6 @@
 /** Labels that identify everything that lvslab creates. */
 export const LABEL = {
-  /** The running copy's name; on every container. */
+  /** On every container: the name of the lab instance. */
   lab: 'lvslab.lab',
   /** The node's name; empty on the fabric. */
   node: 'lvslab.node',
@@ -11,20 +11,20 @@ export const LABEL = {
   token: 'lvslab.token',
   /** On a node: ID of the fabric that it was created for. */
   fabric: 'lvslab.fabric',
-  /** On the fabric: the creator, in words. */
+  /** On the fabric: a description of who created the lab. */
   by: 'lvslab.by',
   /** On the fabric: the resolved lab, so that a running lab needs no file. */
   definition: 'lvslab.definition',
   /** On images: digest of the folder from which it was built. */
   digest: 'lvslab.digest',
-  /** On images: the tag of the image on which it was built. */
+  /** On images: the tag of the parent image. */
   on: 'lvslab.on',
-  /** On images: programs of the user's own are part of it. */
+  /** On images: set if the image contains user-supplied programs. */
   own: 'lvslab.own',
-  /** On images: the version of the User-Mode Linux package, and whether it is the proven one. */
+  /** On images: the version of the User-Mode Linux package, and whether it is the tested version. */
   uml: 'lvslab.uml',
-  /** On images: their programs, each a line with its version. */
+  /** On images: the installed programs and their versions, one per line. */
   software: 'lvslab.software',
-  /** On the stages of a build, which are no images for use: the build that left them (`ARG BUILD` of the Dockerfiles). */
+  /** On intermediate build stages: the ID of the build (`ARG BUILD` in the Dockerfiles). */
   build: 'lvslab.build',
 } as const;

@@ -9,12 +9,12 @@ export interface Fault {
   readonly node: string;
   /** The other node of a partition. */
   readonly other?: string;
-  /** The target program, if the target is not the whole node; `kernel` is the node's own. */
+  /** The target program, if the fault does not affect the entire node. `kernel` means the node's guest kernel. */
   readonly program?: string;
-  /** The segments whose wires are affected. */
+  /** The segments on which the node's links are affected. */
   readonly segments: readonly string[];
-  /** The amount: milliseconds, a share, bits per second, an address; see the fault. */
+  /** The fault's argument. Depending on the kind: milliseconds, a fraction, bits per second or an address. */
   readonly amount?: string;
-  /** The file that a step of a scenario gives to the fault: another configuration. */
+  /** A replacement configuration file, provided by the scenario step. */
   readonly brings?: UserFile;
 }

@@ -1,12 +1,12 @@
 import type { Service } from './service.ts';
 
-/** Number of entries of the table from which sh and dh choose (CONFIG_IP_VS_SH_TAB_BITS and CONFIG_IP_VS_DH_TAB_BITS). */
+/** Size of the sh and dh lookup tables (CONFIG_IP_VS_SH_TAB_BITS and CONFIG_IP_VS_DH_TAB_BITS). */
 export const HASH_ENTRIES = 256;
 
 /**
- * Returns the least share of clients that each real server gets under sh: the kernel fills its table with as many entries
- * of a server as its weight says, in the order of its list, and begins again until the table is full (ip_vs_sh_reassign in
- * the kernel's ip_vs_sh.c). In which order they are listed is unknown.
+ * Returns the minimum share of clients that each real server gets with sh. The kernel cycles through the servers,
+ * giving each `weight` buckets, until the table is full (ip_vs_sh_reassign in ip_vs_sh.c). The server order is unknown,
+ * so assume the worst case.
  */
 export function leastShares({ reals }: Pick<Service, 'reals'>): readonly number[] {
   const entries = reals.map((r) => Math.max(1, r.weight));

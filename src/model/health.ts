@@ -3,7 +3,7 @@ import type { DnsType, HealthProbeKind } from './words.ts';
 /** A page that a health check requests. */
 export interface Page {
   readonly path: string;
-  /** The virtual host that is asked for; the real server's own address if absent. */
+  /** The virtual host to request. Defaults to the real server's address. */
   readonly host?: string;
   readonly status?: number;
   /** MD5 of the response body, as printed by genhash(1). */
@@ -11,7 +11,7 @@ export interface Page {
 }
 
 interface WebProbe {
-  /** Requested one after the other, each in an interval of its own. */
+  /** Requested in sequence, one page per interval. */
   readonly pages: readonly Page[];
 }
 
@@ -28,9 +28,12 @@ interface ProbeOf {
   readonly dns: { readonly name: string; readonly type: DnsType };
   readonly udp: unknown;
   readonly ping: unknown;
-  /** Checks of the directors' own configurations, which may differ between real servers; the times are those of the slowest. */
+  /**
+   * Checks defined in a custom keepalived.conf. They may differ between real servers; the timers are those of the
+   * slowest.
+   */
   readonly custom: {
-    /** The most pages that one of them requests. */
+    /** The maximum number of pages requested by any of the checks. */
     readonly pages: number;
   };
 }
@@ -38,39 +41,41 @@ interface ProbeOf {
 /** What a health check probes. */
 export type HealthProbe = { [K in HealthProbeKind]: { readonly kind: K } & ProbeOf[K] }[HealthProbeKind];
 
-/** When a health check asks, and for how long; times in milliseconds. */
+/** The timers and retry count of a health check. */
 export interface HealthTimes {
   /** Timeout of one attempt. */
   readonly timeout: number;
   readonly every: number;
   readonly retry: number;
-  /** Pause before a failed attempt is repeated (delay_before_retry). */
+  /** Delay before a failed attempt is retried (delay_before_retry). */
   readonly pause: number;
 }
 
-/** A health check. */
 export interface HealthCheck extends HealthTimes {
   readonly probe: HealthProbe;
-  /** The port that is checked; undefined for the real server's own port. */
+  /** The port to check. Defaults to the real server's port. */
   readonly port?: number;
-  /** The longest time for which the first check after a start waits, in milliseconds; an interval if absent. */
+  /** Maximum delay before the first check after startup. Defaults to one interval. */
   readonly warmup?: number;
   readonly inhibit: boolean;
 }
 
-/** The weight of live real servers that a service needs, and the commands that run when it is reached or lost. */
+/**
+ * The total weight of healthy real servers that a service requires, and the commands to run when quorum is gained or
+ * lost.
+ */
 export interface Quorum {
   readonly weight: number;
   readonly up?: string;
   readonly down?: string;
 }
 
-/** What keepalived checks about the servers of a service or the address of an SNAT rule, and what it does about it. */
+/** How keepalived monitors the real servers of a service, or the address of an SNAT rule. */
 export interface Supervision {
   readonly health?: HealthCheck;
   readonly quorum?: Quorum;
-  /** Whether a server counts as down until its first good check; else it counts as up until one fails. */
+  /** If true, a server starts as down until a check passes. Otherwise it starts as up until a check fails. */
   readonly alpha?: boolean;
-  /** Whether the command for a lost quorum also runs when keepalived stops. */
+  /** Whether the quorum-down command also runs when keepalived stops. */
   readonly omega?: boolean;
 }

@@ -8,15 +8,15 @@ import type { VrrpInstance } from './vrrp.ts';
 import type { AdviceId } from './words.ts';
 
 /**
- * A resolved lab, the input of all later stages: complete and explicit, plain data, no YAML. It is stored as JSON with
- * the running lab, so it contains no functions, and no local paths but that of its file and those of the user's own builds.
+ * A resolved lab: plain data with all defaults filled in, and the input of all later stages. It is stored as JSON with
+ * the running lab, so it contains no functions. The only local paths are those of the lab file and of custom builds.
  */
 export interface Lab {
-  /** The name of the running copy: the lab's own, or the value of `--name`. */
+  /** The name of the running instance: the value of `--name`, or else the name in the lab file. */
   readonly name: string;
   /** The name in the lab file. */
   readonly lab: string;
-  /** The path of its file, by which a command names the lab; absent if its name is enough. */
+  /** The lab file path that identifies the lab on the command line. Absent if the name is enough. */
   readonly from?: string;
   readonly source: string;
   readonly segments: readonly Segment[];
@@ -25,35 +25,37 @@ export interface Lab {
   readonly snat: readonly SnatRule[];
   readonly vrrp: readonly VrrpInstance[];
   readonly ospf: readonly OspfDomain[];
-  /** Absent if there is none. */
+  /** Absent if the lab does not use BGP. */
   readonly bgp?: readonly BgpDomain[];
-  /** How long the directors keep connections; the kernel's own timeouts if absent. */
+  /** IPVS connection timeouts on the directors. The kernel defaults apply if absent. */
   readonly timeouts?: Timeouts;
-  /** Services that the directors' tables have beside the lab's own, as a table names them; absent if there are none. */
+  /**
+   * Additional virtual services that the directors have but the lab does not test, in the notation of the IPVS table.
+   */
   readonly untested?: readonly string[];
   readonly scenario: readonly Step[];
-  /** Kernel and programs that the lab file names in place of the images' own; absent if none. */
+  /** Custom kernel and programs that replace those in the images. */
   readonly builds?: Builds;
-  /** Labels of its containers beside lvslab's own, by which others find and remove them; absent if none. */
+  /** Extra container labels that let other tools find and remove the lab's containers. */
   readonly labels?: Readonly<Record<string, string>>;
-  /** Advice that does not apply to it, each with the reason; absent if all may. */
+  /** Suppressed lint rules, each with the reason. */
   readonly advice?: Readonly<Partial<Record<AdviceId, string>>>;
 }
 
-/** What a lab file names in place of the images' own; folders and files are absolute. */
+/** Replacements for the kernel and programs in the images. Paths are absolute. */
 export interface Builds {
-  /** The kernel of nodes under QEMU: a version that Debian carries, or a folder. */
+  /** The kernel for QEMU nodes: a version shipped by Debian, or a folder. */
   readonly qemu?: string;
-  /** The program that directors of kernel LVS run. */
+  /** The keepalived build for IPVS directors. */
   readonly keepalived?: string;
-  /** The folder of the FRR that nodes run. */
+  /** The folder that contains the FRR build. */
   readonly frr?: string;
 }
 
 export interface Segment {
   readonly name: string;
-  /** Networks in CIDR form with host bits cleared; empty on a bare link. */
+  /** Networks in CIDR form with host bits cleared. Empty for a segment without addresses. */
   readonly subnets: readonly string[];
-  /** Bytes of the largest IP packet that it carries, if not 1500. */
+  /** MTU in bytes. Defaults to 1500. */
   readonly mtu?: number;
 }

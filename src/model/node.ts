@@ -4,43 +4,43 @@ export interface LabNode {
   readonly name: string;
   readonly kind: NodeKind;
   readonly kernel: KernelChoice;
-  /** What its kernel must be able to do, by the lab file's own list. */
+  /** The kernel features that the lab file explicitly requires. */
   readonly needs: readonly Need[];
   /** The load balancer; on directors only. */
   readonly driver?: DriverName;
-  /** Number of threads that carry packets; on directors whose driver has such threads, 1 if absent. */
+  /** Number of packet-forwarding threads, for drivers that have them. Defaults to 1. */
   readonly workers?: number;
-  /** How its driver has the cards; on directors whose driver can have them in several ways, the first of them if absent. */
+  /** How the driver accesses the NICs, for drivers that offer a choice. Defaults to the first option. */
   readonly ports?: Ports;
-  /** Network cards, in the order of the segments, then those of the node’s own list. */
+  /** Interfaces in segment order, followed by those declared on the node. */
   readonly interfaces: readonly Interface[];
   /**
-   * Whether its cards show the carrier of their wires: needed if VRRP tracks a segment, or instances change state
-   * together.
+   * Whether the interfaces reflect the carrier state of their links. Required for VRRP interface tracking and sync
+   * groups.
    */
   readonly carrier: boolean;
-  /** Bonds, VLANs, bridges and tunnels, each after the links below it. */
+  /** Bonds, VLANs, bridges and tunnels, each listed after its lower links. */
   readonly devices: readonly Device[];
   readonly routes: readonly Route[];
-  /** Local addresses of Full-NAT. */
+  /** Local IP addresses for Full-NAT. */
   readonly lips: readonly Lip[];
-  /** Addresses of the kernel on the KNI device of a card, beside a driver that has the card for itself. */
+  /** Kernel addresses on KNI devices, used when the driver has exclusive control of the NIC. */
   readonly kni?: readonly KniAddress[];
   readonly sysctls: Readonly<Record<string, string>>;
-  /** Ports on which a plain server answers, in addition to those of services. */
+  /** Extra ports that a plain server listens on, in addition to the service ports. */
   readonly serve: readonly ServedPort[];
-  /** Whether the user's own script sets up the services here, and the lab does not. */
+  /** Whether a custom script configures the services on this node instead of lvslab. */
   readonly manual: boolean;
-  /** The user's own setup script. */
+  /** A custom setup script. */
   readonly setup?: UserFile;
-  /** The user's own keepalived.conf. */
+  /** A custom keepalived.conf. */
   readonly keepalived?: UserFile;
   /**
-   * ID of a container of the user that is this node: the node shares its network, and its programs answer in place of the
-   * lab's.
+   * ID of a user-provided container that acts as this node. The node shares its network namespace, and its programs
+   * replace the built-in servers.
    */
   readonly container?: string;
-  /** The user's own files, by their path in the node. */
+  /** User-provided files, keyed by their path in the node. */
   readonly files: Readonly<Record<string, UserFile>>;
 }
 
@@ -50,13 +50,13 @@ export interface HostAddress {
 }
 
 export interface Interface {
-  /** Name inside the node: eth0, eth1 and so on (or as its driver calls them), or the one in the lab file. */
+  /** Name inside the node: as set in the lab file, or else eth0, eth1 and so on (or the driver's equivalent). */
   readonly name: string;
   readonly segment: string;
   readonly addresses: readonly HostAddress[];
   /** Unique in the lab; derived from the first address if possible, so that a capture is readable. */
   readonly mac: string;
-  /** Bytes of the largest IP packet, if not 1500. */
+  /** MTU in bytes. Defaults to 1500. */
   readonly mtu?: number;
 }
 
@@ -64,7 +64,7 @@ interface DeviceBase {
   readonly name: string;
   readonly addresses: readonly HostAddress[];
   readonly mac: string;
-  /** Bytes of the largest IP packet, if the kernel does not derive it from what is below. */
+  /** MTU in bytes. By default the kernel derives it from the lower device. */
   readonly mtu?: number;
 }
 
@@ -85,7 +85,7 @@ interface DeviceOf {
 /** A virtual device. */
 export type Device = { [K in DeviceKind]: DeviceBase & { readonly kind: K } & DeviceOf[K] }[DeviceKind];
 
-/** A port in a node's own list, in addition to those of services. */
+/** An extra port that a node listens on, in addition to the service ports. */
 export interface ServedPort {
   readonly protocol: ServedProtocol;
   readonly port: number;
@@ -93,7 +93,7 @@ export interface ServedPort {
 
 /** A route: `default` or a network, through a gateway or a device; without either, packets are dropped. */
 export interface Route {
-  /** A network, an address, or `default` for the whole of IPv4. */
+  /** A network, an address, or `default` for the IPv4 default route. */
   readonly to: string;
   readonly via?: string;
   readonly dev?: string;
@@ -104,17 +104,17 @@ export interface Lip {
   readonly interface: string;
 }
 
-/** An address of the kernel on the KNI device of an interface. */
+/** A kernel address on the KNI device of an interface. */
 export interface KniAddress extends HostAddress {
   readonly interface: string;
 }
 
-/** A file of the user: bytes of any kind. */
+/** A user-provided file, which may be binary. */
 export interface UserFile {
-  /** Its name in the lab file; only for messages. */
+  /** The path as written in the lab file. Used only in messages. */
   readonly path: string;
-  /** Its bytes in base64 (RFC 4648 §4). */
+  /** The content in base64 (RFC 4648 §4). */
   readonly base64: string;
-  /** Its permission bits on the caller’s machine (chmod(2)), which it has in the node, too. */
+  /** Permission bits of the original file (chmod(2)), which are preserved in the node. */
   readonly mode: number;
 }

@@ -5,25 +5,22 @@ export interface OspfDomain {
   readonly family: 4 | 6;
   /** The segments that run OSPF, between directors and routers. */
   readonly segments: readonly string[];
-  /** Those of them with more than two routers or directors, which elect a designated router (RFC 2328 §7.3). */
+  /** The segments with more than two OSPF speakers, which elect a designated router (RFC 2328 §7.3). */
   readonly shared: readonly string[];
   readonly area: string;
-  /** Milliseconds between two hellos, and without a hello until a neighbour counts as dead. */
+  /** The OSPF HelloInterval and RouterDeadInterval. */
   readonly hello: number;
   readonly dead: number;
   readonly bfd?: Bfd;
-  /** Milliseconds between two versions of the same announcement (RFC 2328, MinLSInterval). */
+  /** Minimum time between updates of the same LSA (RFC 2328, MinLSInterval). */
   readonly throttle: number;
-  /** The directors that announce, and the routers that receive. */
+  /** The directors that announce the VIPs, and the routers that learn them. */
   readonly members: readonly string[];
   readonly routers: readonly string[];
   readonly services: readonly string[];
 }
 
-/**
- * Bidirectional forwarding detection (RFC 5880): the number of consecutive missed packets, and the interval between two
- * in milliseconds.
- */
+/** BFD settings (RFC 5880): the transmit interval, and how many consecutive missed packets bring the session down. */
 export interface Bfd {
   readonly every: number;
   readonly misses: number;

@@ -5,48 +5,48 @@ import type { App, Mode, Protocol, Scheduler } from './words.ts';
 export interface Service extends Supervision {
   readonly name: string;
   readonly vip: string;
-  /** The port that clients ask; the first of them if `entry` takes every port. */
+  /** The port that clients connect to. For a wildcard-port `entry`, the first of the tested ports. */
   readonly port: number;
   readonly protocol: Protocol;
   readonly mode: Mode;
   readonly scheduler: Scheduler;
   /** For sh and mh: whether the client's port is hashed in addition to its address. */
   readonly hashesPort: boolean;
-  /** For sh and mh: whether clients of a real server that takes no more go to another one. */
+  /** For sh and mh: whether clients of an unavailable real server fall back to another one. */
   readonly fallsBack?: true;
-  /** How packets are wrapped where the mode is tunnelling, if not plainly in IP. */
+  /** The encapsulation in tunnel mode. Defaults to plain IP-in-IP. */
   readonly tunnel?: Tunnel;
-  /** Whether each datagram is scheduled by itself, without a connection (one-packet scheduling); false if absent. */
+  /** Enables one-packet scheduling: each datagram is scheduled separately, with no connection entry. */
   readonly ops?: boolean;
-  /** What a director's table has it under, if not its VIP and port. */
+  /** How the IPVS table identifies the service, if not by VIP and port. */
   readonly entry?: Entry;
   readonly reals: readonly Real[];
-  /** The LIPs that it uses of those of its directors, in Full-NAT; if absent, see `lipsOf`. */
+  /** The subset of the directors' LIPs to use in Full-NAT. For the default, see `getServiceLips`. */
   readonly lips?: readonly string[];
   /**
-   * Whether the user's own rules make the directors replace the client's address by theirs (MASQUERADE, SNAT): real
-   * servers see the director, and need no route to the client.
+   * Whether custom MASQUERADE or SNAT rules on the directors rewrite the client address. Real servers then see the
+   * director's address and need no route to the client.
    */
   readonly masquerades?: true;
   readonly persistence?: Persistence;
   /**
-   * What a director does only while it has the VIP, if anything: it checks the real servers, and a backup keeps its table as
-   * it is; or it has the service in its table at all, where programs of the user's load it and clear it.
+   * What a director suspends while it does not have the VIP. `checks`: a backup runs no health checks and leaves its
+   * table unchanged. `table`: custom scripts load the service on the master and clear it on a backup.
    */
   readonly suspends?: 'checks' | 'table';
-  /** The sorry server, which answers when no real server does. */
+  /** The sorry server, which responds when no real server is available. */
   readonly sorry?: { readonly node: string; readonly address: string; readonly port: number };
-  /** The app that answers. */
+  /** The application that the real servers run. */
   readonly app: App;
-  /** Whether the directors answer themselves, without an entry in a table: clients ask whoever holds the address. */
+  /** Whether the director that has the address responds itself, with no IPVS entry. */
   readonly unbalanced?: true;
-  /** Whether programs of the user's own containers answer: nothing is known of what they say. */
+  /** Whether user-provided containers serve the requests, so the content of responses is unknown. */
   readonly foreign?: true;
 }
 
 /**
- * An entry of a director's table that takes more than one port of a VIP: every port that no other entry takes, of which
- * clients ask some; or all packets with a firewall mark, also of other services.
+ * A virtual service that matches more than one port. `ports` matches every port of the VIP that no other entry matches,
+ * and clients test a sample. `mark` matches all packets with a firewall mark, which services can share.
  */
 export type Entry =
   | { readonly kind: 'ports'; readonly asked: readonly number[] }
@@ -54,40 +54,40 @@ export type Entry =
 
 export interface Real {
   readonly node: string;
-  /** Its name, if it is not that of its node: see `realName`. */
+  /** Set only if it differs from the node name. See `getRealServerName`. */
   readonly name?: string;
   readonly address: string;
   readonly port: number;
   readonly weight: number;
-  /** How many connections a director gives it, if not any number. */
+  /** Connection thresholds. Unlimited if absent. */
   readonly limit?: Limit;
-  /** Its forwarding mode, if another than the service's. */
+  /** Overrides the forwarding mode of the service. */
   readonly mode?: Mode;
-  /** Its port in a director's table, if another than its own: with 0 packets keep their port. */
+  /** The port in the IPVS table, if it differs from `port`. 0 leaves the destination port unchanged. */
   readonly listed?: number;
 }
 
-/** A real server gets no new connection when it has `upper`, until it has fewer than `lower`. */
+/** After a real server reaches `upper` connections, it gets no new ones until it drops below `lower`. */
 export interface Limit {
   readonly upper: number;
-  /** Absent: three quarters of `upper`. */
+  /** Defaults to three quarters of `upper`. */
   readonly lower?: number;
 }
 
-/** An encapsulation, which may protect what it carries by a checksum of its own. */
+/** The encapsulation type, and whether it adds a payload checksum. */
 export interface Tunnel {
   readonly kind: TunnelKind;
   readonly checksum: boolean;
 }
 
 export interface Persistence {
-  /** Milliseconds for which a client stays with its real server. */
+  /** How long a client stays with the same real server. */
   readonly time: number;
-  /** Clients that share this many leading bits count as one. */
+  /** Prefix length. Clients in the same prefix are treated as one client. */
   readonly mask: number;
 }
 
-/** Milliseconds for which IPVS keeps a connection: established, after its FIN, and UDP. */
+/** IPVS connection timeouts for established TCP, TCP after a FIN, and UDP. */
 export interface Timeouts {
   readonly tcp: number;
   readonly fin: number;

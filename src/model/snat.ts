@@ -1,38 +1,41 @@
 import type { Supervision } from './health.ts';
 import type { SnatProtocol } from './words.ts';
 
-/** A director that carries a rule, with its own devices. */
+/** A director that applies an SNAT rule, and the devices it uses. */
 export interface SnatCarrier {
   readonly director: string;
-  /** The director's interface or device towards the outside. */
+  /** The outgoing interface or device. */
   readonly out: string;
-  /** The director's interface or device on which packets arrive; any if absent. */
+  /** The incoming interface or device. Matches any if absent. */
   readonly in?: string;
 }
 
-/** Hosts of a network reach the outside from an address of the director: the best one, if VRRP moves the address. */
+/**
+ * Translates outbound traffic from a network to a director's address. If VRRP manages the address, `director` is the
+ * preferred master.
+ */
 export interface SnatRule extends Supervision, SnatCarrier {
   readonly name: string;
   /** Network in CIDR form. */
   readonly from: string;
   /** The source address that the outside sees. */
   readonly to: string;
-  /** The directors that carry it in place of that one while VRRP has moved the address to them; none if absent. */
+  /** The directors that take over the rule when VRRP moves the address to them. */
   readonly successors?: readonly SnatCarrier[];
-  /** Network in CIDR form: only packets to it are translated; all if absent. */
+  /** Restricts the rule to this destination network (CIDR). */
   readonly destination?: string;
   readonly protocols: readonly SnatProtocol[];
-  /** A node in `from`, and the address of a node outside: the contract is checked between them. */
+  /** The endpoints for the contract check: a node in `from`, and the address of an outside node. */
   readonly inside: string;
   readonly outside: string;
-  /** The ports on which the outside node answers. */
+  /** The ports that the outside node listens on. */
   readonly ports: Readonly<Record<'tcp' | 'udp', number>>;
 }
 
-/** The weight of a rule's address where addresses have weights (DPVS tutorial, SNAT mode). */
+/** The weight of an SNAT address, for drivers that need one (DPVS tutorial, SNAT mode). */
 export const SNAT_WEIGHT = 100;
 
-/** Returns the rules that a director carries, or may have to carry, as it has them. */
+/** Returns the rules that a director applies as master or backup, with that director's devices filled in. */
 export function snatOn(rules: readonly SnatRule[], director: string): readonly SnatRule[] {
   return rules.flatMap((rule) => {
     const own = [rule, ...(rule.successors ?? [])].find((c) => c.director === director);

@@ -2,7 +2,7 @@ import type { Fault } from './fault.ts';
 import type { Service } from './service.ts';
 import type { ExpectationKind, FlowFate } from './words.ts';
 
-/** A step of a scenario; `covers` names what it shows, in words of the lab file’s author. */
+/** A scenario step. `covers` holds the author's labels for what the step demonstrates. */
 export type Step = { readonly covers?: readonly string[] } & (
   | { readonly kind: 'contract'; readonly service: string }
   | { readonly kind: 'snat'; readonly rule: string }
@@ -22,25 +22,25 @@ export type Step = { readonly covers?: readonly string[] } & (
       readonly service: string;
       readonly node: string;
       readonly links: readonly string[];
-      /** Whether the service still answers while they are cut. */
+      /** Whether the service must still respond while the links are down. */
       readonly answers: boolean;
     }
 );
 
-/** A fault, what must be observed while it is active, and after it is healed. */
+/** A fault, with the expectations that apply while it is active and after it is healed. */
 export interface FaultStep {
   readonly kind: 'fault';
   readonly fault: Fault;
-  /** The service that is probed during the whole step, or the address that `held` describes. */
+  /** The service to probe throughout the step, or the address described by `addressService`. */
   readonly service: string;
-  /** An address that VRRP moves, and that is probed in place of a service: its directors answer there themselves. */
+  /** A pseudo-service for probing a VRRP address directly. The directors respond to it themselves. */
   readonly held?: Service;
   /** The clients that probe it. */
   readonly clients: readonly string[];
   readonly outage: Allowed;
   /** Number of connections that each client holds open. */
   readonly flows: number;
-  /** The fate of connections that were open before: all survive, or not all. */
+  /** Whether all established connections are expected to survive the fault. */
   readonly flow?: FlowFate;
   /** Whether clients must still reach the same real servers while the fault is active. */
   readonly sticks: boolean;
@@ -50,8 +50,8 @@ export interface FaultStep {
 }
 
 /**
- * What clients may notice of a fault: what its kind and the lab's timers allow, a maximum in milliseconds, or that the
- * service is gone until the fault is healed.
+ * The outage that clients may see: a budget derived from the fault and the lab's timers, an outage that lasts until the
+ * fault is healed, or a maximum in milliseconds.
  */
 export type Allowed = 'budget' | 'lasts' | number;
 
@@ -59,8 +59,8 @@ export type Allowed = 'budget' | 'lasts' | number;
 export const MOST_FLOWS = 256;
 
 /**
- * Who asks, if not the client with a new port each time: that many client addresses, or a client that sends all datagrams from
- * one port.
+ * Where requests come from: a number of client addresses, or one fixed source port for all datagrams. By default, one
+ * client uses a new port for each request.
  */
 export type Askers = number | 'one-port';
 
@@ -74,7 +74,7 @@ interface ExpectationOf {
   readonly output: { readonly shown: ShownOutput };
 }
 
-/** What must hold: it must become true in `within` milliseconds, and stay true for `lasts` milliseconds. */
+/** A condition that must become true within `timeoutMs` and stay true for `durationMs`. */
 export type Expectation = {
   [K in ExpectationKind]: {
     readonly kind: K;
@@ -94,17 +94,17 @@ export interface RunCommand {
   readonly prints?: string;
 }
 
-/** A command in a node that only reads, and what a document shows as its output. */
+/** A read-only command to run in a node, and the output that a document shows for it. */
 export interface ShownOutput {
   readonly node: string;
   readonly command: string;
-  /** The file with the document's output, as the lab file names it. */
+  /** The file that contains the documented output, as written in the lab file. */
   readonly file: string;
-  /** The lines that the lab must print, in any order, as `printedLines` reads them. */
+  /** The expected lines, normalized. They may appear in any order. */
   readonly lines: readonly string[];
 }
 
-/** Returns whether a command of the user runs in a node in these steps. */
+/** Returns whether any of the steps runs a custom command in the node. */
 export function isCommanded(node: { readonly name: string }, steps: readonly Step[]): boolean {
   return steps.some((step) => expectations(step).some((e) => e.kind === 'run' && e.run.node === node.name));
 }

@@ -7,20 +7,20 @@ export function takers(service: Service): readonly Real[] {
 }
 
 /**
- * Returns whether clients of a real server get no answer while it is drained: the tables of these schedulers keep the entries of a
- * server whose weight becomes 0, and the kernel looks for no other one unless it is told to (`last_weight` in ip_vs_ctl.c).
+ * Returns whether the clients of a drained real server get no response. Hashing schedulers keep the buckets of a server
+ * whose weight drops to 0, and pick another server only if fallback is enabled (`last_weight` in ip_vs_ctl.c).
  */
 export function strandsClients({ scheduler, fallsBack }: Service): boolean {
   return ['sh', 'dh', 'mh'].includes(scheduler) && !fallsBack;
 }
 
-/** Returns how many connections each real server gets in a round: the kernel divides weights by what they have in common. */
+/** Returns the connections that each real server gets per scheduling round. The kernel divides weights by their GCD. */
 export function turnOf({ reals }: Service): ReadonlyMap<string, number> {
   const common = reals.map((r) => r.weight).reduce(divisor, 0) || 1;
   return new Map(reals.map((r) => [realName(r), r.weight / common]));
 }
 
-/** Returns how many connections a round has. */
+/** Returns the total number of connections in one scheduling round. */
 export function roundOf(service: Service): number {
   return [...turnOf(service).values()].reduce((sum, n) => sum + n, 0);
 }

@@ -9,7 +9,7 @@ export function masterDownInterval(vrrp: VrrpInstance, priority: number): number
   return 3 * vrrp.advert + skew(vrrp, priority);
 }
 
-/** Returns how long a backup waits after the master has resigned, in milliseconds: only the skew. */
+/** Returns the skew time, which is how long a backup waits after the master resigns. */
 export function skew(vrrp: VrrpInstance, priority: number): number {
   return ((256 - priority) / 256) * skewUnit(vrrp);
 }
@@ -18,22 +18,21 @@ function skewUnit(vrrp: VrrpInstance): number {
   return vrrp.version === 3 ? vrrp.advert : 1000;
 }
 
-/** Returns the skew as arithmetic, for a report. */
+/** Shows how the skew time is calculated. */
 export function skewWords(vrrp: VrrpInstance, priority: number): string {
   return `(256 − ${priority})/256 × ${formatMs(skewUnit(vrrp))}`;
 }
 
-/** Returns the master down interval as arithmetic, for a report. */
+/** Shows how the master down interval is calculated. */
 export function masterDownWords(vrrp: VrrpInstance, priority: number): string {
   return `3 × ${formatMs(vrrp.advert)} + ${skewWords(vrrp, priority)}`;
 }
 
-/** How late an advert of one of two masters may be relative to the other's, in milliseconds. */
+/** Allowed jitter between the adverts of two simultaneous masters. */
 export const JITTER_MS = 200;
 
 /**
- * Returns how long after a takeover the wires show that there is one master, in milliseconds: the new one's adverts must have
- * left the last one of the old far enough behind.
+ * Returns how long after a takeover the old master's last advert ages out, so that the capture shows a single master.
  */
 export function soleAfter(vrrp: VrrpInstance): number {
   return 2.5 * vrrp.advert + JITTER_MS;

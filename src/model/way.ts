@@ -3,13 +3,13 @@ import { addressesOf, clientsOf, familyOf, hasAddress, linksOf, linkTo, linkTowa
 import type { LabNode } from './node.ts';
 import type { Service } from './service.ts';
 
-/** Maximum number of routers that a way is followed through. */
+/** Maximum number of routers to follow when tracing a path. */
 const MOST_HOPS = 16;
 
 /**
- * Returns the directors that are the first on a node's way to an address, by the routes of the lab file: none, the one
- * whose address is the gateway, or every director to which a VRRP instance may give that address. A node on the address's
- * own subnet needs no gateway: a route that leads it around through a director is not how a lab is meant.
+ * Follows the lab file's routes from a node to an address and returns the first director on the path, if any. If the
+ * gateway is a VRRP address, returns every director that can have it. A node on the destination's subnet is assumed to
+ * reach it directly, even if it has a route through a director.
  */
 export function directorsBetween(lab: Pick<Lab, 'nodes' | 'vrrp'>, from: LabNode, to: string): readonly string[] {
   let at: LabNode | undefined = from;
@@ -24,7 +24,7 @@ export function directorsBetween(lab: Pick<Lab, 'nodes' | 'vrrp'>, from: LabNode
   return [];
 }
 
-/** Returns the nodes that hold an address: the one whose own it is, or those between which it moves. */
+/** Returns the node that an address is assigned to, or all members of the VRRP instances that manage it. */
 export function holdersOf({ nodes, vrrp }: Pick<Lab, 'nodes' | 'vrrp'>, address: string): readonly LabNode[] {
   const own = nodes.filter((n) => hasAddress(n, address));
   if (own.length > 0) return own;
@@ -33,8 +33,8 @@ export function holdersOf({ nodes, vrrp }: Pick<Lab, 'nodes' | 'vrrp'>, address:
 }
 
 /**
- * Returns the address from which a client asks a service: one on the link that leads to the VIP, else on its first link, else
- * any of the VIP's family.
+ * Returns a client's source address for a service. Prefers the link towards the VIP, then the first link, then any
+ * address in the VIP's family.
  */
 export function askingAddress(client: LabNode, { vip }: Pick<Service, 'vip'>): string | undefined {
   const own = (linkTowards(client, vip) ?? linksOf(client)[0])?.addresses ?? [];
@@ -42,8 +42,8 @@ export function askingAddress(client: LabNode, { vip }: Pick<Service, 'vip'>): s
 }
 
 /**
- * Returns the directors through which a real server replies to the client of a service, because one of them is its
- * gateway; none if its replies reach the client without one.
+ * Returns the directors that a real server uses as a gateway to reach the service's client. Empty if replies bypass the
+ * directors.
  */
 export function gatewaysOf(
   lab: Pick<Lab, 'nodes' | 'vrrp'>,

@@ -1,10 +1,9 @@
 /**
- * Every closed list of words in a lab file, defined once. The schema, its messages, the types, the command line's
- * choices and their completion use these lists; the meaning of a word is in the registry of its kind, whose type
- * requires an entry for each word (`modes/index.ts`, `faults/index.ts` and so on).
+ * The enumerations of the lab file format, shared by the schema, error messages, types, CLI choices and shell
+ * completion. Each keyword is implemented in a registry whose type requires an entry for it (`modes/index.ts`,
+ * `faults/index.ts` and so on).
  */
 
-/** The kinds of nodes. */
 export const NODE_KINDS = ['client', 'director', 'realserver', 'switch', 'host'] as const;
 export type NodeKind = (typeof NODE_KINDS)[number];
 
@@ -14,16 +13,15 @@ export type KernelName = (typeof KERNELS)[number];
 /** The choices in a lab file; `auto` selects the best kernel that works here when the node is created. */
 export const KERNEL_CHOICES = ['auto', ...KERNELS] as const;
 export type KernelChoice = (typeof KERNEL_CHOICES)[number];
-/** The version of a stock kernel, as it is named in place of a folder with one. */
+/** Matches a stock kernel version, as opposed to the path of a kernel folder. */
 export const KERNEL_VERSION = /^\d+\.\d+$/;
-/** The stock kernels that there are: images/qemu/kernel/debian.sh knows the Debian release of each. */
+/** The available stock kernels. images/qemu/kernel/debian.sh maps each one to a Debian release. */
 export const STOCK_KERNELS: readonly string[] = ['5.10', '6.1', '6.12'];
-/** The version of keepalived or FRR that a Debian release carries, as it is named in place of a build of one’s own. */
+/** Matches the version of a Debian keepalived or FRR package, as opposed to the path of a custom build. */
 export const PROGRAM_VERSION = /^\d+(\.\d+)+$/;
 
 /**
- * What a node can need of its kernel beyond what every kernel here has: iptables and nftables with everything that they
- * load, and SCTP.
+ * Optional kernel features that a node can require, such as netfilter (iptables, nftables and their modules) and SCTP.
  */
 export const NEEDS = ['netfilter', 'sctp', 'processes'] as const;
 export type Need = (typeof NEEDS)[number];
@@ -31,18 +29,17 @@ export type Need = (typeof NEEDS)[number];
 /** The load balancers that a director can run; the first is the default. */
 export const DRIVERS = ['ipvs', 'dpvs'] as const;
 export type DriverName = (typeof DRIVERS)[number];
-/** The choices of a test on the command line; `both` tests a lab with every driver that can run it. */
+/** Driver choices on the command line. `both` tests a lab with every driver that supports it. */
 export const DRIVER_CHOICES = [...DRIVERS, 'both'] as const;
 export type DriverChoice = (typeof DRIVER_CHOICES)[number];
 
 /**
- * How a program that carries packets in place of the kernel has its cards: by packet sockets beside the kernel, which is the
- * default, or for itself, as virtio devices of a virtual machine.
+ * How a userspace data plane accesses its NICs: shared with the kernel through packet sockets (the default), or
+ * exclusively as virtio devices of a virtual machine.
  */
 export const PORTS = ['af_packet', 'virtio'] as const;
 export type Ports = (typeof PORTS)[number];
 
-/** The kinds of devices. */
 export const DEVICES = ['bond', 'vlan', 'bridge', 'gre', 'ipip'] as const;
 export type DeviceKind = (typeof DEVICES)[number];
 /** Bonding modes. 0: round robin; 1: active and backup; 4: LACP (IEEE 802.3ad). */
@@ -61,7 +58,7 @@ export type Protocol = (typeof PROTOCOLS)[number];
 /** The protocols that SNAT can translate. */
 export const SNAT_PROTOCOLS = ['tcp', 'udp', 'icmp'] as const;
 export type SnatProtocol = (typeof SNAT_PROTOCOLS)[number];
-/** The protocols of a port in a node's own list: a plain server, one with TLS, or one that answers DNS. */
+/** Protocols for a node's extra ports: a plain, TLS or DNS server. */
 export const SERVED_PROTOCOLS = [...PROTOCOLS, 'tls', 'dns'] as const;
 export type ServedProtocol = (typeof SERVED_PROTOCOLS)[number];
 
@@ -85,23 +82,23 @@ export const SCHEDULERS = [
 export type Scheduler = (typeof SCHEDULERS)[number];
 
 /**
- * The apps that answer for a service: HTTP, the same in TLS, a name server, any server that speaks first (only its banner is
- * read), a database, a server that reads the client's own address from TOA (over UDP from UOA), HTTP whose held
- * connections are WebSockets, or downloads, and a server that receives datagrams and answers none.
+ * The applications that real servers can run. `banner` is any server that sends a greeting first (only the banner is
+ * read). `toa` reads the client address from TOA, or from UOA over UDP. `websocket` and `download` are HTTP with
+ * long-lived connections of that type. `syslog` receives datagrams and never responds.
  */
 export const APPS = ['http', 'https', 'dns', 'banner', 'mysql', 'toa', 'websocket', 'download', 'syslog'] as const;
 export type App = (typeof APPS)[number];
 
 /**
- * The kinds of health checks; each is one of keepalived's checkers (keepalived.conf(5)), but `own`: whatever the directors' own
- * configurations have.
+ * Health check types. Each is a keepalived checker (keepalived.conf(5)), except `own`, which stands for the checks in a
+ * custom keepalived.conf.
  */
 export const HEALTH_PROBES = ['tcp', 'http', 'ssl', 'misc', 'dns', 'udp', 'ping', 'custom'] as const;
 export type HealthProbeKind = (typeof HEALTH_PROBES)[number];
 /** Record types that a DNS check can query. */
 export const DNS_TYPES = ['A', 'AAAA', 'NS', 'SOA', 'MX', 'TXT', 'CNAME'] as const;
 export type DnsType = (typeof DNS_TYPES)[number];
-/** Their codes (RFC 1035 §3.2.2, RFC 3596). */
+/** Numeric DNS record types (RFC 1035 §3.2.2, RFC 3596). */
 export const DNS_TYPE_CODES: Readonly<Record<DnsType, number>> = {
   A: 1,
   AAAA: 28,
@@ -112,7 +109,7 @@ export const DNS_TYPE_CODES: Readonly<Record<DnsType, number>> = {
   CNAME: 5,
 };
 
-/** What a lab is advised about (src/advice/): it is valid, but hardly what its author wants. */
+/** IDs of the lint rules, which flag configurations that are valid but probably unintended. */
 export const ADVICE = [
   'equal-priorities',
   'track-weight',
@@ -178,8 +175,8 @@ export const FAULTS = [
 export type FaultKind = (typeof FAULTS)[number];
 
 /**
- * How the master of a VRRP instance uses a device with the virtual MAC address of the instance: for its addresses and its
- * adverts, or only for its addresses, while adverts leave from the card itself.
+ * How a VRRP master uses the virtual MAC device: for both addresses and adverts, or for addresses only, with adverts
+ * sent from the base interface (`xmit_base`).
  */
 export const VMACS = ['whole', 'xmit_base'] as const;
 export type Vmac = (typeof VMACS)[number];
@@ -190,6 +187,6 @@ export type StepWord = (typeof STEPS)[number];
 /** The kinds of expectations in a scenario. */
 export const EXPECTATIONS = ['master', 'responds', 'unreachable', 'weight', 'run', 'output'] as const;
 export type ExpectationKind = (typeof EXPECTATIONS)[number];
-/** The fates of connections that were open before a fault. */
+/** What happens to established connections during a fault. */
 export const FLOW_FATES = ['survives', 'breaks'] as const;
 export type FlowFate = (typeof FLOW_FATES)[number];

@@ -9,7 +9,7 @@ import { tun } from './tun.ts';
 /** Every forwarding mode of a service, by its name in a lab file. SNAT has no service: see model/snat.ts. */
 export const modes: Readonly<Record<ModeName, Mode>> = { nat, fnat, dr, tun };
 
-/** Returns the names of the modes that meet a condition, in words: `fnat, dr and tun`. */
+/** Lists the modes that match a predicate, for example `fnat, dr and tun`. */
 export function modesThat(are: (mode: Mode) => boolean, and: 'and' | 'or'): string {
   const names = MODES.filter((name) => are(modes[name]));
   return [names.slice(0, -1).join(', '), ...names.slice(-1)].filter((part) => part !== '').join(` ${and} `);
@@ -20,10 +20,7 @@ export function routesBack({ back, reply }: Wire): boolean {
   return back === 'client' && reply === 'director';
 }
 
-/**
- * Returns what the wires show of a service: its mode's promise, with the directors' own address if they masquerade, and with
- * the service's own encapsulation.
- */
+/** Returns the expected forwarding path of a service: that of its mode, adjusted for masquerading and tunnel type. */
 export function wireOf({ mode, masquerades, tunnel }: Pick<Service, 'mode' | 'masquerades' | 'tunnel'>): Wire {
   const { wire } = modes[mode];
   if (wire.outer !== 'none' && tunnel) return { ...wire, outer: tunnel.kind };

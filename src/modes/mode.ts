@@ -1,28 +1,25 @@
 import type { TunnelKind } from '../net/packet.ts';
 
-/** What the wires show of a balanced connection. */
+/** How the packets of a load-balanced connection appear in a capture. */
 export interface Wire {
   /**
-   * The source address that a real server sees: the client's own, a LIP of the active director, or one of the director's
-   * own addresses.
+   * The source address that a real server sees: the client's, a LIP of the active director, or a director interface
+   * address.
    */
   readonly source: 'client' | 'lip' | 'director';
   /** The destination of a packet that arrives at the real server: the real server, or still the VIP. */
   readonly target: 'real' | 'vip';
-  /** The encapsulation of the packet on its way to the real server. */
+  /** The encapsulation between the director and the real server. */
   readonly outer: 'none' | TunnelKind;
   /** The address to which a real server replies. */
   readonly back: 'client' | 'lip' | 'director';
-  /**
-   * The node that sends the reply to the client: the active director, or no director, in which case no director sees
-   * the reply.
-   */
+  /** Which node sends the reply to the client. With `others`, the reply bypasses all directors. */
   readonly reply: 'director' | 'others';
 }
 
 /**
- * A forwarding mode: a promise about the wire, and what it requires of a lab. It is data: checks/mode.ts derives the
- * checks from it, nodes/realserver.ts a real server's part, and a director's driver implements the promise.
+ * A forwarding mode, described as data: its expected packet path and its requirements. The mode checks and the real
+ * server setup are derived from it, and the director's driver implements it.
  */
 export interface Mode {
   readonly wire: Wire;

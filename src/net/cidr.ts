@@ -1,7 +1,7 @@
 import { isIP } from 'node:net';
 import ipaddr from 'ipaddr.js';
 
-/** An IP address in its canonical text form, with its family and number. */
+/** An IP address in canonical text form, with its family and numeric value. */
 export interface Address {
   readonly text: string;
   readonly family: 4 | 6;
@@ -16,7 +16,7 @@ export interface Subnet {
 
 const WIDTH = { 4: 32n, 6: 128n } as const;
 
-/** Formats the number of an address as text; IPv6 is compressed according to RFC 5952. */
+/** Formats a numeric address. IPv6 is compressed according to RFC 5952. */
 export function formatAddress(value: bigint, family: 4 | 6): string {
   const hex = value.toString(16).padStart(Number(WIDTH[family]) / 4, '0');
   return ipaddr.fromByteArray([...Buffer.from(hex, 'hex')]).toString();
@@ -36,7 +36,7 @@ function hostBits(subnet: Subnet): bigint {
   return WIDTH[subnet.address.family] - BigInt(subnet.prefix);
 }
 
-/** Parses `ADDRESS/PREFIX`; returns undefined if it is not one. Keeps host bits: see `networkOf`. */
+/** Parses `ADDRESS/PREFIX`, or returns undefined if it is invalid. Keeps the host bits: see `toNetwork`. */
 export function parseSubnet(text: string): Subnet | undefined {
   const match = /^([^/]+)\/(\d{1,3})$/.exec(text);
   const address = match?.[1] === undefined ? undefined : parseAddress(match[1]);
@@ -52,7 +52,7 @@ export function networkOf(subnet: Subnet): Subnet {
   return { address: { value, family, text: formatAddress(value, family) }, prefix: subnet.prefix };
 }
 
-/** Returns a number of leading bits as tools want it: a netmask for IPv4 (`255.255.255.0` for 24), the number for IPv6. */
+/** Formats a prefix length as a netmask for IPv4 (`255.255.255.0` for 24), or as a number for IPv6. */
 export function maskText(bits: number, family: 4 | 6): string {
   return family === 6 ? String(bits) : formatAddress((BigInt(2 ** bits) - 1n) << BigInt(32 - bits), 4);
 }
@@ -64,7 +64,7 @@ export function networkText(address: string, prefix: number): string {
   return `${networkOf(subnet).address.text}/${prefix}`;
 }
 
-/** Returns the first and the last address of a network, as text, without its own and its broadcast address. */
+/** Returns the first and last host address of a network, excluding the network and broadcast addresses. */
 export function hostsOf(text: string): { readonly first: string; readonly last: string } {
   const subnet = parseSubnet(text);
   if (!subnet) throw new Error(`${text} is no network`);
@@ -74,7 +74,7 @@ export function hostsOf(text: string): { readonly first: string; readonly last: 
   return { first: formatAddress(from, family), last: formatAddress(to, family) };
 }
 
-/** Returns the link-local IPv6 address of a card, which Linux derives from its MAC address (RFC 4291, appendix A). */
+/** Returns the link-local IPv6 address that Linux derives from a MAC address (RFC 4291, appendix A). */
 export function linkLocalOf(mac: string): string {
   const [first = 0, ...rest] = mac.split(':').map((byte) => Number.parseInt(byte, 16));
   const bytes = [first ^ 2, ...rest.slice(0, 2), 0xff, 0xfe, ...rest.slice(2)];
@@ -84,7 +84,7 @@ export function linkLocalOf(mac: string): string {
   );
 }
 
-/** Parses the destination of a route: a subnet, a single address, or `default`, which is the whole of a family. */
+/** Parses a route destination: a subnet, a single address or `default`. */
 export function parseDestination(to: string, family: 4 | 6): Subnet | undefined {
   if (to === 'default') return parseSubnet(family === 6 ? '::/0' : '0.0.0.0/0');
   return parseSubnet(to) ?? parseSubnet(`${to}/${to.includes(':') ? 128 : 32}`);
@@ -102,10 +102,7 @@ export function overlaps(a: Subnet, b: Subnet): boolean {
   return a.prefix <= b.prefix ? contains(a, b.address) : contains(b, a.address);
 }
 
-/**
- * Blocks of addresses that no host can have, with their names (RFC 6890, RFC 4291); the first block that contains an
- * address names it.
- */
+/** Address blocks that cannot be assigned to a host (RFC 6890, RFC 4291). The first match wins. */
 const NO_HOSTS = [
   [parseSubnet('0.0.0.0/32'), 'the unspecified address'],
   [parseSubnet('0.0.0.0/8'), 'of “this network” (0.0.0.0/8)'],
@@ -119,26 +116,25 @@ const NO_HOSTS = [
 ] as const;
 
 /**
- * Returns the kind of an address that no host can have, in words such as `a multicast address`; undefined if a host can
- * have it.
+ * Describes an address that cannot be assigned to a host, for example `a multicast address`. Returns undefined for a
+ * normal address.
  */
 export function notAHost(address: Address): string | undefined {
   return NO_HOSTS.find(([block]) => block && contains(block, address))?.[1];
 }
 
-/** Returns whether an address always means the node itself. */
 export function isLoopback({ family, value }: Address): boolean {
   return family === 4 ? value >> 24n === 127n : value === 1n;
 }
 
-/** Returns whether an IPv6 address is link-local: it identifies a neighbour only together with a link. */
+/** Returns whether an address is IPv6 link-local (fe80::/10). */
 export function isLinkLocal(address: Address): boolean {
   return address.family === 6 && address.value >> 118n === 0xfe80n >> 6n;
 }
 
 /**
- * Returns the kind of an address that the subnet reserves, so that no node can have it: the first and the last in IPv4,
- * the first in IPv6 (RFC 4291, the routers' anycast address). Returns undefined if a node can have it.
+ * Describes an address that is reserved in its subnet: the first and last in IPv4, or the first in IPv6 (subnet-router
+ * anycast, RFC 4291). Returns undefined for an assignable address.
  */
 export function reservedAs(subnet: Subnet, address: Address): string | undefined {
   const bits = hostBits(subnet);

@@ -12,7 +12,7 @@ export function formatMs(ms: number): string {
   return ms < 1000 ? `${Math.round(ms)} ms` : `${(ms / 1000).toFixed(2)} s`;
 }
 
-/** Formats a time (milliseconds since 1970) as this machine's time of day: `14:05:09.123`. */
+/** Formats a Unix timestamp as the local time of day: `14:05:09.123`. */
 export function formatClock(at: number): string {
   const date = new Date(at);
   const two = (n: number) => String(n).padStart(2, '0');
@@ -20,7 +20,7 @@ export function formatClock(at: number): string {
   return `${day}.${String(date.getMilliseconds()).padStart(3, '0')}`;
 }
 
-/** Returns the milliseconds of a time that the schema has accepted. */
+/** Converts a duration that has passed schema validation to milliseconds. */
 export function ms(text: string): number {
   return parseDuration(text) ?? 0;
 }

@@ -1,4 +1,4 @@
-/** What every frame has. */
+/** Fields common to all captured frames. */
 export interface Common {
   /** Wall-clock time in microseconds. */
   readonly at: number;
@@ -10,7 +10,7 @@ export interface Common {
   readonly vlan?: number;
 }
 
-/** How a packet is wrapped in another one: in IP, in GRE, or in UDP (Generic UDP Encapsulation). */
+/** Encapsulation types: IP-in-IP, GRE and Generic UDP Encapsulation. */
 export const TUNNELS = ['ipip', 'gre', 'gue'] as const;
 export type TunnelKind = (typeof TUNNELS)[number];
 /** The port of Generic UDP Encapsulation (IANA). */
@@ -19,12 +19,12 @@ export const GUE_PORT = 6080;
 /** The outer header of a tunnelled packet. */
 export interface Outer {
   readonly kind: TunnelKind;
-  /** Whether it has a checksum over what it carries, in addition to that of its IP header. */
+  /** Whether the tunnel header has a payload checksum. */
   readonly checksum?: true;
   readonly src: string;
   readonly dst: string;
   readonly ttl: number;
-  /** Bytes of the outer packet, including its own header. */
+  /** Length of the outer packet in bytes, including its header. */
   readonly length: number;
 }
 
@@ -33,7 +33,7 @@ export interface IpPacket extends Common {
   readonly src: string;
   readonly dst: string;
   readonly ttl: number;
-  /** Bytes of the packet, including its IP header. */
+  /** Length in bytes, including the IP header. */
   readonly length: number;
   readonly outer?: Outer;
 }
@@ -46,14 +46,14 @@ export interface ArpPacket extends Common {
   readonly target: string;
 }
 
-/** A neighbour discovery message of IPv6 (RFC 4861), which asks for or announces the link-layer address of `target`. */
+/** An IPv6 neighbour solicitation or advertisement for `target` (RFC 4861). */
 export interface NeighbourPacket extends Common {
   readonly kind: 'neighbour';
   readonly op: 'solicitation' | 'advertisement';
   readonly target: string;
 }
 
-/** The address and port of a client, as a director that hides them tells them to the real server. */
+/** The original client address and port, which a Full-NAT director passes to the real server. */
 export interface ClientAddress {
   readonly address: string;
   readonly port: number;
@@ -68,7 +68,7 @@ export interface TcpPacket extends IpPacket {
   readonly ack: boolean;
   readonly rst: boolean;
   readonly fin: boolean;
-  /** What its TOA option says, if it has one. */
+  /** The content of the TOA option, if present. */
   readonly toa?: ClientAddress;
   readonly payload: Buffer;
 }
@@ -77,19 +77,19 @@ export interface UdpPacket extends IpPacket {
   readonly kind: 'udp';
   readonly srcPort: number;
   readonly dstPort: number;
-  /** What the UOA option of its IP header says, if it has one. */
+  /** The content of the UOA IP option, if present. */
   readonly uoa?: ClientAddress;
   readonly payload: Buffer;
 }
 
-/** A packet of SCTP (RFC 9260). */
+/** An SCTP packet (RFC 9260). */
 export interface SctpPacket extends IpPacket {
   readonly kind: 'sctp';
   readonly srcPort: number;
   readonly dstPort: number;
-  /** Its first chunk: INIT opens an association, ABORT ends it at once. */
+  /** The type of the first chunk. */
   readonly chunk: 'data' | 'init' | 'abort' | 'other';
-  /** Everything behind the common header: a translation of addresses leaves it as it is. */
+  /** Everything after the common header. NAT does not change it. */
   readonly payload: Buffer;
 }
 
@@ -98,19 +98,19 @@ export interface IcmpPacket extends IpPacket {
   readonly family: 4 | 6;
   readonly type: number;
   readonly code: number;
-  /** For "fragmentation needed" and "packet too big": the size that fits. */
+  /** The next-hop MTU in a "fragmentation needed" or "packet too big" message. */
   readonly mtu?: number;
-  /** For an error: the packet that it is about, as far as it is quoted (RFC 792, RFC 4443). */
+  /** For an ICMP error, the packet that caused it (RFC 792, RFC 4443). */
   readonly about?: Quoted;
 }
 
-/** The head of a packet that an ICMP error quotes. */
+/** The headers of the packet quoted in an ICMP error. */
 export interface Quoted {
   readonly src: string;
   readonly dst: string;
   readonly srcPort: number;
   readonly dstPort: number;
-  /** Bytes of the whole packet. */
+  /** Total length of the original packet in bytes. */
   readonly length: number;
 }
 
@@ -121,12 +121,12 @@ export interface VrrpPacket extends IpPacket {
   readonly id: number;
   /** 0 if the master resigns. */
   readonly priority: number;
-  /** Milliseconds between two adverts, as the sender says. */
+  /** The advert interval declared by the sender. */
   readonly interval: number;
   readonly addresses: readonly string[];
 }
 
-/** A frame of the lab that shows how far a capture has progressed; see Wire.catchUp. */
+/** A marker frame that lvslab injects to detect when a capture has caught up. */
 export interface MarkPacket extends Common {
   readonly kind: 'mark';
   readonly number: number;
@@ -135,7 +135,7 @@ export interface MarkPacket extends Common {
 /** A frame by which a server of the lab confirms a datagram that it does not answer (images/node/src/udp-server/udp-server.c, -w). */
 export interface ReceiptPacket extends Common {
   readonly kind: 'receipt';
-  /** What the datagram carried. */
+  /** The payload of the datagram. */
   readonly payload: Buffer;
 }
 

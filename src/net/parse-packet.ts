@@ -29,9 +29,9 @@ const PROTO_ICMPV6 = 58;
 const PROTO_DESTINATION_OPTIONS = 60;
 const PROTO_VRRP = 112;
 const PROTO_SCTP = 132;
-/** Chunks of SCTP by their types (RFC 9260 §3.2). */
+/** SCTP chunk types (RFC 9260 §3.2). */
 const SCTP_CHUNKS: Readonly<Record<number, SctpPacket['chunk']>> = { 0: 'data', 1: 'init', 6: 'abort' };
-/** TCP option with the client's address (kmod/toa of DPVS); the number is one for experiments (RFC 4727). */
+/** TCP option that carries the client address (DPVS kmod/toa). It uses an experimental option number (RFC 4727). */
 const OPTION_TOA = 254;
 /** IP option with the client's address (DPVS, `uoa_mode ipo`). */
 const OPTION_UOA = 31;
@@ -42,10 +42,10 @@ function part(bytes: Buffer, at: number, length: number): Buffer {
   return bytes.subarray(at, at + length);
 }
 
-/** Addresses whose text is kept; a lab has some hundred, a flood of invented ones must not fill the memory. */
+/** A lab has a few hundred addresses. The limit stops a flood of spoofed addresses from exhausting memory. */
 const MOST_TEXTS = 4096;
 
-/** Returns the text that belongs to a key: packets of one address share it, and it is made once. */
+/** Formats an address once, so that all packets with that address share one string. */
 function textOf<K>(texts: Map<K, string>, key: K, make: () => string): string {
   let text = texts.get(key);
   if (text === undefined) {
@@ -85,7 +85,7 @@ export function parsePacket(frame: Frame, segment: string): Packet {
   try {
     return parseEthernet(bytes, 12, common) ?? { ...common, kind: 'other' };
   } catch (error) {
-    // Also thrown for endlessly nested headers.
+    // Excessively nested headers also cause a RangeError (stack overflow).
     if (error instanceof RangeError) return { ...common, kind: 'other' };
     throw error;
   }
@@ -120,8 +120,8 @@ function parseArp(data: Buffer, common: Common): Packet | undefined {
 type Ip = Common & Pick<IpPacket, 'src' | 'dst' | 'ttl' | 'length' | 'outer'>;
 
 /**
- * For objects that are made for nearly every frame: their fields are named one by one, and those that few have are added,
- * because `{ ...ip, more }` takes V8 eight times as long.
+ * Lets hot paths list fields explicitly and assign optional ones afterwards. In V8, `{ ...ip, more }` is eight times
+ * slower.
  */
 type Writable<T> = { -readonly [K in keyof T]: T[K] };
 
@@ -129,7 +129,7 @@ function parseIpv4(data: Buffer, common: Common, outer?: Outer): Packet | undefi
   const header = (data.readUInt8(0) & 15) << 2;
   if (data.readUInt8(0) >> 4 !== 4 || header < 20) return undefined;
   const length = data.readUInt16BE(2);
-  if ((data.readUInt16BE(6) & 0x1fff) !== 0) return undefined; // a later fragment has no ports
+  if ((data.readUInt16BE(6) & 0x1fff) !== 0) return undefined; // Only the first fragment has ports.
   const ip: Writable<Ip> = {
     at: common.at,
     segment: common.segment,
@@ -166,7 +166,7 @@ function parseIpv6(data: Buffer, common: Common, outer?: Outer): Packet | undefi
   return parseTransport(protocol, data.subarray(at, length), ip, 6);
 }
 
-/** Parses what an IP header carries; `options` are those of an IPv4 header. */
+/** Parses an IP payload. `options` holds the IPv4 header options. */
 function parseTransport(
   protocol: number,
   data: Buffer,
@@ -195,7 +195,7 @@ function parseTransport(
   }
 }
 
-/** Parses the packet in a tunnel; `ip` is the header around it. */
+/** Parses an encapsulated packet, given its outer IP header. */
 function parseInner(
   protocol: number,
   data: Buffer,
@@ -207,7 +207,7 @@ function parseInner(
   return protocol === PROTO_IPV6 ? parseIpv6(data, common, outer) : undefined;
 }
 
-/** Parses Generic UDP Encapsulation (draft-ietf-intarea-gue): version 0, no control message, and options that are skipped. */
+/** Parses a version 0 GUE data message (draft-ietf-intarea-gue), skipping its options. */
 function parseGue(data: Buffer, ip: Ip): Packet | undefined {
   if (data.readUInt16BE(2) !== GUE_PORT || data.length < 12) return undefined;
   const first = data.readUInt8(8);
@@ -228,9 +228,9 @@ function parseTunnel(protocol: number, data: Buffer, ip: Ip): Packet | undefined
 }
 
 /**
- * Returns the client that an option of this kind names: a port, and an IPv4 or IPv6 address. Options of IP and TCP have
- * the same form: 0 ends the list, 1 is a filler, any other kind has a length. Returns undefined if no option of this
- * kind and of one of these lengths stands in front of the end, or of an option that is malformed.
+ * Reads the client port and IPv4 or IPv6 address from a TOA or UOA option. IP and TCP options share a format: kind 0
+ * ends the list, 1 is padding, and all others have a length. Returns undefined if the list ends or is malformed before
+ * a match.
  */
 function clientOption(options: Buffer, wanted: number): ClientAddress | undefined {
   let length: number;
@@ -334,7 +334,10 @@ function isError(family: 4 | 6, type: number): boolean {
   return family === 4 ? [3, 4, 11, 12].includes(type) : type < 128;
 }
 
-/** Returns the TCP, UDP or SCTP packet that an ICMP error quotes; undefined if it quotes another one, or too little of it. */
+/**
+ * Parses the TCP, UDP or SCTP packet quoted in an ICMP error. Returns undefined for other protocols or a truncated
+ * quote.
+ */
 function quoted(data: Buffer, family: 4 | 6): Quoted | undefined {
   const header = family === 4 ? ((data[0] ?? 0) & 15) << 2 : 40;
   if (data.length < header + 4 || (family === 4 && header < 20)) return undefined;
@@ -355,7 +358,7 @@ function parseVrrp(data: Buffer, ip: Ip, family: 4 | 6): Packet {
     version,
     id: data.readUInt8(1),
     priority: data.readUInt8(2),
-    // Seconds behind the type of authentication; in version 3 twelve bits of centiseconds.
+    // Version 2 has seconds after the authentication type. Version 3 has 12 bits of centiseconds.
     interval: version === 3 ? (data.readUInt16BE(4) & 0xfff) * 10 : data.readUInt8(5) * 1000,
     addresses: Array.from({ length: count }, (_, i) =>
       family === 4 ? ipv4(data, 8 + i * size) : ipv6(data, 8 + i * size),

@@ -1,7 +1,7 @@
 import type { Redactor } from '../secrets.ts';
 import { redactFrame } from './redact-frame.ts';
 
-/** One captured frame: its bytes, and its time in microseconds of the capturing machine's wall clock. */
+/** A captured frame, timestamped with the wall clock of the capturing machine. */
 export interface Frame {
   readonly at: number;
   readonly bytes: Buffer;
@@ -9,7 +9,7 @@ export interface Frame {
 
 const FILE_HEADER = 24;
 const RECORD_HEADER = 16;
-/** Maximum length of a frame: more than tcpdump ever captures of one (MAXIMUM_SNAPLEN). */
+/** The largest frame that tcpdump captures (MAXIMUM_SNAPLEN). */
 const LONGEST = 256 * 1024;
 
 /** Reads a pcap stream as it arrives (the classic format that tcpdump writes; Ethernet only). See pcap-savefile(5). */
@@ -18,7 +18,8 @@ export class PcapReader {
   #format: { little: boolean; nano: boolean } | undefined;
 
   /**
-   * Takes the next bytes of the stream and returns the frames that are now complete. Throws if it is not a pcap stream.
+   * Consumes a chunk and returns the frames that it completes.
+   * @throws Error if the data is not a pcap stream.
    */
   push(chunk: Buffer): Frame[] {
     let data = this.#rest.length > 0 ? Buffer.concat([this.#rest, chunk]) : chunk;
@@ -61,7 +62,7 @@ function readFormat(data: Buffer): { little: boolean; nano: boolean } {
   throw new Error('this is no pcap stream');
 }
 
-/** Returns a capture of Ethernet frames, as a file of tcpdump (pcap, little-endian, microseconds). */
+/** Encodes Ethernet frames as a pcap file (little-endian, microsecond timestamps). */
 export function pcapOf(frames: readonly Frame[]): Buffer {
   const header = Buffer.alloc(FILE_HEADER);
   header.writeUInt32LE(0xa1b2c3d4, 0);

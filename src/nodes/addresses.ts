@@ -2,12 +2,11 @@ import * as z from 'zod';
 import { CannotObserve } from '../cannot-observe.ts';
 import { readSaid } from '../said.ts';
 
-/** Returns whether an address is among those held, which are written with their prefixes. */
+/** Returns whether a list of addresses in CIDR notation includes an address. */
 export function holds(held: readonly { readonly address: string }[], address: string): boolean {
   return held.some((h) => h.address.startsWith(`${address}/`));
 }
 
-/** The command that prints the addresses of a node's kernel. */
 export const TELL_ADDRESSES: readonly string[] = ['ip', '-json', 'addr', 'show'];
 
 const LINKS = z.array(
@@ -18,8 +17,8 @@ const LINKS = z.array(
 );
 
 /**
- * Returns the addresses in the output of `TELL_ADDRESSES`, without link-local ones. Throws CannotObserve if the output
- * is not from that command.
+ * Extracts the global addresses from the output of `SHOW_ADDRESSES_COMMAND`.
+ * @throws ObservationError if the output is malformed.
  */
 export function readAddresses(json: string): readonly { readonly interface: string; readonly address: string }[] {
   const links = readSaid(LINKS, json);

@@ -5,15 +5,15 @@ import type { LabNode } from '../model/node.ts';
 import { type Announced, type Announcement, vipsOf } from './domain.ts';
 import { routerId } from './router-id.ts';
 
-/** Seconds between two attempts to connect to a neighbour (`timers connect`; FRR's own default is 10 s). */
+/** The value of `timers connect`. FRR defaults to 10 s. */
 export const CONNECT_S = 1;
-/** Number of equal paths that a router uses: as many as FRR of Debian can. */
+/** The maximum that Debian's FRR supports. */
 const MOST_PATHS = 64;
 
 /** A session between a director and a router. */
 interface Session {
   readonly domain: BgpDomain;
-  /** The card and the address on this side. */
+  /** The local interface. */
   readonly card: string;
   readonly own: string;
   /** The neighbour's address and its autonomous system. */
@@ -48,9 +48,9 @@ function sessionsOf(lab: Lab, node: LabNode, domain: BgpDomain): readonly Sessio
 }
 
 /**
- * Returns the BFD sessions of a director, for bfdd. They are its own and not bgpd's, which makes each anew twice as it
- * learns its address and its card: a router that has answered the first waits for it until its detection time is over,
- * several slow intervals of a second (RFC 5880 §6.8.3), and accepts no connection until then.
+ * Renders a director's BFD sessions as static bfdd peers. bgpd would recreate each session twice while it learns the
+ * address and interface. A router that responded to the first one would then refuse connections until its detection
+ * time expires, which takes several one-second intervals (RFC 5880 §6.8.3).
  */
 export function bfdPeers(lab: Lab, node: LabNode, domain: BgpDomain): readonly string[] {
   if (!domain.bfd || !domain.members.includes(node.name)) return [];
@@ -61,20 +61,15 @@ export function bfdPeers(lab: Lab, node: LabNode, domain: BgpDomain): readonly s
   ]);
 }
 
-/** Returns the autonomous system of a node. */
 function asOf(node: LabNode, domain: BgpDomain): number {
   return domain.members.includes(node.name) ? domain.as : domain.peer;
 }
 
-/** Returns the block of an address family. */
 function familyBlock(family: 4 | 6): string {
   return `address-family ipv${family} unicast`;
 }
 
-/**
- * Returns bgpd.conf (FRR): a session for each neighbour on a link, and VIPs as networks, each announced only while an
- * interface holds it.
- */
+/** Renders bgpd.conf with a session per neighbour. Each VIP is announced only while it is assigned to an interface. */
 export function bgpConf(
   lab: Lab,
   node: LabNode,
@@ -120,7 +115,7 @@ function routerBlock(as: number): string {
   return `router bgp ${as}`;
 }
 
-/** Returns what announces the VIPs of a domain; graceful shutdown (RFC 8326) makes a director the last choice. */
+/** Returns the announcements for a domain's VIPs. Draining uses graceful shutdown (RFC 8326). */
 export function bgpVips(lab: Lab, domain: BgpDomain, announced: Announced): readonly Announcement[] {
   const router = routerBlock(domain.as);
   const rest = {

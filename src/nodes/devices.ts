@@ -12,11 +12,11 @@ const MODULES: Readonly<Record<Device['kind'], readonly Module[]>> = {
   ipip: [IPIP],
 };
 
-/** Milliseconds between two checks of a bond for its slaves' carriers. */
+/** How often a bond checks the carrier of its slaves. */
 const MIIMON = 50;
 /**
- * Names of bonding modes (ip-link(8)); LACP requests a message every second from its partner, so that three seconds
- * reveal a dead wire.
+ * Bonding modes (ip-link(8)). With `lacp_rate fast`, the partner sends every second, so a dead link is detected in
+ * three.
  */
 const BOND_MODES = {
   0: 'balance-rr',
@@ -24,7 +24,7 @@ const BOND_MODES = {
   4: '802.3ad lacp_rate fast xmit_hash_policy layer3+4',
 } as const;
 
-/** Returns bonds, VLANs, bridges and tunnels of a node. Their lines come before any link is up. */
+/** Configures a node's bonds, VLANs, bridges and tunnels. These commands run before any link is up. */
 export function devices(node: LabNode): NodePart {
   return {
     ...nothing,
@@ -33,7 +33,7 @@ export function devices(node: LabNode): NodePart {
   };
 }
 
-/** Returns the `ip -batch` line that sets the MTU of a card or a device; none if it has its usual one. */
+/** Returns the `ip -batch` line that sets a link's MTU, or nothing for the default MTU. */
 export function mtuLine({ name, mtu }: Link): readonly string[] {
   return mtu === undefined ? [] : [`link set dev ${name} mtu ${mtu}`];
 }

@@ -4,12 +4,12 @@ import { domainsIn, serviceOf } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { OspfDomain } from '../model/ospf.ts';
 
-/** Returns the retransmission interval in milliseconds: OSPF's own five seconds, but at most a hello interval. */
+/** The OSPF default of five seconds, capped at the hello interval. */
 export function retransmission(domain: OspfDomain): number {
   return Math.min(5000, domain.hello);
 }
 
-/** Returns the type of a link's network, as FRR names it: only two speakers need no designated router. */
+/** Returns the OSPF network type of a segment. A link with only two routers needs no designated router. */
 export function networkType(domain: OspfDomain, segment: string): string {
   return domain.shared.includes(segment) ? 'broadcast' : 'point-to-point';
 }
@@ -30,21 +30,23 @@ export function daemonOf(domain: Domain): Daemon {
 }
 
 /**
- * Where a director's VIPs are for its routing protocol: `addresses` on an interface, or `routes` of the kernel, which
- * drop packets, while another program answers for the VIPs (redistribution, RFC 2328 §16.4).
+ * How the routing daemon learns a director's VIPs: from interface `addresses`, or by redistributing blackhole kernel
+ * `routes` (RFC 2328 §16.4) when another program serves the VIPs.
  */
 export type Announced = 'addresses' | 'routes';
 
-/** A line of FRR's configuration that announces VIPs of a director, and the blocks in which it stands, outside first. */
+/** An FRR configuration line that announces VIPs, with its enclosing blocks, outermost first. */
 export interface Announcement {
   readonly within: readonly string[];
   readonly line: string;
-  /** The lines that make the director the last choice for these VIPs, and those that make it a choice like the others. */
+  /**
+   * `last` makes the director the least preferred next hop for these VIPs, and `usual` restores its normal preference.
+   */
   readonly last: readonly string[];
   readonly usual: readonly string[];
 }
 
-/** Returns the VIPs that a domain announces, each once. */
+/** Returns the unique VIPs that a domain announces. */
 export function vipsOf(lab: Lab, domain: Domain): readonly string[] {
   return [...new Set(domain.services.map((s) => serviceOf(lab, s).vip))];
 }

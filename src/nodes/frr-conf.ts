@@ -8,7 +8,7 @@ import { ospf6Conf, ospf6Vips } from './ospf6-conf.ts';
 import { hasMgmtd, ownFrrChecks } from './own-frr.ts';
 import { type NodePart, nothing, type Program } from './part.ts';
 
-/** Returns what announces a director's VIPs in all its domains. */
+/** Returns a director's VIP announcements across all its domains, without duplicates. */
 export function announcements(lab: Lab, node: LabNode, announced: Announced): readonly Announcement[] {
   const own = domainsOf(lab, node).filter((o) => o.members.includes(node.name));
   const all = own.flatMap((o) => announcing(lab, o, node, announced));
@@ -21,7 +21,7 @@ function announcing(lab: Lab, domain: Domain, node: LabNode, announced: Announce
   return domain.family === 6 ? ospf6Vips(lab, domain, node, announced) : ospfVips(lab, domain, announced);
 }
 
-/** Returns the configuration of a daemon that speaks a routing protocol, if the node has domains of it. */
+/** Renders a routing daemon's configuration, or returns undefined if the node does not use the daemon. */
 function configuration(lab: Lab, node: LabNode, daemon: Daemon, lines: readonly Announcement[]): string | undefined {
   const own = domainsOf(lab, node).filter((o) => daemonOf(o) === daemon);
   const [bgp, ospf] = [own.filter(isBgp), own.flatMap((o) => (isBgp(o) ? [] : [o]))];
@@ -30,7 +30,7 @@ function configuration(lab: Lab, node: LabNode, daemon: Daemon, lines: readonly 
   return daemon === 'ospf6d' ? ospf6Conf(lab, node, ospf, lines) : ospfConf(lab, node, ospf, lines);
 }
 
-/** Returns the configuration of each daemon of FRR that a node runs for its domains, by the daemon's name. */
+/** Renders the configuration of each FRR daemon on a node, keyed by daemon name. */
 function configurations(lab: Lab, node: LabNode, announced: Announced): Readonly<Record<string, string>> {
   const domains = domainsOf(lab, node);
   const lines = announcements(lab, node, announced);
@@ -47,8 +47,8 @@ function configurations(lab: Lab, node: LabNode, announced: Announced): Readonly
 }
 
 /**
- * Returns FRR on a director or router: mgmtd (without it, zebra logs errors constantly), zebra, the daemons of its
- * routing protocols, and bfdd if a domain has BFD.
+ * Configures FRR on a director or router: zebra, the routing daemons, bfdd if needed, and mgmtd, without which zebra
+ * constantly logs errors.
  */
 export function routing(lab: Lab, node: LabNode, announced: Announced): NodePart {
   const domains = domainsOf(lab, node);
@@ -58,7 +58,7 @@ export function routing(lab: Lab, node: LabNode, announced: Announced): NodePart
       ...['env', 'LD_PRELOAD=/usr/local/lib/frrcaps.so', `/usr/lib/frr/${name}`],
       ...['-u', 'root', '-g', 'frr', '--log', 'stdout', ...more],
     ],
-    // The socket of FRR's own shell.
+    // The vtysh socket.
     ready: [`/run/frr/${name}.vty`],
     after,
   });
@@ -94,7 +94,7 @@ export function routing(lab: Lab, node: LabNode, announced: Announced): NodePart
   };
 }
 
-/** Returns bfdd.conf: a profile for each domain that has BFD, with the domain's name, and the sessions that are bfdd's own. */
+/** Renders bfdd.conf: one profile per domain that uses BFD, followed by the static peers. */
 function bfdConf(lab: Lab, node: LabNode): string {
   const domains = domainsOf(lab, node);
   const profiles = domains.flatMap(({ name, bfd }) =>

@@ -1,10 +1,10 @@
 /**
- * How FRR says that it lost a neighbour: bgpd by the state of the session (bgp log-neighbor-changes), ospfd and ospf6d by
- * that of the adjacency (log-adjacency-changes).
+ * Matches a lost session in bgpd (bgp log-neighbor-changes) or a lost adjacency in ospfd and ospf6d
+ * (log-adjacency-changes).
  */
 const LOST = /%ADJCHANGE: neighbor \S+ .*\bDown\b|AdjChg: .* -> (Deleted|Down|Init)\b/;
 
-/** Returns the last of these lines in which FRR says that it lost a neighbour; undefined if there is none. */
+/** Finds the last neighbour-down message in FRR log lines. */
 export function lostWords(lines: readonly string[]): string | undefined {
   return lines.findLast((line) => LOST.test(line))?.match(LOST)?.[0];
 }

@@ -1,13 +1,12 @@
 /** A kernel module that a node requires. */
 export interface Module {
   readonly name: string;
-  /** Other modules that are needed with it. */
+  /** Other modules to load with it. */
   readonly also?: readonly string[];
   readonly options?: string;
   /**
-   * Commands that make a kernel with automatic module loading load it: needed for what exists only after it is loaded,
-   * such as a sysctl or a device of the module. Objects that are requested by their kind need none. The words of the
-   * commands contain no spaces.
+   * Commands that trigger automatic loading of the module. Only needed if the node uses something that exists only
+   * after loading, such as a sysctl or a fallback device. Arguments must not contain spaces.
    */
   readonly ask?: readonly string[];
 }
@@ -15,12 +14,12 @@ export interface Module {
 export const BONDING: Module = { name: 'bonding', options: 'max_bonds=0' };
 export const VLAN: Module = { name: '8021q' };
 export const GRE: Module = { name: 'ip_gre' };
-/** For KNI: DPDK makes a device of the kernel by it. */
+/** DPDK uses it to create the KNI device. */
 export const VHOST_NET: Module = { name: 'vhost_net', also: ['tun'] };
 export const MACVLAN: Module = { name: 'macvlan' };
 export const IPVLAN: Module = { name: 'ipvlan' };
 export const IP6_GRE: Module = { name: 'ip6_gre' };
-/** Receives packets that are wrapped in UDP. */
+/** Foo-over-UDP: receives UDP-encapsulated packets. */
 export const FOU: Module = { name: 'fou' };
 export const FOU6: Module = { name: 'fou6' };
 export const IPIP: Module = {

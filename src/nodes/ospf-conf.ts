@@ -9,10 +9,9 @@ import { routerId } from './router-id.ts';
 /** Reference bandwidth of link costs in Mbit/s, as in the DPVS tutorial. */
 export const REFERENCE_BANDWIDTH = 1000;
 
-/** The block of ospfd's own settings. */
 const ROUTER = 'router ospf';
 
-/** Returns ospfd.conf (FRR, OSPFv2): timers on each link, and the links and VIPs as networks of the area. */
+/** Renders ospfd.conf (OSPFv2) with per-interface timers and network statements for the links and VIPs. */
 export function ospfConf(
   lab: Lab,
   node: LabNode,
@@ -51,10 +50,8 @@ export function ospfConf(
 }
 
 /**
- * Returns the lines that set how often an announcement may change and routes may be recalculated; none if FRR's own
- * five seconds apply. Every incoming announcement is accepted: FRR was observed to announce two changes nine
- * milliseconds apart, and a receiver drops one that arrives too soon (MinLSArrival), and gets it again only after the
- * retransmission interval.
+ * Renders the LSA and SPF throttle timers, unless FRR's default of five seconds applies. MinLSArrival is 0 because FRR
+ * was observed to send two updates 9 ms apart. The receiver would drop the second and wait for its retransmission.
  */
 function throttling(ms: number): string[] {
   if (ms >= 5000) return [];
@@ -63,10 +60,10 @@ function throttling(ms: number): string[] {
 
 /** The highest metric of a redistributed route (ospfd and ospf6d of FRR). */
 const WORST_METRIC = 'metric 16777214';
-/** The interface that holds the VIPs, with the highest cost of a link. */
+/** The interface that holds the VIPs, and the maximum link cost. */
 const [HOLDER, WORST_COST] = ['interface lo', 'ip ospf cost 65535'];
 
-/** Returns what announces the IPv4 VIPs of a domain. */
+/** Returns the announcements for a domain's IPv4 VIPs. */
 export function ospfVips(lab: Lab, domain: OspfDomain, announced: Announced): readonly Announcement[] {
   if (announced === 'routes') return [redistribution(ROUTER)];
   return vipsOf(lab, domain).map((vip) => ({
@@ -77,9 +74,9 @@ export function ospfVips(lab: Lab, domain: OspfDomain, announced: Announced): re
   }));
 }
 
-/** Returns the announcement of the kernel's routes. */
+/** Returns an announcement that redistributes kernel routes. */
 export function redistribution(router: string): Announcement {
-  // Type 1 adds the cost of the way to the director: of several, the nearest ones count.
+  // Metric type 1 includes the path cost, so routers prefer the nearest directors.
   const line = 'redistribute kernel metric-type 1';
   return { within: [router], line, last: [router, `${line} ${WORST_METRIC}`], usual: [router, line] };
 }

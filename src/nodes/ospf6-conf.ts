@@ -6,12 +6,10 @@ import { type Announced, type Announcement, networkType, retransmission, vipsOf 
 import { REFERENCE_BANDWIDTH, redistribution } from './ospf-conf.ts';
 import { routerId } from './router-id.ts';
 
-/** The block of ospf6d's own settings. */
 const ROUTER = 'router ospf6';
 
 /**
- * Returns ospf6d.conf (FRR, OSPFv3, RFC 5340): timers on each link, and the links and the interfaces that hold VIPs as
- * parts of the area.
+ * Renders ospf6d.conf (OSPFv3, RFC 5340) with per-interface timers. Interfaces that hold VIPs join the area as passive.
  */
 export function ospf6Conf(
   lab: Lab,
@@ -53,7 +51,7 @@ export function ospf6Conf(
 /** The highest cost of a link (ospf6d of FRR). */
 const WORST_COST = 'ipv6 ospf6 cost 65535';
 
-/** Returns what announces the IPv6 VIPs of a domain: OSPFv3 runs on interfaces, and announces their addresses. */
+/** Returns the announcements for a domain's IPv6 VIPs. OSPFv3 is enabled per interface and announces its addresses. */
 export function ospf6Vips(lab: Lab, domain: OspfDomain, node: LabNode, announced: Announced): readonly Announcement[] {
   if (announced === 'routes') return [redistribution(ROUTER)];
   const links = node.interfaces.filter((i) => domain.segments.includes(i.segment)).map((i) => i.name);

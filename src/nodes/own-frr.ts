@@ -6,12 +6,12 @@ import { DAEMONS } from './domain.ts';
 
 /** The programs of FRR that nodes run. */
 const PROGRAMS: readonly string[] = ['mgmtd', 'zebra', 'bfdd', ...DAEMONS, 'vtysh'];
-/** Where they are in a node, if they are the user's; the image links to them from where FRR's own are. */
+/** Where a custom build is installed. The image links the standard FRR paths to it. */
 const PLACE = '/opt/frr';
 /** The first version of FRR with mgmtd, through which zebra gets its configuration. */
 const MGMTD_SINCE = 9;
 
-/** Returns why the user's build of FRR cannot be taken; undefined if it can, or none is named. */
+/** Returns an error message if a custom FRR build is specified but unusable. */
 export function whyNoFrr(builds?: Builds): string | undefined {
   const own = ownBuild('frr', builds);
   if (own === undefined || own.version) return undefined;
@@ -24,7 +24,7 @@ export function whyNoFrr(builds?: Builds): string | undefined {
     : `${named}in which there is no program ${lacks.join(' and no ')}; name the folder in which FRR (9.0 or newer) was built or installed, or a version that Debian carries (10.3)`;
 }
 
-/** Returns the image of a node that runs FRR: the given one, with the FRR in it that is named, if one is. */
+/** Adds the custom FRR build or version to an image, if one is specified. */
 export function withOwnFrr(on: Image, builds?: Builds): Image {
   const own = ownBuild('frr', builds);
   if (own === undefined) return on;
@@ -39,10 +39,7 @@ export function hasMgmtd(builds?: Builds): boolean {
   return !own?.version || Number.parseInt(own.value, 10) >= MGMTD_SINCE;
 }
 
-/**
- * Returns a check of each of these daemons that is the user's own: it must start, which it does not without its
- * libraries; the loader names the one that is missing.
- */
+/** Returns a start-up check for each custom daemon, so that the dynamic loader reports any missing library. */
 export function ownFrrChecks(
   daemons: readonly string[],
   builds?: Builds,

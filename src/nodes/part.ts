@@ -1,12 +1,15 @@
 import type { UserFile } from '../model/node.ts';
 import type { Module } from './modules.ts';
 
-/** A file in a node: generated text, or a file of the user. */
+/** A file in a node: generated text or a user-supplied file. */
 export type NodeFile = string | UserFile;
 
-/** What a node needs inside: installed as files, and run in this order by the node's own first process. */
+/**
+ * A mergeable piece of a node's configuration. It is installed as files, which the node's init process applies in this
+ * order.
+ */
 export interface NodePart {
-  /** Capabilities of the container beyond those of its kernel, if the node's programs need them. */
+  /** Capabilities that the node's programs need in addition to those of its kernel. */
   readonly capabilities: readonly string[];
   /** Kernel modules; a node with modules needs a kernel that has them. */
   readonly modules: readonly Module[];
@@ -16,9 +19,9 @@ export interface NodePart {
   /** Lines of `tc -batch`. */
   readonly tc: readonly string[];
   readonly files: Readonly<Record<string, NodeFile>>;
-  /** Programs that run as long as the node does, each after those on which it depends. */
+  /** Long-running programs, started in dependency order. */
   readonly programs: Readonly<Record<string, Program>>;
-  /** Checks of those programs' configurations, before they start. */
+  /** Configuration checks that run before the programs start. */
   readonly checks: readonly ConfigCheck[];
 }
 
@@ -27,7 +30,6 @@ export interface NodePart {
  * (images/node/src/nodectl/init.c).
  */
 export interface Program {
-  /** The words of its command line. */
   readonly command: readonly string[];
   /**
    * Conditions that show that it is ready: `tcp:PORT` and `udp:PORT` for a listening socket, a path for a file that
@@ -38,24 +40,20 @@ export interface Program {
   readonly after: readonly string[];
 }
 
-/**
- * A program's own check of a file: a command that fails, with the program's message, if the program would reject the
- * file.
- */
+/** A command that validates a program's configuration file and fails with the program's error message. */
 export interface ConfigCheck {
   readonly program: string;
   readonly file: string;
-  /** Words without spaces or patterns. */
+  /** Arguments must not contain spaces or glob patterns. */
   readonly command: readonly string[];
 }
 
 /**
- * The files that set up a node's own links when these appear only after its start, because a program makes them: sysctls
- * first, then the input of `ip -batch`. That program's part of the node applies them.
+ * Sysctls and `ip -batch` input for links that a program creates after boot. That program's setup applies them, sysctls
+ * first.
  */
 export const LATE = { sysctls: '/lab/late-sysctl.conf', ip: '/lab/late-ip.batch' } as const;
 
-/** An empty part. */
 export const nothing: NodePart = {
   capabilities: [],
   modules: [],
@@ -67,7 +65,7 @@ export const nothing: NodePart = {
   checks: [],
 };
 
-/** Joins parts into one; common entries appear once, and of two values the later one applies. */
+/** Merges configurations, removing duplicates. Later values override earlier ones. */
 export function join(parts: readonly NodePart[]): NodePart {
   return {
     capabilities: [...new Set(parts.flatMap((p) => p.capabilities))],
@@ -91,7 +89,7 @@ export const FORWARDING: Readonly<Record<string, string>> = {
   'net.ipv4.conf.default.rp_filter': '0',
 };
 
-/** Sysctls of a node whose requests and replies take different paths: no redirects, and no check of the return path. */
+/** Disables redirects and reverse path filtering, for nodes whose requests and replies take different paths. */
 export const ONE_WAY: Readonly<Record<string, string>> = {
   'net.ipv4.conf.all.send_redirects': '0',
   'net.ipv4.conf.default.send_redirects': '0',
@@ -108,8 +106,8 @@ export function addAddress(address: string, prefix: number, device: string): str
 }
 
 /**
- * Returns the line that adds a VIP or LIP, with prefix /32 or /128. In IPv6 the address is deprecated, or it would
- * become the source of what the node itself sends (the outer header of a tunnel, a health check).
+ * Returns the `ip -batch` line that adds a VIP or LIP as a /32 or /128. An IPv6 address is marked deprecated so that it
+ * is not selected as the source of the node's own traffic, such as health checks and tunnel headers.
  */
 export function addHostAddress(address: string, device: string): string {
   return address.includes(':')

@@ -20,7 +20,7 @@ const SILENT: Readonly<Record<string, string>> = {
   'net.ipv4.conf.lo.arp_announce': '2',
 };
 
-/** What unwraps tunnelled packets: a device that a kernel module creates, and what else it takes. */
+/** The device that decapsulates tunnelled packets, with the modules and setup that it needs. */
 interface Opener {
   readonly device: string;
   readonly modules: readonly Module[];
@@ -30,7 +30,7 @@ interface Opener {
 
 const IN_IP = { 4: { device: 'tunl0', modules: [IPIP] }, 6: { device: 'ip6tnl0', modules: [IP6_TUNNEL] } } as const;
 
-/** The openers of each encapsulation, by family. GUE is opened by a socket, and goes on as IP in IP. */
+/** By encapsulation and address family. GUE is received on a UDP socket and then handled as IP in IP. */
 const OPENER: Readonly<Record<TunnelKind, Readonly<Record<4 | 6, Opener>>>> = {
   ipip: IN_IP,
   gre: { 4: { device: 'gre0', modules: [GRE] }, 6: { device: 'ip6gre0', modules: [IP6_GRE] } },
@@ -40,7 +40,6 @@ const OPENER: Readonly<Record<TunnelKind, Readonly<Record<4 | 6, Opener>>>> = {
   },
 };
 
-/** The names of the devices that unwrap. */
 export const OPENERS: readonly string[] = [
   ...new Set(Object.values(OPENER).flatMap((o) => [o[4].device, o[6].device])),
 ];
@@ -59,12 +58,12 @@ export function vipDevice(service: Service): string | undefined {
   return outer === 'none' ? 'lo' : openerOf(service).device;
 }
 
-/** Returns what the modes of its services require of a real server, in addition to its programs. */
+/** Builds the network configuration that the forwarding modes of its services require on a real server. */
 export function realserver(lab: Lab, node: LabNode): NodePart {
   return join(
     lab.services.flatMap((service) => {
       const given = byMode(service).filter((s) => s.reals.some((r) => r.node === node.name));
-      // A sorry server gets its packets by the service's own mode.
+      // A sorry server uses the service's default forwarding mode.
       const sorry = service.sorry?.node === node.name && given.every((s) => s.mode !== service.mode);
       return [...given, ...(sorry ? [service] : [])].map((s) => holder(s, node));
     }),
@@ -72,8 +71,8 @@ export function realserver(lab: Lab, node: LabNode): NodePart {
 }
 
 /**
- * Returns what a director needs in addition if it is a real server itself: a VIP that moves must stay on it, unannounced,
- * while another director has it, or it would refuse what that one forwards.
+ * Configures a director that is also a real server. It must keep a floating VIP, without announcing it, to accept the
+ * packets that the active director forwards.
  */
 export function hiddenVips(lab: Lab, node: LabNode): NodePart {
   return join(
@@ -85,8 +84,8 @@ export function hiddenVips(lab: Lab, node: LabNode): NodePart {
 }
 
 /**
- * Returns the instances of a director that move services of which it is a real server, still addressed to their VIP: while
- * another director is master, it would balance the packets that come from there a second time, and may send them back.
+ * Returns the VRRP instances with services for which this director is also a real server addressed by the VIP. As a
+ * backup, it would balance the master's packets a second time and might send them back.
  */
 export function instancesBalancedTwice(lab: Lab, node: LabNode): readonly VrrpInstance[] {
   const own = ownServices(lab, node)
@@ -96,8 +95,8 @@ export function instancesBalancedTwice(lab: Lab, node: LabNode): readonly VrrpIn
 }
 
 /**
- * Returns the devices that unwrap GRE with a checksum: those that the kernel creates drop it, and another one must name
- * its own address.
+ * Creates devices for GRE with checksums. The kernel's fallback devices drop such packets, and an additional device
+ * needs a local address.
  */
 function checkers({ tunnel, reals, vip }: Service, node: LabNode): readonly string[] {
   if (tunnel?.kind !== 'gre' || !tunnel.checksum) return [];
@@ -105,7 +104,7 @@ function checkers({ tunnel, reals, vip }: Service, node: LabNode): readonly stri
   return reals.filter((r) => r.node === node.name).map((r) => `link add up type ${type} local ${r.address} icsum`);
 }
 
-/** Returns the part of a real server that holds a service's VIP without announcing it, and unwraps its packets. */
+/** Configures a real server to hold a VIP without announcing it and, for tunnels, to decapsulate its packets. */
 function holder(service: Service, node: LabNode): NodePart {
   const device = vipDevice(service);
   if (device === undefined) return nothing;

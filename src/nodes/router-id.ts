@@ -3,8 +3,8 @@ import { directors, familyOf } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 
 /**
- * Returns the router ID of a node: a director's LIP, as in the tutorial, else one of its own IPv4 addresses, else its
- * place among the lab's nodes. No two nodes of a lab have the same.
+ * Returns a router ID that is unique in the lab: a director's LIP (as in the DPVS tutorial), the node's first IPv4
+ * address, or an ID derived from its position in the node list.
  */
 export function routerId(lab: Lab, node: LabNode): string {
   const own = node.interfaces.flatMap((i) => i.addresses.map((a) => a.address)).find((a) => familyOf(a) === 4);

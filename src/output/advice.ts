@@ -2,7 +2,7 @@ import type { Advice } from '../advice/advise.ts';
 import { counted } from '../counted.ts';
 import { formatDiagnostic } from '../lab/diagnostic.ts';
 
-/** Describes advice in full: the place of each, its source line, and how to turn it off; empty if there is none. */
+/** Formats lint warnings with their source lines and how to disable them. Returns an empty string if there are none. */
 export function adviceText(all: readonly Advice[]): string {
   if (all.length === 0) return '';
   const each = all.map((a) => formatDiagnostic({ ...a, message: `advice ${a.id}: ${a.message}` }));
@@ -15,7 +15,7 @@ export function adviceText(all: readonly Advice[]): string {
   ].join('\n');
 }
 
-/** Describes advice in a line for each rule that speaks; empty if there is none. */
+/** Formats one line per triggered rule. Returns an empty string if there are no warnings. */
 export function adviceBrief(argument: string, all: readonly Advice[]): string {
   if (all.length === 0) return '';
   const lines = [...new Set(all.map((a) => a.id))].map((id) => {

@@ -12,9 +12,8 @@ export interface Display {
   close(): void;
 }
 
-/** How much a live display shows. */
 export interface Shown {
-  /** Whether checks that passed are shown in full, as without a terminal. */
+  /** Show the details of passed checks, as non-terminal output always does. */
   readonly verbose?: boolean | undefined;
 }
 
@@ -24,8 +23,8 @@ export function openDisplay(channel: Channel, shown: Shown = {}): Display {
 }
 
 /**
- * Opens the display on a stream. Text from events reaches it without anything that a terminal would act on; colours and
- * cursor movement come from the display itself.
+ * Creates a display on a stream. Control characters in events are escaped; only the display itself emits colours and
+ * cursor movement.
  */
 export function displayOn(stream: NodeJS.WriteStream, { verbose = false }: Shown = {}): Display {
   const style = styleFor(stream);
@@ -39,7 +38,7 @@ export function displayOn(stream: NodeJS.WriteStream, { verbose = false }: Shown
   };
 }
 
-/** Shows nothing: for commands whose output is for programs. */
+/** Discards events, for commands with machine-readable output. */
 export const silentDisplay: Display = { emit: () => undefined, close: () => undefined };
 
 interface Row {
@@ -50,7 +49,7 @@ interface Row {
 
 const REFRESH_MS = 100;
 
-/** A check that runs: what it is, its time limit in milliseconds (0 if it looks once), and when it began. */
+/** `timeoutMs` is 0 for a check that does not poll. */
 interface Running {
   readonly text: string;
   readonly within: number;
@@ -58,8 +57,8 @@ interface Running {
 }
 
 /**
- * Permanent lines above a block that is redrawn: a line for each node, for each check that runs, and for what is waited
- * for, with the time so far and the limit. A check that passed becomes one line; any other is shown in full.
+ * Prints permanent lines above a status block that is redrawn in place. The block lists nodes, running checks and the
+ * current wait, with elapsed times and timeouts. Passed checks get one line; others are shown in full.
  */
 class LiveDisplay implements Display {
   readonly #stream: NodeJS.WriteStream;
@@ -108,7 +107,7 @@ class LiveDisplay implements Display {
     this.#liveArea.clear();
   }
 
-  /** Keeps the list of checks that run; a step, or the end, leaves none of those before it. */
+  /** Updates the list of running checks. A new step or the summary clears it. */
   #follow(event: Event): void {
     if (event.type === 'step' || event.type === 'summary') this.#checks.length = 0;
     if (event.type === 'checking')
@@ -140,7 +139,7 @@ class LiveDisplay implements Display {
     return `  ${mark} ${padded(name, 12)} ${padded(row.state.slice(0, this.#room), 10)} ${this.#style.dim(time)}`;
   }
 
-  /** Width of a line's text in characters: a line that wraps would be redrawn in the wrong place. */
+  /** Text is truncated to this width, because a wrapped line would break the redraw. */
   get #room(): number {
     return Math.max(10, (this.#stream.columns || 80) - 40);
   }

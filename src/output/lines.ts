@@ -9,7 +9,7 @@ import { type Outages, outagesIn } from '../scenario/measured.ts';
 import { mapStrings, visible, visibleLine } from '../visible.ts';
 import type { Style } from './style.ts';
 
-/** Returns the word of a verdict, in its colour. */
+/** Returns a verdict's coloured label. */
 export function verdictWord(verdict: Verdict, style: Style): string {
   switch (verdict) {
     case 'passed':
@@ -25,16 +25,10 @@ export function verdictWord(verdict: Verdict, style: Style): string {
   }
 }
 
-/**
- * Indent for the details of a check: several lines stay below the word of the verdict, and cannot be mistaken for
- * anything else.
- */
+/** Indents continuation lines of a check's details, so that they cannot be mistaken for other output. */
 const UNDER = ' '.repeat(17);
 
-/**
- * Returns an event for display: without anything that a terminal would act on, and on one line except for notes and
- * what was seen.
- */
+/** Escapes control characters in an event. Only notes and a check's actual result keep their line breaks. */
 export function shown(event: Event): Event {
   if (event.type === 'note') return { ...event, text: visible(event.text) };
   const line = mapStrings(event, visibleLine);
@@ -42,7 +36,7 @@ export function shown(event: Event): Event {
   return { ...line, result: { ...line.result, actual: visible(event.result.actual).replaceAll('\n', `\n${UNDER}`) } };
 }
 
-/** Formats a result from `shown` as one line: enough of a check that passed. */
+/** Formats a sanitised check result as one line. */
 export function checkLine(result: CheckResult, style: Style): string {
   return `  ${verdictWord(result.verdict, style)} ${style.bold(result.id)} ${result.subject}  ${style.dim(formatMs(result.ms))}`;
 }
@@ -61,7 +55,6 @@ export function countsText(counts: Counts): string {
   return parts.join(', ');
 }
 
-/** The word of each way in which a run ends. */
 const RUN_WORDS: Readonly<Record<RunVerdict, string>> = {
   passed: 'pass',
   failed: 'FAIL',
@@ -69,7 +62,7 @@ const RUN_WORDS: Readonly<Record<RunVerdict, string>> = {
   error: 'ERROR',
 };
 
-/** Describes how several labs ended: a line for each, those that are flaky with their history, and a line for all. */
+/** Formats one line per lab, the history of flaky checks, and a total. */
 export function allText(reports: readonly Report[], counts: Counts, ms: number): string {
   const labs = byLab(reports);
   const rows = labs.map((runs) => {
@@ -91,10 +84,7 @@ export function allText(reports: readonly Report[], counts: Counts, ms: number):
   ].join('\n');
 }
 
-/**
- * Describes how labs ended with each combination of a matrix: a line for each, with the spread of the outages that faults cost
- * clients; and a line for all.
- */
+/** Formats one line per lab and matrix cell, with the range of measured outages, and a total. */
 export function matrixText(reports: readonly Report[], counts: Counts, ms: number): string {
   const labs = byLab(reports);
   const skipped = labs.filter((runs) => runs.every(isSkipped));
@@ -112,7 +102,7 @@ export function matrixText(reports: readonly Report[], counts: Counts, ms: numbe
   return [table(rows), all].join('\n');
 }
 
-/** Returns whether a lab could not run with its combination of a matrix: no check of it was judged. */
+/** Whether all checks were skipped, as when a lab cannot run with its matrix cell. */
 function isSkipped({ counts }: Report): boolean {
   return counts.skipped > 0 && counts.passed + counts.failed + counts.inconclusive === 0;
 }
@@ -122,7 +112,7 @@ function spreadWords({ measured }: Outages): string {
   return outage ? `outage ${[...new Set([outage.min, outage.max].map(formatMs))].join(' to ')}` : '';
 }
 
-/** Describes what became of one lab in several runs. */
+/** Summarises repeated runs of one lab. */
 export function historyText(runs: readonly Report[]): string {
   const lab = runs[0]?.lab ?? '';
   const history = historyOf(runs);
@@ -142,8 +132,8 @@ function unsteadyLines(
 }
 
 /**
- * Returns what formats events from `shown`, one after the other: a reason for which several checks in a row are skipped is
- * told once.
+ * Returns a formatter for sanitised events. When consecutive checks are skipped for the same reason, it prints the
+ * reason once.
  */
 export function formatter(style: Style): (event: Event) => readonly string[] {
   let reason: string | undefined;
@@ -155,7 +145,7 @@ export function formatter(style: Style): (event: Event) => readonly string[] {
   };
 }
 
-/** Formats an event from `shown` as plain lines; none for events that only a live display shows. */
+/** Formats a sanitised event as lines. Returns none for events that only the live display shows. */
 function eventLines(event: Event, style: Style): readonly string[] {
   switch (event.type) {
     case 'retry':

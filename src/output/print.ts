@@ -4,28 +4,25 @@ import { EXIT } from '../failure.ts';
 import { visible, visibleJson } from '../visible.ts';
 import { type Style, styleFor } from './style.ts';
 
-/**
- * The terminal, or its replacement. All output of the command passes through here, except what `lab exec` passes
- * through.
- */
+/** All CLI output goes through this module, except the streams that `lab exec` passes through. */
 export type Channel = 'stdout' | 'stderr';
 
 function write(channel: Channel, text: string): void {
   process[channel].write(text.endsWith('\n') ? text : `${text}\n`);
 }
 
-/** Writes a result to stdout, without anything that a terminal would act on. */
+/** Writes to stdout, escaping control characters. */
 export function print(text: string): void {
   write('stdout', visible(text));
 }
 
-/** Takes the whole terminal for `redraw`; returns what gives it back as it was. */
+/** Switches to the alternate screen for `redraw`. Returns a function that switches back. */
 export function takeScreen(): () => void {
   process.stdout.write('\x1b[?1049h\x1b[?25l');
   return () => process.stdout.write('\x1b[?25h\x1b[?1049l');
 }
 
-/** Replaces what the terminal shows by a text, cut to its size; `paint` colours a line. */
+/** Replaces the screen contents with `text`, truncated to the terminal size. */
 export function redraw(text: string, paint: (line: string, style: Style) => string): void {
   const { rows = 40, columns = 120 } = process.stdout;
   const style = styleFor(process.stdout);
@@ -36,7 +33,7 @@ export function redraw(text: string, paint: (line: string, style: Style) => stri
   process.stdout.write(`\x1b[H${lines.join('\n')}\n\x1b[J`);
 }
 
-/** Writes an error message to stderr, without anything that a terminal would act on. */
+/** Writes to stderr, escaping control characters. */
 export function complain(text: string): void {
   write('stderr', visible(text));
 }
@@ -56,10 +53,7 @@ export function isTerminal(channel: Channel): boolean {
   return process[channel].isTTY === true;
 }
 
-/**
- * Returns a stream whose text is made safe if the channel is a terminal, and passed on unchanged otherwise. Lines stay
- * whole.
- */
+/** Returns a stream that escapes control characters (but not line breaks) if the channel is a terminal. */
 export function shownStream(channel: Channel): Writable {
   const to = process[channel];
   if (!isTerminal(channel)) return to;
@@ -74,35 +68,35 @@ export function shownStream(channel: Channel): Writable {
   });
 }
 
-/** Prints warnings of libraries: Node itself would print them unchanged. */
+/** Replaces Node's warning handler, which would print control characters unescaped. */
 export function showWarnings(): void {
   process.removeAllListeners('warning');
   process.on('warning', (warning) => complain(`warning: ${warning.message}`));
 }
 
-/** Whether output was lost, other than by a reader who left. */
+/** Whether a write failed with an error other than EPIPE. */
 let lost = false;
 
 /**
- * Lets the command go on when its output cannot be written. A reader who leaves early is no error (`lab test | head`), and a test
- * still cleans up and has its own exit code; `outputLost` tells of everything else, such as a full disk.
+ * Keeps the command running when a write fails, so that a test still cleans up and sets its exit code. A closed pipe
+ * (`lab test | head`) is ignored; other errors, such as a full disk, are reported by `hasOutputFailed`.
  */
 export function outliveReader(): void {
   for (const channel of ['stdout', 'stderr'] as const)
     process[channel].on('error', (error: NodeJS.ErrnoException) => {
       if (error.code === 'EPIPE' || lost) return;
       lost = true;
-      process.exitCode ||= EXIT.environment; // the command may be over already
+      process.exitCode ||= EXIT.environment; // the command may already have finished
       if (channel === 'stdout') complain(`lab: the output cannot be written: ${error.message}`);
     });
 }
 
-/** Returns whether output could not be written, though somebody wanted it. */
+/** Whether output was lost for a reason other than a closed pipe. */
 export function outputLost(): boolean {
   return lost;
 }
 
-/** Ends the process when nobody reads its output any more: for commands that go on until then (`lab logs --follow | head`). */
+/** Exits when stdout is closed, for commands that would otherwise run forever (`lab logs --follow | head`). */
 export function endWithReader(): void {
   process.stdout.once('error', () => process.exit(lost ? EXIT.environment : EXIT.ok));
 }

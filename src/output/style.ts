@@ -1,4 +1,4 @@
-/** Colours, if the stream shows them: it is a terminal, and NO_COLOR (no-color.org) is not set. */
+/** Text styles. They apply only if the stream is a terminal and NO_COLOR (no-color.org) is not set. */
 export interface Style {
   readonly bold: (text: string) => string;
   readonly dim: (text: string) => string;

@@ -1,21 +1,18 @@
 import type { Counts, Verdict } from '../events.ts';
 
-/**
- * What the page of a report shows: plain data, made by `pageOf` from a report's folder and drawn by web/report. Times
- * are in milliseconds if nothing else is said.
- */
+/** The data of an HTML report, built by `buildPageData` from a report folder and rendered by web/report. */
 export interface PageData {
-  /** When the page was made, in ISO form. */
+  /** ISO 8601 timestamp. */
   readonly made: string;
   readonly labs: readonly LabPage[];
-  /** What was left out so that the page stays small, in a sentence; absent if nothing was. */
+  /** Explains what was omitted to keep the page small, if anything. */
   readonly shortened?: string;
 }
 
 /** One tested lab. */
 export interface LabPage {
   readonly name: string;
-  /** Its folder relative to the page, with a slash at its end; empty if it is the page's own. */
+  /** The lab's folder relative to the page. Empty if the page is in that folder. */
   readonly folder: string;
   readonly source: string;
   readonly started: string;
@@ -23,9 +20,9 @@ export interface LabPage {
   /** Why the run ended early, if it did. */
   readonly ended?: string;
   readonly counts: Counts;
-  /** How many runs of the lab the page has, if it has several: each is told apart by its name. */
+  /** Number of runs of this lab on the page, if more than one. Each run has a distinct name. */
   readonly runs?: number;
-  /** How the lab fared in this run and earlier ones, if its result changed, in words; absent otherwise. */
+  /** Describes the lab's result history. Only set if the result changed between runs. */
   readonly flaky?: string;
   readonly engine: { readonly version: string; readonly kernel: string };
   readonly nodes: readonly NodeFacts[];
@@ -38,7 +35,7 @@ export interface LabPage {
   readonly files: readonly FilePage[];
 }
 
-/** What a node ran on. */
+/** The kernel and driver that a node used. */
 export interface NodeFacts {
   readonly name: string;
   readonly kind: string;
@@ -47,16 +44,16 @@ export interface NodeFacts {
   readonly driver?: string;
 }
 
-/** A step of the scenario, with its checks in the order of their results. */
+/** A scenario step and its checks, in result order. */
 export interface StepPage {
   readonly title: string;
   readonly checks: readonly CheckPage[];
-  /** One for each time that the step injected a fault. */
+  /** One timeline per fault injection. */
   readonly timelines: readonly Timeline[];
 }
 
 export interface CheckPage {
-  /** Its part of a deep link, unique in its step. */
+  /** Identifies the check in deep links. Unique within the step. */
   readonly key: string;
   readonly id: string;
   readonly subject: string;
@@ -69,19 +66,19 @@ export interface CheckPage {
   readonly frames: readonly FramePage[];
 }
 
-/** A file that a check names as its evidence: `file` is its link relative to the page, absent if it is not there. */
+/** An evidence file of a check. `href` is relative to the page, and absent if the file is missing. */
 export interface EvidencePage {
   readonly name: string;
   readonly about: string;
   readonly href?: string;
 }
 
-/** A decoded frame that decided a check. */
+/** A decoded frame that a verdict is based on. */
 export interface FramePage {
   /** Milliseconds after the first frame of the check. */
   readonly at: number;
   readonly segment: string;
-  /** Names of the nodes of both MAC addresses, and the addresses. */
+  /** Source and destination node names, followed by their MAC addresses. */
   readonly from: string;
   readonly to: string;
   readonly fromMac: string;
@@ -90,16 +87,16 @@ export interface FramePage {
   /** Source and destination, with ports. */
   readonly src: string;
   readonly dst: string;
-  /** Flags, numbers, and what else matters, in words. */
+  /** Protocol details, such as flags and lengths. */
   readonly info: string;
-  /** Its tunnel: `IPIP 10.0.0.1 → 10.0.0.2`. */
+  /** The tunnel header, such as `IPIP 10.0.0.1 → 10.0.0.2`. */
   readonly outer?: string;
-  /** The client that TOA or UOA names. */
+  /** The client address carried in TOA or UOA. */
   readonly client?: string;
   readonly wrong: boolean;
 }
 
-/** A fault and its end on one clock, whose zero is the fault. */
+/** A fault and the recovery from it. Times are relative to the injection. */
 export interface Timeline {
   readonly title: string;
   readonly from: number;
@@ -110,20 +107,20 @@ export interface Timeline {
   readonly outages: readonly OutagePage[];
 }
 
-/** What a client noticed. */
+/** The probe samples of one client. */
 export interface ProbeLine {
   readonly client: string;
-  /** Each new connection: when it started, how long it took, and whether it was answered. */
+  /** One sample per new connection. */
   readonly fresh: Samples;
   /** Each request on a held connection, or datagram of a stream. */
   readonly held: Samples;
 }
 
-/** Samples as three lists of one length, in tenths of milliseconds: `at` as the difference to the sample before. */
+/** Samples as parallel arrays, in tenths of a millisecond. Each start time is relative to the previous sample. */
 export interface Samples {
   readonly at: readonly number[];
   readonly took: readonly number[];
-  /** The indexes of those that got no answer. */
+  /** Indexes of the samples that got no response. */
   readonly lost: readonly number[];
 }
 
@@ -133,37 +130,36 @@ export interface Mark {
   readonly text: string;
 }
 
-/** A row of a timeline: what a director did for a VRRP instance, or when a real server was in a service's table. */
+/** A timeline row: a director's activity in a VRRP instance, or a real server's presence in a service table. */
 export interface Lane {
   readonly node: string;
   /** The instance, or the service and its director. */
   readonly instance: string;
-  /** It is of a real server. */
   readonly serves?: true;
   readonly adverts: readonly number[];
-  /** Adverts with priority 0: it resigned. */
+  /** Adverts with priority 0, which a master sends when it resigns. */
   readonly resigned: readonly number[];
   readonly announced: readonly { readonly at: number; readonly address: string }[];
   readonly reigns: readonly { readonly from: number; readonly to: number }[];
 }
 
-/** An outage against its budget. */
+/** An outage and its budget. */
 export interface OutagePage {
-  /** The check that judged it. */
+  /** Key of the check that evaluated the outage. */
   readonly check: string;
   readonly subject: string;
   readonly verdict: Verdict;
   readonly outage: number;
-  /** Absent if it was reported, and not judged. */
+  /** Absent if the outage was only measured. */
   readonly budget?: number;
   readonly margin: number;
-  /** How the budget comes about: `3 × 1.00 s + …`. */
+  /** How the budget is calculated, such as `3 × 1.00 s + …`. */
   readonly words: string;
-  /** Start of the outage on the timeline's clock; absent if nothing was lost. */
+  /** Start of the outage on the timeline. Absent if no request was lost. */
   readonly from?: number;
 }
 
-/** A service table of a director, as it was last read. */
+/** The latest snapshot of a director's service table. */
 export interface TablePage {
   readonly node: string;
   readonly file: string;
@@ -178,11 +174,11 @@ export interface FilePage {
   readonly name: string;
   readonly href: string;
   readonly bytes: number;
-  /** Its content, if it is text and small. */
+  /** Only set for small text files. */
   readonly text?: string;
 }
 
-/** A lab as a drawing: a grid of nodes, with segments as lines across between its rows. */
+/** A topology diagram: a grid of nodes, with segments as horizontal lines between the rows. */
 export interface Picture {
   readonly width: number;
   readonly height: number;
@@ -194,7 +190,7 @@ export interface Picture {
 
 export interface PictureWire {
   readonly name: string;
-  /** Its subnets, and its MTU if it has one of its own. */
+  /** The subnets, and the MTU if it is not the default. */
   readonly about: readonly string[];
   readonly y: number;
   readonly from: number;
@@ -208,7 +204,7 @@ export interface PictureBox {
   readonly y: number;
   readonly width: number;
   readonly height: number;
-  /** Lines below its name: devices, addresses on no segment, its driver. */
+  /** Lines below the node name: devices, addresses outside any segment, and the driver. */
   readonly lines: readonly PictureLabel[];
 }
 
@@ -220,7 +216,7 @@ export interface PictureStem {
   readonly from: number;
   readonly to: number;
   readonly labels: readonly PictureLabel[];
-  /** Where its labels begin. */
+  /** Top edge of the labels. */
   readonly y: number;
 }
 
@@ -229,21 +225,21 @@ export interface PictureLabel {
   readonly kind: 'address' | 'vip' | 'lip' | 'device';
 }
 
-/** What a node is at the moment, in a word. */
+/** A short label for a node's current state. */
 export interface Sign {
   readonly tone: 'master' | 'good' | 'idle' | 'bad';
   readonly text: string;
-  /** Figures in place of the node's kind. */
+  /** Metrics to show instead of the node kind. */
   readonly more?: string;
 }
 
-/** The way of a service's packets. */
+/** The packet path of a service. */
 export interface PictureWay {
   readonly service: string;
   readonly head: string;
   readonly request: string;
   readonly reply: string;
-  /** For each hop a line of points, in the direction of the packets. */
+  /** One polyline per hop, in the direction of travel. */
   readonly requests: readonly (readonly (readonly [number, number])[])[];
   readonly replies: readonly (readonly (readonly [number, number])[])[];
 }

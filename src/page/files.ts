@@ -5,18 +5,17 @@ import { readSaid } from '../said.ts';
 import type { EvidencePage, FilePage, TablePage } from './data.ts';
 import { TABLE } from './shapes.ts';
 
-/** Endings of files whose text the page may show. */
+/** File types that can be embedded in the page. */
 const TEXT = /\.(txt|json|diff|xml|log)$/;
 
-/** Files that the page shows in another form, or that say nothing to a reader. */
+/** Files that the page already presents in another form, or that are only meant for tools. */
 const ELSEWHERE = new Set(['results.json', 'lab.json', 'junit.xml', 'report.html']);
 
 /**
- * Returns the files of a report's folder, with the text of those of at most `most` bytes. `prefix` is the folder's link
- * relative to the page.
+ * Lists the files in a report folder and embeds small text files. `prefix` is the folder's path relative to the page.
  */
 export function filesOf(folder: string, prefix: string, most: number): readonly FilePage[] {
-  if (!existsSync(folder)) return []; // the results only, as of a report of which the evidence was not kept
+  if (!existsSync(folder)) return []; // the evidence was not saved
   return readdirSync(folder, { withFileTypes: true })
     .filter((entry) => entry.isFile() && entry.name !== 'report.html')
     .map(({ name }) => name)
@@ -29,19 +28,19 @@ export function filesOf(folder: string, prefix: string, most: number): readonly 
     });
 }
 
-/** Returns the link of a file relative to the page: it can be no other address, whatever its name is. */
+/** Builds a link relative to the page, encoded so that a file name cannot be interpreted as another URL. */
 export function hrefOf(prefix: string, name: string): string {
   return `./${[...prefix.split('/').filter((part) => part !== ''), name].map(encodeURIComponent).join('/')}`;
 }
 
-/** Splits what a check calls its evidence: the name of a file, and what to look for in it. */
+/** Parses an evidence reference of the form `FILE` or `FILE (detail)`. */
 export function evidenceOf(text: string, files: ReadonlyMap<string, FilePage>): EvidencePage {
   const [, name = text, about = ''] = /^(\S+)(?: \((.*)\))?$/s.exec(text) ?? [];
   const file = files.get(name);
   return { name, about, ...(file ? { href: file.href } : {}) };
 }
 
-/** Returns the tables of directors that a report's folder has. */
+/** Reads the service tables saved in a report folder. */
 export function tablesOf(folder: string, files: readonly FilePage[]): readonly TablePage[] {
   return files.flatMap(({ name }): TablePage[] => {
     const [, node] = /^table-(.+)\.json$/.exec(name) ?? [];

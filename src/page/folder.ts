@@ -9,21 +9,22 @@ import type { PageData } from './data.ts';
 import { type Limits, labPage } from './lab-page.ts';
 
 /**
- * Returns the page of a report: of a folder with results.json, of one with folders that have one, each of one run, or of
- * a merged report. Text is without anything hidden. Throws a Failure if there is none, or if a file is something else.
+ * Builds the page data for a single report, a folder of reports, or a merged report. Hidden characters in all strings
+ * are made visible.
+ * @throws Failure if the folder has no report or a file is invalid.
  */
 export function pageOf(folder: string, made: string, limits: Limits): PageData {
   const labs = runsIn(folder).map(({ report, own }) => {
     try {
       return labPage(own, relative(folder, own).split(sep).join('/'), report, limits);
     } catch (error) {
-      // Its files may have been changed since: a lab that names a node which it does not have.
+      // The files may have been edited since the run, for example to refer to an unknown node.
       throw error instanceof Failure
         ? error
         : new Failure('no-report', { path: own, why: `its files contradict each other: ${(error as Error).message}` });
     }
   });
-  // A lab that was tested several times is told apart by its folders; its last run knows how all of them fared.
+  // Runs of the same lab are distinguished by folder. Only the last run has the complete history.
   const distinct = labs.map(({ flaky, ...lab }) => {
     const runs = labs.filter((l) => l.name === lab.name);
     const isLast = runs.every((l) => l.started <= lab.started);
@@ -37,13 +38,13 @@ export function pageOf(folder: string, made: string, limits: Limits): PageData {
   return mapStrings({ made, labs: sorted }, visible);
 }
 
-/** Returns the reports of a folder, each with its own folder: of a merged report, the folder in it. */
+/** Finds all reports below a folder, each with the folder that contains its evidence. */
 function runsIn(folder: string): readonly { readonly report: Report; readonly own: string }[] {
   const found = existsSync(folder) && statSync(folder).isDirectory() ? resultsBelow(folder) : [];
   if (found.length === 0) throw new Failure('no-report', { path: folder, why: 'the folder has no results.json' });
   return found.flatMap((path) => {
     const reports = reportsIn(path);
-    // The names are those of folders: another one could lead out of the report.
+    // Lab names are used as folder names, so an invalid one could escape the report folder.
     const [odd] = reports.length > 1 ? oddNames(reports) : [];
     if (odd !== undefined) throw new Failure('no-report', { path, why: `"${odd}" is no lab’s name` });
     return reports.map((report) => {

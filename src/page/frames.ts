@@ -6,7 +6,7 @@ import type { IpPacket, Packet, TcpPacket } from '../net/packet.ts';
 import type { FramePage } from './data.ts';
 import { keyOf } from './packets.ts';
 
-/** Returns the frames that a check names, decoded; those that no capture has are left out. */
+/** Decodes the frames that a check refers to, skipping any that were not captured. */
 export function framesOf(
   lab: Pick<Lab, 'nodes' | 'vrrp'>,
   refs: readonly FrameRef[],
@@ -21,8 +21,8 @@ export function framesOf(
 }
 
 /**
- * Returns a packet in words, under the names of the lab's nodes; `zero`: the zero of its clock, in microseconds; `wrong`:
- * whether a check failed because of it.
+ * Formats a packet for display, with node names for MAC addresses and a time relative to `originUs`. Set `isUnexpected`
+ * if the packet caused a check to fail.
  */
 export function decoded(
   lab: Pick<Lab, 'nodes' | 'vrrp'>,
@@ -43,7 +43,7 @@ export function decoded(
   };
 }
 
-/** Returns whether a MAC address is a group's: its first octet is odd. */
+/** Tests the group bit, the lowest bit of the first octet. */
 function isGroup(mac: string): boolean {
   return Number.parseInt(mac.slice(0, 2), 16) % 2 === 1;
 }

@@ -1,15 +1,15 @@
 import type { Lab } from '../model/lab.ts';
 import type { LabNode } from '../model/node.ts';
 
-/** Where a node stands: band 0 is above the first segment, band 1 between the first and the second, and so on. */
+/** A node's grid position. Band 0 is above the first segment, band 1 is between the first and second, and so on. */
 export interface Place {
   readonly band: number;
   readonly column: number;
 }
 
 /**
- * Returns the places of a lab's nodes, in their order: each between the segments that it connects, in the first column
- * in which neither a node nor the stem of another one is in the way.
+ * Returns a position for each node, in node order. A node goes between the segments it connects, in the first column
+ * that is not blocked by another node or link.
  */
 export function gridOf(lab: Pick<Lab, 'segments' | 'nodes'>): readonly Place[] {
   const taken = new Map<number, Set<number>>();

@@ -3,7 +3,7 @@ import type { Lab } from '../model/lab.ts';
 import { directors } from '../model/lookup.ts';
 import type { Lane } from './data.ts';
 
-/** A real server that came into the table of a service on a director, or left it, at a time in microseconds. */
+/** A real server being added to or removed from a director's service table. */
 export interface HealthChange {
   readonly at: number;
   readonly director: string;
@@ -12,7 +12,7 @@ export interface HealthChange {
   readonly serves: boolean;
 }
 
-/** Returns what health checks changed in the tables of a lab's directors; `logOf` returns the log of a node, with times. */
+/** Extracts the table changes made by health checks. `readLog` returns a node's log with timestamps. */
 export function healthChanges(lab: Lab, logOf: (node: string) => string): readonly HealthChange[] {
   return directors(lab).flatMap(({ name: director }) =>
     logOf(director)
@@ -29,8 +29,8 @@ export function healthChanges(lab: Lab, logOf: (node: string) => string): readon
 }
 
 /**
- * Returns a row for each real server that health checks took out of a table, or put back, in a stretch of time (microseconds):
- * when it was in the table. `after` puts a time on the timeline's clock.
+ * Builds a lane for each real server that health checks removed or restored in the time range, showing when it was in
+ * the table.
  */
 export function healthLanes(
   changes: readonly HealthChange[],

@@ -1,13 +1,10 @@
 import { gzipSync } from 'node:zlib';
 import type { PageData } from './data.ts';
 
-/** The place of the data in the page's shell, which scripts/page.mjs writes. */
+/** Marks where the data goes in the template built by scripts/page.mjs. */
 export const DATA_PLACE = '@@DATA@@';
 
-/**
- * Returns the page as HTML: the shell with the data in it, compressed and in base64, which has no character that means
- * anything in HTML.
- */
+/** Embeds the data in the template as gzipped JSON. Base64 encoding makes HTML escaping unnecessary. */
 export function pageHtml(data: PageData, shell: string): string {
   const packed = gzipSync(JSON.stringify(data), { level: 9 }).toString('base64');
   return shell.replace(DATA_PLACE, () => packed);

@@ -16,15 +16,15 @@ import { pictureOf } from './picture.ts';
 import { HAPPENING, LAB } from './shapes.ts';
 import { type FaultRun, type Happening, type ProbeFile, stretchOf, timelineOf } from './timeline.ts';
 
-/** How much of a report goes into its page. */
+/** Limits on how much of a report is embedded in the page. */
 export interface Limits {
-  /** Maximum bytes of a file whose text is in the page. */
+  /** Larger files are linked instead of embedded. */
   readonly fileBytes: number;
-  /** Maximum number of a probe's samples. */
+  /** Per probe. */
   readonly samples: number;
 }
 
-/** Returns the page of one tested lab. `prefix` is its folder's link relative to the page. */
+/** Builds the page data for one lab. `prefix` is the path of its folder relative to the page. */
 export function labPage(folder: string, prefix: string, report: Report, limits: Limits): LabPage {
   const lab = readText(join(folder, LAB_FILE), (text) => readSaid(LAB, text));
   const files = filesOf(folder, prefix, limits.fileBytes);
@@ -80,7 +80,7 @@ export function labPage(folder: string, prefix: string, report: Report, limits: 
   };
 }
 
-/** Words the history of a lab whose result changed, with the checks that changed. */
+/** Describes a flaky lab's history, including the checks whose verdict changed. */
 function flakyWords(history: History): string {
   const checks = history.unstableChecks.map(
     (u) => `${u.check}: ${u.verdicts.map((v) => v ?? 'not judged').join(', ')}`,
@@ -103,7 +103,7 @@ interface Step {
   readonly checks: readonly Keyed[];
 }
 
-/** Returns results by their steps, each with a key that is unique in its step. */
+/** Groups results by step and gives each a key that is unique within the step. */
 function stepsOf(results: readonly CheckResult[]): readonly Step[] {
   const steps: { title: string; checks: Keyed[]; times: Map<string, number> }[] = [];
   for (const result of results) {
@@ -117,7 +117,7 @@ function stepsOf(results: readonly CheckResult[]): readonly Step[] {
   return steps;
 }
 
-/** Returns the runs of a fault that a step's checks were judged by, each with its probes. */
+/** Reads the probe files that a step's checks refer to, grouped by fault injection. */
 function runsOf(folder: string, checks: readonly Keyed[]): readonly FaultRun[] {
   const runs = new Map<string, { readonly probes: Map<string, ProbeFile>; readonly results: Keyed[] }>();
   for (const check of checks)
@@ -142,7 +142,7 @@ function samplesIn(path: string): readonly Sample[] {
   return readText(path, (text) => text.split('\n').flatMap((line) => parseSample(line) ?? [])) ?? [];
 }
 
-/** Returns what a run's log tells of faults, since the run began: the folder may have been used before. */
+/** Reads fault events from the event log. Events before `started` belong to an earlier run in the same folder. */
 function happeningsOf(folder: string, started: string): readonly Happening[] {
   const begin = Date.parse(started) * 1000;
   const lines = readText(join(folder, 'events.ndjson'), (text) => text.split('\n')) ?? [];

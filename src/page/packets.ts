@@ -6,31 +6,30 @@ import { parsePacket } from '../net/parse-packet.ts';
 import { type Frame, PcapReader } from '../net/pcap.ts';
 import { pcapName } from '../report/evidence.ts';
 
-/** Bytes of a capture that are read at once. */
 const CHUNK = 1 << 20;
 
-/** A stretch of time, in microseconds of the engine's wall clock. */
+/** A time range on the engine's wall clock. */
 export interface Stretch {
   readonly from: number;
   readonly to: number;
 }
 
-/** The packets of a report that its page needs. */
+/** The captured packets that the page needs. */
 export interface Kept {
-  /** By segment and time: see `keyOf`. */
+  /** Packets that checks refer to, keyed by `getFrameKey`. */
   readonly named: ReadonlyMap<string, Packet>;
-  /** What directors announced in the stretches: VRRP, ARP and neighbour discovery, in the order of time. */
+  /** VRRP, ARP and neighbour discovery packets in the requested time ranges, sorted by time. */
   readonly announced: readonly Packet[];
 }
 
-/** Returns the key of a frame that a check names. */
+/** Identifies a frame by segment and timestamp. */
 export function keyOf({ segment, timeUs: at }: Pick<FrameRef, 'segment' | 'timeUs'>): string {
   return `${segment} ${at}`;
 }
 
 /**
- * Reads the captures of a report's folder, and keeps the frames that checks name, and what directors announced in
- * stretches of time. A capture that is damaged is read up to the damage.
+ * Reads the referenced frames, and the announcements in the time ranges, from a report's captures. A corrupt capture is
+ * read up to the first error.
  */
 export function readPackets(
   folder: string,
@@ -55,13 +54,13 @@ export function readPackets(
   return { named, announced: announced.sort((a, b) => a.at - b.at) };
 }
 
-/** Returns whether a frame may be of VRRP, ARP or neighbour discovery: most others are told apart without parsing them. */
+/** Cheaply rules out most frames that are not VRRP, ARP or neighbour discovery. */
 function mayAnnounce(bytes: Buffer): boolean {
   const [type, protocol] = [bytes.length < 24 ? 0 : bytes.readUInt16BE(12), bytes[23]];
   return type !== 0x0800 || protocol === 112;
 }
 
-/** Reads a capture piece by piece; `wants` returns what receives the packet of a frame, if anything does. */
+/** Reads a capture in chunks. A frame is only parsed if `selectHandler` returns a handler for it. */
 function eachPacket(
   path: string,
   segment: string,

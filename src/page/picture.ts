@@ -4,7 +4,7 @@ import type { Picture, PictureLabel, PictureStem } from './data.ts';
 import { gridOf, type Place } from './grid.ts';
 import { type Hop, waysOf } from './ways.ts';
 
-/** Sizes in pixels: a character and a line of a label, and the spaces around boxes, labels and the whole. */
+/** Layout dimensions, in pixels. */
 const CHAR = 7.3;
 const LINE = 16;
 const HEAD = 40;
@@ -12,12 +12,12 @@ const BOX_GAP = 26;
 const LABEL_GAP = 12;
 const MARGIN = 20;
 const INSET = 18;
-/** Room beside a node's name for what the live page says of it, such as `weight 100`. */
+/** Space next to the node name for a status badge on the live page, such as `weight 100`. */
 const SIGN = 80;
-/** Greatest number of characters in a line of a box. */
+/** In characters. */
 const WRAP = 30;
 
-/** A node of the picture, before it has its place. */
+/** A node that has been measured but has no pixel coordinates yet. */
 interface Draft {
   readonly place: Place;
   readonly lines: readonly PictureLabel[];
@@ -29,7 +29,7 @@ interface Draft {
   readonly width: number;
 }
 
-/** Returns the drawing of a lab: segments across, nodes in rows between them, and the ways of its packets. */
+/** Lays out a topology diagram: horizontal segments, rows of nodes between them, and packet paths. */
 export function pictureOf(lab: Lab): Picture {
   const graph = graphOf(lab);
   const places = gridOf(lab);
@@ -61,7 +61,7 @@ export function pictureOf(lab: Lab): Picture {
   );
   const xs = widths.map((_, c) => left + widths.slice(0, c).reduce((sum, w) => sum + w + BOX_GAP, 0));
 
-  // From the top: for each band the labels of stems upwards, boxes, labels of stems downwards, then its wire.
+  // Each band contains, top to bottom: labels of upward links, boxes, labels of downward links, and the segment.
   const tall = (pick: (d: Draft) => number) => Math.max(0, ...drafts.map(pick));
   const ups: number[] = [];
   const boxes: number[] = [];
@@ -136,7 +136,7 @@ export function pictureOf(lab: Lab): Picture {
   };
 }
 
-/** Returns the points of a hop: out of the box of its first node, along the segment, into the box of the other. */
+/** Returns the polyline of a hop: from the source node, along the segment, to the target node. */
 function legOf(
   { from, segment, to }: Hop,
   stems: readonly PictureStem[],
@@ -158,7 +158,7 @@ function labelOf(text: string): PictureLabel {
   return { text, kind: /^[\d:]|^[0-9a-f]+:/.test(text) ? 'address' : 'device' };
 }
 
-/** Breaks a long text at its blanks. */
+/** Wraps text at spaces. */
 function wrapped(text: string): readonly string[] {
   const lines: string[] = [];
   for (const word of text.split(' ')) {

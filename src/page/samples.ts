@@ -2,8 +2,8 @@ import type { Sample } from '../scenario/outage.ts';
 import type { Samples } from './data.ts';
 
 /**
- * Returns samples for the page, in the order of their starts, `zero` in microseconds being the zero of their clock. Of
- * more than `most` every n-th is kept, and every one at which answers begin or end, so that no gap is lost.
+ * Packs samples in start order, with times relative to `originUs`. Downsamples if there are more than `maxSamples`, but
+ * always keeps the samples at both edges of an outage.
  */
 export function packed(samples: readonly Sample[], zero: number, most: number): Samples {
   const sorted = [...samples].sort((a, b) => a.at - b.at);

@@ -7,7 +7,7 @@ const address = z.looseObject({ address: z.string(), prefix: z.number() });
 const link = z.looseObject({ name: z.string(), addresses: z.array(address), mac: z.string() });
 const member = z.looseObject({ node: z.string(), priority: z.number() });
 
-/** lab.json, as far as it is drawn and its packets are told apart. */
+/** The parts of lab.json needed to draw the lab and classify its packets. */
 export const LAB = z.looseObject({
   name: z.string(),
   source: z.string(),
@@ -72,7 +72,7 @@ export const TABLE = z.object({
   ),
 });
 
-/** A line of events.ndjson that a timeline shows: a fault, its end, or what is waited for. */
+/** The events.ndjson entries shown on a timeline: faults, heals and waits. */
 export const HAPPENING = z.preprocess(
   upgradeEvent,
   z.union([

@@ -11,10 +11,10 @@ import { type HealthChange, healthLanes } from './health-lanes.ts';
 import type { Stretch } from './packets.ts';
 import { packed } from './samples.ts';
 
-/** Milliseconds before a fault that a timeline shows. */
+/** How much time a timeline shows before the fault. */
 const BEFORE_MS = 1500;
 
-/** The samples of one probe: of the first half, from the fault on, or of the second, from its end on. */
+/** The samples of one probe, taken after the fault was injected (`loss`) or healed (`return`). */
 export interface ProbeFile {
   readonly name: string;
   readonly half: 'loss' | 'return';
@@ -22,20 +22,19 @@ export interface ProbeFile {
   readonly samples: readonly Sample[];
 }
 
-/** What happened at a time, in microseconds. */
 export interface Happening {
   readonly at: number;
   readonly kind: Mark['kind'];
   readonly text: string;
 }
 
-/** One run of a fault step: its probes, and what was judged by them. */
+/** One run of a fault step: its probes and the results based on them. */
 export interface FaultRun {
   readonly probes: readonly ProbeFile[];
   readonly results: readonly { readonly key: string; readonly result: CheckResult }[];
 }
 
-/** Returns the stretch of a run, in microseconds: from its first sample to its last. Undefined if it has none. */
+/** Returns the time range covered by a run's samples, or undefined if there are none. */
 export function stretchOf({ probes }: FaultRun): Stretch | undefined {
   let [from, to] = [Number.POSITIVE_INFINITY, 0];
   for (const { samples } of probes)
@@ -46,7 +45,7 @@ export function stretchOf({ probes }: FaultRun): Stretch | undefined {
   return to > 0 ? { from, to } : undefined;
 }
 
-/** Returns the timeline of a run; undefined if its probes tell nothing. */
+/** Returns undefined if the run has no samples. */
 export function timelineOf(
   lab: Lab | undefined,
   run: FaultRun,
@@ -99,7 +98,7 @@ function probeLines({ probes }: FaultRun, zero: number, from: number, most: numb
   });
 }
 
-/** Returns a row for each director of each VRRP instance, from the packets; `after` puts a time on the timeline's clock. */
+/** Builds a lane for each member of each VRRP instance from captured packets. */
 export function lanesOf(lab: Lab, packets: readonly Packet[], after: (at: number) => number): readonly Lane[] {
   return lab.vrrp.flatMap((vrrp) => {
     const periods = reigns(lab, vrrp, packets);
@@ -118,7 +117,7 @@ export function lanesOf(lab: Lab, packets: readonly Packet[], after: (at: number
   });
 }
 
-/** Returns an outage that a check judged, or reported; undefined if it is another check. */
+/** Returns undefined if the check did not measure an outage. */
 function outageOf(
   { probes }: FaultRun,
   key: string,
@@ -141,7 +140,7 @@ function outageOf(
   };
 }
 
-/** Returns when an outage of this many milliseconds began: it ended with the first answer after the last loss. */
+/** Calculates the start of an outage backwards from the first response after the last loss. */
 function startOf(samples: readonly Sample[], outage: number): number | undefined {
   const fresh = samples.filter((s) => s.kind === 'new').sort((a, b) => a.at - b.at);
   const last = fresh.findLastIndex((s) => !s.ok);

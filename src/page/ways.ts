@@ -4,20 +4,20 @@ import { snatWalk, traceServicePaths } from '../graph/walk.ts';
 import type { Lab } from '../model/lab.ts';
 import { linksOf, nodeOf, segmentOf } from '../model/lookup.ts';
 
-/** A hop of a way: from a node over a segment to the next one. */
+/** A hop from one node to the next across a segment. */
 export interface Hop {
   readonly from: string;
   readonly segment: string;
   readonly to: string;
 }
 
-/** The hops of a service's packets, each once, to all real servers and back. */
+/** The distinct hops of a service's packets to all real servers and back. */
 export interface Ways {
   readonly requests: readonly Hop[];
   readonly replies: readonly Hop[];
 }
 
-/** Returns the ways of a lab's services, once for each mode, and of its SNAT rules, in the order of `graphOf`. */
+/** Returns the hops of each service (per mode) and each SNAT rule, in the same order as the paths of the lab graph. */
 export function waysOf(lab: Lab): readonly Ways[] {
   const services = lab.services.flatMap((s) => traceServicePaths(lab, s)).map((walks) => walks.flatMap((w) => w.legs));
   const rules = lab.snat.map((rule) => snatWalk(lab, rule).legs);
@@ -32,7 +32,7 @@ function hopsOf(lab: Lab, legs: readonly Leg[], way: Leg['direction']): readonly
   return [...new Map(hops.map((hop) => [JSON.stringify(hop), hop])).values()];
 }
 
-/** Returns the wires of a hop: one, or two if a bridge carries the frame from one to the other. */
+/** Splits a hop in two if a bridge carries the frame to another segment. */
 function drawn(lab: Lab, { from, to, segment, bridged }: Walked): readonly Hop[] {
   const [bridge] = bridged;
   const node = nodeOf(lab, to.node);

@@ -6,13 +6,13 @@ export interface Broken {
   readonly fix: string;
 }
 
-/** Returns the command that brings a lab up as it runs, by its own name or by its file. */
+/** Returns the `lab up` command line that reproduces a running lab. */
 export function upCommand({ name, lab }: Pick<Running, 'name' | 'lab'>): string {
   const file = lab?.from ?? lab?.lab ?? name;
   return `lab up ${/[^\w./-]/.test(file) ? JSON.stringify(file) : file}${lab && lab.lab !== name ? ` --name ${name}` : ''}`;
 }
 
-/** Returns what is broken in a lab, by its containers and by what another process left unfinished; the worst first. */
+/** Lists the problems of a deployed lab, most severe first, based on its containers and any interrupted start-up. */
 export function brokenOf(running: Running, unfinished: Unfinished = []): readonly Broken[] {
   const { name, lab, fabric } = running;
   const up = `\`${upCommand(running)}\``;

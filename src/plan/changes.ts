@@ -4,20 +4,20 @@ import { Failure } from '../failure.ts';
 import type { AbortableRunner, CommandRunner } from './command-runner.ts';
 import { type Change, lineOf, note, noted, strike, wordsOf } from './journal.ts';
 
-/** Milliseconds for a change in progress to end after the run is aborted. */
+/** How long a change in progress may continue after the run is aborted. */
 export const SETTLE_MS = 15_000;
-/** Milliseconds to undo one change; after an abort, to undo all of them. */
+/** Timeout for undoing one change or, after an abort, all changes. */
 export const UNDO_MS = 60_000;
 
-/** A change, and how this process undoes it. An abort does not end the hand that it receives. */
+/** A change and the function that undoes it. The executor passed to `undo` keeps working after the run is aborted. */
 export interface Undoable<Runner> {
   readonly change: Change;
   readonly undo: (hand: Runner) => Promise<unknown>;
 }
 
 /**
- * Returns the failure of a command that could not undo everything: it includes the reason why the command ended, with
- * that failure's exit code.
+ * Creates the Failure for changes that could not be undone. If `cause` ended the command, its message and exit code are
+ * preserved.
  */
 export function notPutBack(lab: string, left: readonly string[], why?: unknown): Failure {
   if (why === undefined) return new Failure('not-undone', { lab, left });
@@ -29,15 +29,15 @@ export function notPutBack(lab: string, left: readonly string[], why?: unknown):
   });
 }
 
-/** Returns a change that a command in a node undoes; see Change. */
+/** Creates a change that is undone by running a command in a node. */
 export function byCommand(what: string, node: string, command: readonly string[]): Undoable<CommandRunner> {
   return { change: { what, node, command: [...command] }, undo: (hand) => hand.run(node, command) };
 }
 
 /**
- * Owns the temporary changes in a running lab: each change is in the lab's journal before it is made, and until it is
- * undone. An abort of the run stops neither making nor undoing, but limits both: 15 s for changes in progress to end,
- * then `within` milliseconds to undo all changes.
+ * Tracks temporary changes to a running lab. Each change is written to the journal before it is applied and stays there
+ * until it is undone. After an abort, changes in progress get 15 s to finish, followed by `undoTimeoutMs` to undo
+ * everything.
  */
 export class Changes<Runner extends AbortableRunner<Runner>> {
   readonly #hand: Runner;
@@ -48,7 +48,7 @@ export class Changes<Runner extends AbortableRunner<Runner>> {
   readonly #settle = new AbortController();
   readonly #late = new AbortController();
 
-  /** `gone`: aborted when the lab is removed; after that, there is nothing to undo. */
+  /** @param labRemoved Aborted when the lab is removed, after which there is nothing to undo. */
   constructor(hand: Runner, within: number, gone?: AbortSignal) {
     this.#hand = hand;
     this.#within = within;
@@ -63,14 +63,15 @@ export class Changes<Runner extends AbortableRunner<Runner>> {
     else hand.signal.addEventListener('abort', abort, { once: true });
   }
 
-  /** Returns the changes that this process has made and not yet undone, in words. */
+  /** Descriptions of the changes that this process has not yet undone. */
   get standing(): readonly string[] {
     return [...this.#own.values()].map(({ change }) => wordsOf(change));
   }
 
   /**
-   * Makes changes after recording them in the journal; `work` receives the other active changes. If it fails, its
-   * effects are undone at once; if that fails too, the changes stay in the journal. A change that was active before stays.
+   * Records changes in the journal, then applies them by calling `work` with the other active changes. If `work` fails,
+   * the new changes are undone immediately, or stay in the journal if that fails too. Changes that were already active
+   * are left in place.
    */
   async make<R>(
     changes: readonly Undoable<Runner>[],
@@ -99,9 +100,9 @@ export class Changes<Runner extends AbortableRunner<Runner>> {
   }
 
   /**
-   * Undoes changes, the newest first, and removes them from the journal, including changes made by other processes.
-   * Returns the result of each `undo`, in the order of `changes`. Throws CannotObserve for the first change that cannot
-   * be undone.
+   * Undoes changes in reverse order and removes them from the journal, whichever process made them. Returns the result
+   * of each `undo` in the order of `changes`.
+   * @throws ObservationError for the first change that cannot be undone.
    */
   async undo<R>(changes: readonly { change: Change; undo: (hand: Runner) => Promise<R> }[], more = 0): Promise<R[]> {
     const signal = this.#until(this.#late.signal, AbortSignal.timeout(this.#within + more));

@@ -17,31 +17,33 @@ import { KERNELS, type KernelChoice, type KernelName } from '../model/words.ts';
 import { domainsOf } from '../nodes/domain.ts';
 import { whyNoFrr, withOwnFrr } from '../nodes/own-frr.ts';
 
-/** A lab cannot run on this engine, because no kernel here can run its directors' drivers: none of it is tested. */
+/** Thrown when this engine has no kernel or driver that can run a lab, so the lab cannot be tested. */
 export class CannotRun extends Failure<
   'kernel-not-usable' | 'no-usable-kernel' | 'no-driver' | 'no-routing' | 'no-extra'
 > {}
 
-/** Builds an image that the engine lacks. */
+/** Builds an image if the engine does not have it. */
 export type Ensure = (image: Image) => Promise<void>;
 
-/** The kernel of a node, and why it is that one, in words. */
+/** The kernel selected for a node, with an explanation. */
 export interface Chosen {
   readonly kernel: KernelName;
   readonly why: string;
 }
 
 /**
- * Returns the kernel that a node requests: its own choice, else `auto`; for a node that needs nothing of a kernel, `auto`
- * is the engine's kernel, so that only nodes that need their own kernel pay for one; for one of which a program has the
- * cards, it is the kernel that can give them up.
+ * Returns the kernel that a node requests. `auto` becomes the passthrough kernel if a program takes over the node's
+ * NICs, and the host kernel if the node has no kernel requirements, which avoids the cost of a guest kernel.
  */
 export function wantedKernel(lab: Lab, node: LabNode): KernelChoice {
   if (node.kernel === 'auto' && hugeMbOf(node) !== undefined) return GIVING;
   return node.kernel === 'auto' && tried(lab, node) === undefined ? PLAIN : node.kernel;
 }
 
-/** Returns the images of a lab's nodes, apart from those of a kernel. Throws CannotRun if a program of the user is missing. */
+/**
+ * Returns the images of a lab's nodes, excluding kernel images.
+ * @throws UnsupportedLabError if a custom build is missing.
+ */
 export function imagesOf(lab: Lab): readonly Image[] {
   const images = driversOf(lab).map((driver) => imageOf(driver, lab.builds));
   const routes = lab.nodes.some((n) => domainsOf(lab, n).length > 0);
@@ -51,8 +53,8 @@ export function imagesOf(lab: Lab): readonly Image[] {
 }
 
 /**
- * Returns the images that a machine must have before it is given a lab, apart from those of kernels, and of drivers whose program
- * is not there: such a lab is skipped.
+ * Returns the images that a machine needs before it is assigned a lab. Excludes kernel images and unavailable drivers,
+ * whose labs are skipped.
  */
 export function imagesBefore(lab: Lab): readonly Image[] {
   return [...availableImages(driversOf(lab)), ...lab.nodes.map((node) => withServers(NODE, lab, node))];
@@ -64,17 +66,17 @@ function imageOf(driver: Driver, builds: Builds | undefined): Image {
   return driver.image(builds);
 }
 
-/** Returns the image of a node with a kernel. What servers need comes after the kernel, which other nodes share. */
+/** Returns a node's image for a kernel. Server software is layered on top, so that nodes can share the kernel layer. */
 export function imageOfNode(lab: Lab, node: LabNode, kernel: KernelName): Image {
   return withServers(imageWith(kernel, { image: () => imageBelow(lab, node) }, lab.builds), lab, node);
 }
 
-/** Returns the tags of the images of a lab's nodes that have something of the user's own in them, with each kernel. */
+/** Returns the tags of a lab's images that contain user-supplied files, for all kernels. */
 export function ownImagesOf(lab: Lab): ReadonlySet<string> {
   return new Set(ownOf(lab).map(imageTag));
 }
 
-/** Returns whether nodes of a lab run a build of the user's, which need not be there yet. */
+/** Returns whether a lab uses a custom build, even one that does not exist yet. */
 export function runsOwn(lab: Lab): boolean {
   try {
     return ownOf(lab).length > 0;
@@ -89,23 +91,23 @@ function ownOf(lab: Lab): readonly Image[] {
   return lab.nodes.flatMap((node) => KERNELS.flatMap((kernel) => below(imageOfNode(lab, node, kernel)))).filter(isOwn);
 }
 
-/** Returns the image of a node without kernel and servers: its driver's, with the user's FRR if it runs one. */
+/** Returns a node's image without the kernel and server layers: the driver image, plus the custom FRR if applicable. */
 function imageBelow(lab: Lab, node: LabNode): Image {
   const own = node.driver ? driverOf(node).image(lab.builds) : NODE;
   return domainsOf(lab, node).length > 0 ? withOwnFrr(own, lab.builds) : own;
 }
 
 /**
- * Returns the driver that the kernel of a node must be able to run: a director's own. The kernel of any other node must
- * have the modules that the standard driver needs.
+ * Returns the driver that a node's kernel must support. Nodes other than directors need the modules of the default
+ * driver.
  */
 function carriedBy(node: LabNode): Driver {
   return node.driver ? driverOf(node) : drivers[STANDARD_DRIVER];
 }
 
 /**
- * Returns what a kernel must be able to do for a node: run its driver, and what the node needs in addition. Undefined if
- * every kernel can do it, or if the engine's kernel must do it.
+ * Returns what to probe a kernel for: the node's driver and any additional features. Returns undefined if any kernel
+ * will do, or if the driver only runs on the host kernel.
  */
 function tried(lab: Lab, node: LabNode): Tried | undefined {
   const driver = carriedBy(node);
@@ -116,9 +118,9 @@ function tried(lab: Lab, node: LabNode): Tried | undefined {
 }
 
 /**
- * Returns the kernel of each node, with the reason: the requested one, with `auto` resolved for this engine. Builds the
- * image of a kernel when it is tried. Throws CannotRun if no kernel here can run a director, or a requested kernel does
- * not work.
+ * Selects a kernel for each node, resolving `auto` for this engine, and explains each choice. Builds kernel images as
+ * they are probed.
+ * @throws UnsupportedLabError if no kernel can run a director or a requested kernel does not work.
  */
 export async function explainKernels(engine: Engine, lab: Lab, ensure: Ensure): Promise<ReadonlyMap<string, Chosen>> {
   const chosen = new Map<string, Chosen>();
@@ -138,9 +140,9 @@ export async function explainKernels(engine: Engine, lab: Lab, ensure: Ensure): 
     } else {
       const kernel = wanted === 'auto' ? PLAIN : wanted;
       const given = hugeMbOf(node) !== undefined;
-      // without a service or VRRP, a director does not use what its driver needs of a kernel
+      // A director without services or VRRP does not use its driver's kernel features.
       const idle = what === undefined && carriedBy(node).ownKernels;
-      // a driver that has the cards for itself is tried with them, below
+      // A driver that takes over the NICs is probed with them in probeExtraFeature.
       const asked = (node.kind === 'director' && !idle) || (node.container !== undefined && what !== undefined);
       if (!given && (kernels[kernel].own || asked)) {
         const { usable, why } = await attempt(engine, kernel, what ?? carriedBy(node), ensure, lab.builds);
@@ -161,7 +163,10 @@ export async function explainKernels(engine: Engine, lab: Lab, ensure: Ensure): 
   return chosen;
 }
 
-/** Tries what one director needs beyond the others of its driver. Throws CannotRun if it does not work. */
+/**
+ * Probes an optional driver feature that this director uses.
+ * @throws UnsupportedLabError if it does not work.
+ */
 async function tryExtra(
   engine: Engine,
   builds: Builds | undefined,
@@ -194,18 +199,18 @@ export async function chooseKernels(
   ensure: Ensure = async () => undefined,
 ): Promise<ReadonlyMap<string, KernelName>> {
   const chosen = await explainKernels(engine, lab, ensure);
-  // A kernel was tried on the image of a driver; the node's own may have more, or nothing of the driver's.
+  // Kernels are probed on a driver image, which may differ from the node's final image.
   const images = lab.nodes.map((n) => imageOfNode(lab, n, found(chosen.get(n.name), `kernel of ${n.name}`).kernel));
   for (const image of new Map(images.map((i) => [imageTag(i), i])).values()) await ensure(image);
   return new Map([...chosen].map(([node, { kernel }]) => [node, kernel]));
 }
 
-/** Returns what a node needs in addition to its driver and modules, each with its reason. */
+/** Describes the kernel features that a node needs beyond its driver and modules. */
 function reasons(lab: Lab, node: LabNode): readonly string[] {
   return kernelNeeds(lab, node).map(({ need, why }) => `it needs ${need}, because ${why}`);
 }
 
-/** Probes a kernel, after its image is built; an image that cannot be built is a reason why it does not work. */
+/** Builds a kernel's image and probes it. A failed build makes the kernel unusable. */
 async function attempt(
   engine: Engine,
   name: KernelName,
@@ -224,7 +229,7 @@ async function attempt(
   return probeKernel(engine, name, what, { builds });
 }
 
-/** Returns the first kernel that can do what is tried; `node` is the one with needs of its own for which it is tried. */
+/** Returns the first kernel that passes the probe. `node` is set if the requirements are specific to one node. */
 async function bestKernel(
   engine: Engine,
   what: Tried,

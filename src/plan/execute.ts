@@ -32,47 +32,48 @@ import type { Op, Plan } from './reconcile.ts';
 export interface ExecuteOptions {
   readonly emit: Emit;
   readonly signal?: AbortSignal | undefined;
-  /** Milliseconds that nodes may take from their release until they are ready; some kernels have more (`leastStartMs`). */
+  /** How long nodes may take to boot. Slow kernels raise this to their `minBootTimeoutMs`. */
   readonly bootDeadline: number;
 }
 
 /** The folder of the fabric's socket, in the fabric and in every node. */
 const WIRE_FOLDER = '/wire';
-/** How many lines of a node that did not come up are read for the cause, and how many are shown. */
+/** How many log lines of a failed node are searched for the cause, and how many are shown. */
 const [READ_LINES, SHOWN_LINES] = [400, 15];
-/** Milliseconds between two checks that the containers of starting nodes still run. */
+/** How often to check that the containers of booting nodes are still running. */
 const WATCH_MS = 1000;
-/** Milliseconds between two readings of a node's output, and the longest time until two are alike. */
+/** A failed node's log is polled until it stops changing. */
 const WORDS_EVERY_MS = 100;
 const WORDS_MS = 2000;
-/** Megabytes of the fabric: captures, and small guest kernels in wires. */
+/** Enough for packet captures and the small guest kernels of netem hops. */
 const FABRIC_MB = 1024;
 
-/** Another process created the lab's fabric first: the engine gives out a name only once. */
+/** Another process created the lab's fabric first, so the container name is taken. */
 export class SomebodyElse extends Error {
   override readonly name = 'SomebodyElse';
 }
 
-/** Returns what the fabric needs, including the needs of hops in wires if a kernel of the lab can run them. */
+/**
+ * Returns the fabric's container requirements, including those of netem hops if one of the lab's kernels supports them.
+ */
 function fabricNeeds(nodeKernels: ReadonlyMap<string, KernelName>): ContainerNeeds {
   const [hop] = [...nodeKernels.values()].flatMap((name) => kernels[name].hop ?? []);
   return { ...(hop?.needs ?? kernels[PLAIN].needs), memoryMb: FABRIC_MB };
 }
 
-/** Carries out a plan without making decisions. Refers to containers by the names that it created or found. */
+/** Executes a deployment plan. All decisions are made beforehand, in `reconcile`. */
 export class Executor {
   readonly #engine: Engine;
   readonly #lab: Lab;
   readonly #kernels: ReadonlyMap<string, KernelName>;
   readonly #options: ExecuteOptions;
-  /** Milliseconds that nodes may take to start. */
   readonly #within: number;
   readonly #ids = new Map<string, string>();
   /** The tokens by which the fabric identifies nodes. */
   readonly #tokens = new Map<string, string>();
-  /** IDs of the containers that were created, in this order: the fabric first, if it is one of them. */
+  /** Container IDs in creation order. A newly created fabric comes first. */
   readonly made: string[] = [];
-  /** The hold on the lab, from the time when its new fabric runs. */
+  /** Acquired as soon as a newly created fabric is running. */
   hold: Hold | undefined;
 
   constructor(
@@ -98,8 +99,8 @@ export class Executor {
   }
 
   /**
-   * Throws the error of the first operation that fails, after the other operations of its stage have ended; or throws
-   * when aborted, between operations.
+   * Runs the stages in order, checking for an abort between them. If an operation fails, waits for the rest of its
+   * stage and throws the first error.
    */
   async run(plan: Plan): Promise<void> {
     for (const stage of plan) {
@@ -242,10 +243,7 @@ export class Executor {
     if (wrong.length > 0) throw new Failure('wrong-wires', { wrong });
   }
 
-  /**
-   * Waits for work in which nodes take part, and throws as soon as the container of one has ended: the other nodes
-   * cannot know this.
-   */
+  /** Runs `work`, but throws as soon as a node's container exits, because the other nodes cannot detect that. */
   async #whileAllRun<T>(names: readonly string[], work: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const over = new AbortController();
     const signal = AbortSignal.any([over.signal, ...(this.#options.signal ? [this.#options.signal] : [])]);
@@ -289,7 +287,7 @@ export class Executor {
     return { node, token: this.#tokens.get(name) ?? '', files: nodeFiles(this.#lab, node, kernel) };
   }
 
-  /** Returns the last lines that a node wrote. They may reach the engine after the news that it has failed. */
+  /** Reads a node's last log lines, which may reach the engine after the failure is reported. */
   async #lastWords(node: LabNode): Promise<string> {
     const read = async () => {
       const options = { follow: false, tail: READ_LINES, timestamps: false };
@@ -304,7 +302,7 @@ export class Executor {
       return text === before ? true : undefined;
     };
     await eventually(whole, { within: WORDS_MS, every: WORDS_EVERY_MS });
-    return namedByLab(node, (text ?? '').replaceAll('\r\n', '\n')).trimEnd(); // a guest's console ends lines so
+    return namedByLab(node, (text ?? '').replaceAll('\r\n', '\n')).trimEnd(); // a guest console uses CRLF
   }
 }
 

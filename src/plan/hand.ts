@@ -11,40 +11,34 @@ import type { RunningLab } from './lab-state.ts';
 
 export { CannotObserve, Outpaced };
 
-/**
- * Longest time for a command in a node, in milliseconds: none of the lab's takes this long, and a program in its place
- * may never end.
- */
+/** No built-in command takes this long, but a user-supplied replacement might never exit. */
 const LONGEST_MS = 180_000;
-/** Milliseconds for programs that were started beside the run to end on request. */
+/** How long background programs get to exit in `release`. */
 const RELEASE_MS = 10_000;
 
-/** A command that has ended, with its start time. */
+/** A command result with its start time. */
 export interface Timed extends ExecResult {
-  /** Taken in the node, immediately before the command: microseconds of the engine's wall clock. */
+  /** Read from the engine's wall clock inside the node, immediately before the command starts. */
   readonly at: number;
 }
 
 export interface HandOptions {
   /** Aborted when the lab is removed. */
   readonly gone?: AbortSignal | undefined;
-  /** Milliseconds in which all changes of this process are undone after an abort. */
+  /** Timeout for undoing all of this process's changes after an abort. */
   readonly undoWithin?: number | undefined;
 }
 
-/**
- * The environment variable that marks the commands of a change among all commands in a container; the commands of a
- * change are a lane of their own.
- */
+/** Environment variable that identifies commands that modify the lab. It also names their command server lane. */
 const CHANGE = 'LAB_CHANGE=1';
 
-/** Access to a running lab: runs commands in its nodes and in its fabric. */
+/** Runs commands in the nodes and the fabric of a running lab. */
 export class Hand implements AbortableRunner<Hand> {
   readonly engine: Engine;
   readonly running: RunningLab;
   readonly signal: AbortSignal;
   readonly #options: HandOptions;
-  /** The words before each command: they mark a change, see `changesEnded`. */
+  /** Arguments prepended to each command to mark it as a change. See `waitForChangeCommands`. */
   readonly #prefix: readonly string[];
   readonly #programs = new Set<ExecStream>();
   #changes: Changes<Hand> | undefined;
@@ -69,7 +63,7 @@ export class Hand implements AbortableRunner<Hand> {
     return this.#changes;
   }
 
-  /** Returns a hand of the same lab that makes changes, and that another signal aborts. */
+  /** Returns an executor for applying changes to the same lab, with a different abort signal. */
   withSignal(signal: AbortSignal): Hand {
     return new Hand(this.engine, this.running, signal, this.#options, ['env', CHANGE]);
   }
@@ -86,32 +80,34 @@ export class Hand implements AbortableRunner<Hand> {
   }
 
   /**
-   * Runs a command in a node's kernel and returns its result, even if it fails. Throws CannotObserve if the node does
-   * not run.
+   * Runs a command in a node and returns its result regardless of the exit code.
+   * @throws ObservationError if the node is not running.
    */
   async tryRun(node: string, command: readonly string[]): Promise<ExecResult> {
     return this.#exec(this.containerOf(node), this.#tethered(command), node);
   }
 
-  /** Runs a command in a node's kernel and returns its output. Throws CannotObserve if it fails. */
+  /**
+   * Runs a command in a node and returns its stdout.
+   * @throws ObservationError if the command fails.
+   */
   async run(node: string, command: readonly string[]): Promise<string> {
     return succeeded(node, command, await this.tryRun(node, command)).stdout;
   }
 
   /**
-   * Runs a command in a node's kernel and returns its result with its start time, even if it fails: the engine may take
-   * more than a second to start a command.
+   * Like `tryRun`, but also returns the actual start time. The engine can take more than a second to start a command.
    */
   async tryTimed(node: string, command: readonly string[]): Promise<Timed> {
     return timed(await this.#exec(this.containerOf(node), clocked(this.#tethered(command)), node));
   }
 
-  /** Does the same; throws CannotObserve if the command fails. */
+  /** Like `tryRunTimed`, but throws ObservationError if the command fails. */
   async timed(node: string, command: readonly string[]): Promise<Timed> {
     return succeeded(node, command, await this.tryTimed(node, command));
   }
 
-  /** Does the same in the node's container, outside the node's own kernel. */
+  /** Like `runTimed`, but runs in the node's container, outside its guest kernel. */
   async timedOutside(node: string, command: readonly string[]): Promise<Timed> {
     const where = `${node}, outside its kernel`;
     return succeeded(
@@ -121,7 +117,7 @@ export class Hand implements AbortableRunner<Hand> {
     );
   }
 
-  /** Does the same in the fabric. */
+  /** Like `runTimed`, but runs in the fabric. */
   async timedInFabric(command: readonly string[]): Promise<Timed> {
     return succeeded(
       'fabric',
@@ -130,23 +126,25 @@ export class Hand implements AbortableRunner<Hand> {
     );
   }
 
-  /** Runs a command in the fabric, which holds the lab's wires. Throws CannotObserve if it fails. */
+  /**
+   * Runs a command in the fabric, the container that holds the lab's bridges.
+   * @throws ObservationError if the command fails.
+   */
   async runInFabric(command: readonly string[]): Promise<string> {
     const result = await this.#exec(this.running.fabric.id, this.#tethered(command), 'fabric');
     return succeeded('fabric', command, result).stdout;
   }
 
-  /** Returns a command with the mark of a change, if this hand makes changes. */
+  /** Marks a command as a change if this executor was created by `withSignal`. */
   marked(command: readonly string[]): readonly string[] {
     return [...this.#prefix, ...command];
   }
 
-  /** The lane of its commands. */
   get #lane(): string {
     return this.#prefix.length > 0 ? CHANGE : LOOK;
   }
 
-  /** Returns a command for the kernel of a node's network stack; it ends with this process. */
+  /** Wraps a command so that it runs on the node's kernel (guest or host) and terminates when this process exits. */
   #tethered(command: readonly string[]): readonly string[] {
     return ['nodectl', 'exec', '--tether', '--', ...this.marked(command)];
   }
@@ -166,7 +164,7 @@ export class Hand implements AbortableRunner<Hand> {
     return Number((await this.runInFabric(['date', '+%s%6N'])).trim());
   }
 
-  /** Starts a program in a node's kernel; it ends with this process, or with `release`. */
+  /** Starts a background program in a node. It is terminated by `release` or when this process exits. */
   async spawn(node: string, command: readonly string[]): Promise<ExecStream> {
     const starting = this.engine.execStream(this.containerOf(node), this.#tethered(command), { lane: this.#lane });
     const run = await unlessAborted(starting, this.signal).catch((error: unknown) => {
@@ -179,7 +177,7 @@ export class Hand implements AbortableRunner<Hand> {
     return run;
   }
 
-  /** Ends everything that `spawn` has started, and waits until it has ended; returns at once if the lab is gone. */
+  /** Terminates all spawned programs and waits for them to exit, unless the lab has been removed. */
   async release(): Promise<void> {
     for (const run of this.#programs) run.stdin.end();
     const over = () => (this.#programs.size === 0 || this.#options.gone?.aborted ? true : undefined);
@@ -187,8 +185,8 @@ export class Hand implements AbortableRunner<Hand> {
   }
 
   /**
-   * Waits until no command of a change runs in the lab, whichever process started it: the engine may start a command of
-   * a killed process late. Returns false if one still runs after `within` milliseconds.
+   * Waits until no command that modifies the lab is running, whichever process started it. The engine may still start a
+   * command after its caller was killed. Returns false on timeout.
    */
   async changesEnded(within: number): Promise<boolean> {
     const containers = [this.running.fabric, ...this.running.nodes.values()].map((c) => c.id);
@@ -200,7 +198,7 @@ export class Hand implements AbortableRunner<Hand> {
   }
 }
 
-/** Returns a command that prints the time first, in the format that `timed` reads. */
+/** Wraps a command so that it first prints a timestamp for `parseTimedResult`. */
 function clocked(command: readonly string[]): readonly string[] {
   return shell('date +%s%6N; exec "$@"', ...command);
 }

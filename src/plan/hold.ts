@@ -11,23 +11,22 @@ import type { Running, Unfinished } from './lab-state.ts';
 import { observe } from './observe.ts';
 
 /**
- * After how many milliseconds without a change of its containers a lab that is not held yet counts as abandoned, by what is
- * known of its process. One that runs in a container with this machine's host name looks as if it had ended.
+ * How long an unlocked lab may go without container changes before it counts as abandoned, depending on whether its
+ * creator is alive. A creator in a container with this machine's hostname appears to have exited.
  */
 const LEFT_MS = { runs: Number.POSITIVE_INFINITY, ended: 3000, unknown: 20_000 };
-/** Milliseconds between two looks at a lab that is not held yet. */
 const LOOK_MS = 100;
 
 const LOST = new Failure('fabric-ended', {});
 
-/** Returns the identity of this process for others: host, process, and start time. */
+/** Identifies this process to other processes by PID, host and time. */
 export function whoWeAre(): string {
   return `process ${process.pid} on ${hostname()}, since ${new Date().toISOString().replace(/\.\d+Z$/, 'Z')}`;
 }
 
 /**
- * Returns what is known of a process that has said who it is (`whoWeAre`); nothing if it is on another machine. On a busy one,
- * an engine may take long to start what a process waits for.
+ * Checks whether the process identified by `describeCurrentProcess` is alive. Returns `unknown` if it is on another
+ * machine. A timeout alone cannot tell, because a busy engine can be very slow.
  */
 export function fateOf(who: string): keyof typeof LEFT_MS {
   const [, pid, host] = /^process (\d+) on (\S+), since /.exec(who) ?? [];
@@ -50,23 +49,23 @@ export class Hold {
 
   private constructor(keeper: ExecStream) {
     this.#keeper = keeper;
-    keeper.stdin.on('error', () => undefined); // the fabric is gone, and `next` reports it
+    keeper.stdin.on('error', () => undefined); // `nextMessage` reports that the fabric is gone
     this.#lines = createInterface({ input: keeper.stdout })[Symbol.asyncIterator]();
   }
 
-  /** Requests a lab through its fabric; the answers come from `next`. */
+  /** Requests the lock in a fabric. Read the outcome with `nextMessage`. */
   static async ask(engine: Engine, fabric: string, turn: 'first' | 'next'): Promise<Hold> {
     return new Hold(await engine.execStream(fabric, script('lock-lab', whoWeAre(), turn)));
   }
 
-  /** Takes the hold on a lab whose fabric this process has created. Throws if the fabric is gone. */
+  /** Locks a lab whose fabric this process created. Throws if the fabric has exited. */
   static async first(engine: Engine, fabric: string): Promise<Hold> {
     const hold = await Hold.ask(engine, fabric, 'first');
     if ((await hold.next())?.word !== 'held') throw LOST;
     return hold;
   }
 
-  /** Returns the keeper's next message; undefined if the keeper, or its fabric, is gone. */
+  /** Returns the lock script's next message, or undefined if the script or the fabric has exited. */
   async next(signal?: AbortSignal): Promise<{ readonly word: string; readonly rest: string } | undefined> {
     const { done, value } = await unlessAborted(this.#lines.next(), signal);
     if (done) return undefined;
@@ -75,48 +74,46 @@ export class Hold {
   }
 
   /**
-   * Records which nodes are being created or started; the next holder of the lab learns of them unless `done` follows.
+   * Records which nodes are being created or started. Unless `commit` follows, the next lock holder sees them as
+   * unfinished.
    */
   async begin(nodes: readonly string[]): Promise<void> {
     this.#keeper.stdin.write(`begin ${nodes.join(' ')}\n`);
     await this.next();
   }
 
-  /**
-   * Records that the work is finished, and lets others continue. Throws if the hold was lost meanwhile, together with
-   * its fabric.
-   */
+  /** Marks the work as finished and releases the lock. Throws if the fabric has exited in the meantime. */
   async done(): Promise<void> {
     this.#keeper.stdin.write('done\n');
     if ((await this.next())?.word !== 'finished') throw LOST;
   }
 
-  /** Lets others continue; unfinished work stays recorded. Does nothing after `done`. */
+  /** Releases the lock, leaving unfinished work on record. Does nothing after `commit`. */
   release(): void {
     this.#keeper.stdin.end();
     this.#keeper.stdout.resume();
   }
 }
 
-/** The current state of a lab, for a process that may change it now. */
+/** The state of a lab at the time the lock was acquired. */
 export interface Turn {
   readonly running: Running;
   readonly unfinished: Unfinished;
-  /** Absent if no fabric can be held: then the fabric's name decides which process creates it. */
+  /** Absent if there is no fabric to lock. The unique container name then decides which process creates it. */
   readonly hold?: Hold;
 }
 
 export interface TurnOptions {
   readonly emit: Emit;
   readonly signal?: AbortSignal | undefined;
-  /** Milliseconds that others may take. */
+  /** How long to wait for other processes. */
   readonly within: number;
 }
 
 /**
- * Waits until no other process starts or repairs the lab. Throws, with the name of that process, if this takes longer
- * than `within`. A process that has ended is recognised by the lock in the fabric, which the kernel releases; one that
- * ended before it had the lock, by its containers, to which none is added.
+ * Waits until no other process is starting or repairing the lab. If the holder dies, the kernel releases the lock. A
+ * creator that died before taking the lock is detected when its containers stop changing.
+ * @throws Failure naming the other process, on timeout.
  */
 export async function takeTurn(engine: Engine, name: string, options: TurnOptions): Promise<Turn> {
   const { signal } = options;
@@ -124,7 +121,7 @@ export async function takeTurn(engine: Engine, name: string, options: TurnOption
   const reported = new Set<string>();
   const wait = (by: string) => {
     if (performance.now() >= deadline) throw new Failure('being-brought-up', { lab: name, by });
-    const [who = by] = by.split(', since '); // the lock is younger than the fabric, and both have their time
+    const [who = by] = by.split(', since '); // the fabric label and the lock carry different times for the same process
     if (!reported.has(who))
       options.emit({ type: 'note', text: `${name} is being brought up by ${by}; waiting for it` });
     reported.add(who);
@@ -152,9 +149,7 @@ export async function takeTurn(engine: Engine, name: string, options: TurnOption
   }
 }
 
-/**
- * Returns which process starts or repairs a lab at this moment, in words, or what was left unfinished. Does not wait.
- */
+/** Returns the current lock holder or, if the lock is free, any unfinished work. Does not wait. */
 export async function peek(
   engine: Engine,
   { fabric, by = 'somebody' }: Running,
@@ -170,12 +165,11 @@ export async function peek(
   }
 }
 
-/** Reads the keeper's record. */
 function unfinishedOf(text: string): Unfinished {
   return text === '*' ? 'all' : text.split(' ').filter((n) => n !== '');
 }
 
-/** Until when to wait (by `performance.now()`), and whom to tell for whom. */
+/** `deadlineMs` is a `performance.now()` time. `onWait` is called with the current lock holder. */
 interface Waiting {
   readonly deadline: number;
   readonly wait: (by: string) => void;
@@ -183,8 +177,8 @@ interface Waiting {
 }
 
 /**
- * Waits for the hold of a lab whose fabric runs; returns undefined if its creator does not hold it yet, or the fabric
- * is gone.
+ * Waits for the lock in a running fabric. Returns undefined if the creator has not taken the lock yet or the fabric has
+ * exited.
  */
 async function hold(
   engine: Engine,
@@ -193,7 +187,7 @@ async function hold(
   { deadline, wait, signal }: Waiting,
 ): Promise<{ readonly hold: Hold; readonly unfinished: Unfinished } | undefined> {
   const asked = await Hold.ask(engine, fabric, 'next').catch((error: unknown) => {
-    if (error instanceof Refusal) return undefined; // it ended this moment
+    if (error instanceof Refusal) return undefined; // the fabric has just exited
     throw error;
   });
   if (!asked) return undefined;

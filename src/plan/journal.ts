@@ -9,17 +9,16 @@ const CHANGE = z.union([
 ]);
 
 /**
- * A temporary change in a running lab, with everything needed to undo it: a fault by its text, or a description and a
- * command in a node. The command does no harm if the change was never made, or is already undone.
+ * A temporary change to a running lab, with enough information to undo it: either a fault specification, or a
+ * description and an undo command for a node. The command must be safe to run even if the change is not in effect.
  */
 export type Change = z.infer<typeof CHANGE>;
 
-/** Returns a description of the change. */
 export function wordsOf(change: Change): string {
   return 'fault' in change ? change.fault : change.what;
 }
 
-/** Returns the change as a line of the journal: two changes with the same line are one. */
+/** Serializes an entry as a journal line, which also serves as its identity. */
 export function lineOf(change: Change): string {
   return JSON.stringify(change);
 }
@@ -39,10 +38,10 @@ export async function noted(hand: CommandRunner): Promise<readonly Change[]> {
   return note(hand, []);
 }
 
-/** A command of the fabric that prints something whenever the journal changes. */
+/** Run in the fabric, prints output whenever the journal changes. */
 export const FOLLOW_JOURNAL = ['tail', '-n', '0', '-F', '/lab/changes'] as const;
 
-/** Returns the change that a line of the journal notes; undefined if it notes none. */
+/** Parses a journal line. Returns undefined if it is not a valid entry. */
 export function changeIn(line: string): Change | undefined {
   return readSaid(CHANGE, line);
 }

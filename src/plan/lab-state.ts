@@ -1,16 +1,16 @@
 import type { Container } from '../engine/engine.ts';
 import type { Lab } from '../model/lab.ts';
 
-/** Nodes whose creation or start was begun and never finished; `all` if this applies to the lab itself. */
+/** Nodes whose creation or start-up was interrupted, or `all` if the creation of the lab itself was. */
 export type Unfinished = 'all' | readonly string[];
 
-/** A lab as the engine has it. */
+/** The containers of a lab, as reported by the engine. */
 export interface Running {
   readonly name: string;
   /** Absent if its fabric is gone, or was created by a version whose definition this one cannot read. */
   readonly lab?: Lab;
   readonly fabric?: Container;
-  /** The creator of the fabric, in words. */
+  /** A description of the process that created the fabric. */
   readonly by?: string;
   /** The nodes that belong to the fabric, by name. */
   readonly nodes: ReadonlyMap<string, Container>;

@@ -23,11 +23,11 @@ export interface UpOptions {
   readonly emit: Emit;
   readonly signal?: AbortSignal | undefined;
   readonly recreate: boolean;
-  /** Milliseconds that nodes may take to start, and that other processes which start the same lab may take. */
+  /** Timeout for nodes to boot, and for waiting on other processes that are starting the same lab. */
   readonly bootDeadline: number;
 }
 
-/** What was done to start a lab, and the lab as it runs now. */
+/** The outcome of starting a lab, and its resulting state. */
 export interface Up {
   readonly outcome: 'created' | 'completed' | 'unchanged';
   readonly running: RunningLab;
@@ -50,7 +50,7 @@ export async function planUp(engine: Engine, lab: Lab, options: UpOptions): Prom
   return planFor(lab, kernels, turn, options);
 }
 
-/** Throws a usage failure if the lab runs from a different definition. */
+/** @throws Failure if the lab is already running with a different definition. */
 function planFor(
   lab: Lab,
   kernels: Kernels,
@@ -67,9 +67,9 @@ function planFor(
 }
 
 /**
- * Starts a lab, or its missing parts. Returns what was done. Waits for other processes that do the same: the fabric's
- * name, which the engine gives out only once, decides which process creates a lab, and the hold in it which process
- * repairs it. If it fails or is aborted, it removes what it created of a new lab, and nothing else.
+ * Starts a lab, or the parts of it that are missing. Safe to call from several processes: the unique fabric container
+ * name decides which one creates the lab, and the lab lock decides which one repairs it. On failure or abort, only the
+ * containers of a newly created lab are removed.
  */
 export async function bringUp(engine: Engine, lab: Lab, options: UpOptions): Promise<Up> {
   const began = performance.now();
@@ -111,7 +111,7 @@ export async function bringUp(engine: Engine, lab: Lab, options: UpOptions): Pro
   }
 }
 
-/** Returns the nodes that run without their wires: somebody has started their containers again. */
+/** Finds nodes that lost their links because their containers were restarted externally. */
 async function unwired(engine: Engine, { fabric }: Running, lab: Lab): Promise<readonly string[]> {
   if (!fabric) return [];
   const { stdout } = await engine.exec(fabric.id, ['ls', '/sys/class/net']);
@@ -120,15 +120,12 @@ async function unwired(engine: Engine, { fabric }: Running, lab: Lab): Promise<r
   return lab.nodes.filter(lacks).map((node) => node.name);
 }
 
-/**
- * Returns whether the lab that was to be replaced still exists, or a lab other than the wanted one: a lab that was
- * created since and matches the wanted one stays.
- */
+/** Returns false if another process has already replaced the lab with one that matches the desired definition. */
 function isStillThere(met: Running, now: Running, lab: Lab): boolean {
   return met.fabric?.id === now.fabric?.id || !now.lab || differences(now.lab, lab).length > 0;
 }
 
-/** Carries out a plan that is not empty. */
+/** Executes a non-empty plan. */
 async function carryOut(
   engine: Engine,
   { lab, kernels, plan }: { readonly lab: Lab; readonly kernels: Kernels; readonly plan: Plan },
@@ -169,15 +166,15 @@ export function takenDown(name: string, meanwhile: 'brought up' | 'tested'): Fai
   return new Failure('taken-down', { lab: name, meanwhile });
 }
 
-/** Longest time from the removal of a lab's first node to that of its fabric, in milliseconds. */
+/** Maximum time between the removal of a lab's first node and the removal of its fabric. */
 const GOING_MS = 10_000;
 
-/** For how many milliseconds the engine may show a container that it removes as ended, or running. */
+/** How long the engine may still list a container as running or exited while removing it. */
 const ENDING_MS = 1000;
 
 /**
- * Returns whether the lab of a fabric is being taken down: the fabric is gone, or goes after one of its nodes has gone.
- * If the engine has rejected a request (`error`), it may know of a removal that it does not show yet.
+ * Returns whether the fabric has been removed, or is removed shortly after one of its nodes. If `error` is an engine
+ * error, also waits for a removal that the engine does not list yet.
  */
 export async function isTaken(
   engine: Engine,
@@ -205,14 +202,12 @@ async function undo(engine: Engine, made: readonly string[]): Promise<void> {
   if (fabric !== undefined) await engine.remove(fabric).catch(() => undefined);
 }
 
-/**
- * For how many milliseconds a removal watches for containers that an interrupted `up` had requested from the engine.
- */
+/** How long teardown watches for containers that an interrupted `lab up` had already requested. */
 const LATECOMERS_MS = 1000;
 
 /**
- * Removes a lab and all its remains: all labs of that name that exist now, or the one with a given fabric. A lab that
- * is started meanwhile is another lab. Returns how many containers were removed.
+ * Removes all containers of the labs with this name, or only those of the given fabric. A lab started in the meantime
+ * is left alone. Returns the number of containers removed.
  */
 export async function takeDown(engine: Engine, name: string, emit: Emit, fabric?: string): Promise<number> {
   const began = performance.now();
@@ -237,7 +232,7 @@ export async function takeDown(engine: Engine, name: string, emit: Emit, fabric?
     return containers.length === 0;
   };
   const empty = await eventually(async () => ((await sweep()) ? true : undefined), { within: 30_000, every: 20 });
-  // A busy engine may take that long to remove them once: only another look tells whether they come back.
+  // A busy engine can use up the timeout in one sweep, so check once more whether containers really reappear.
   if (!empty && !(await sweep())) throw new Failure('not-removed', { lab: name });
   if (halfMade) {
     for (const until = performance.now() + LATECOMERS_MS; performance.now() < until; ) {

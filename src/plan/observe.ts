@@ -32,14 +32,14 @@ function readDefinition(text: string): Lab | undefined {
   }
 }
 
-/** Returns whether a lab runs, in words: `running`, `broken`, `3 of 5 nodes`. */
+/** Summarizes a lab's state: `running`, `broken` or `3 of 5 nodes`. */
 export function stateOf({ lab, fabric, nodes }: Running): string {
   if (!lab || !fabric?.running) return 'broken';
   const up = lab.nodes.filter((n) => nodes.get(n.name)?.running).length;
   return up === lab.nodes.length ? 'running' : `${up} of ${counted(lab.nodes.length, 'node')}`;
 }
 
-/** Returns the current state of the lab with a name; it has no containers if the lab does not run. */
+/** Returns the current state of a lab. If it is not deployed, the container list is empty. */
 export async function observe(engine: Engine, name: string): Promise<Running> {
   return toRunning(name, await engine.list(`${LABEL.lab}=${name}`));
 }
@@ -57,8 +57,8 @@ export async function observeAll(engine: Engine): Promise<readonly Running[]> {
 }
 
 /**
- * Returns the lab with a name, which must run. Throws a usage failure with the nearest name of a running lab if it does
- * not.
+ * Returns a running lab by name.
+ * @throws Failure if it is broken or not running, suggesting a similar name.
  */
 export async function mustRun(engine: Engine, name: string): Promise<RunningLab> {
   const running = await observe(engine, name);
@@ -72,8 +72,8 @@ export async function mustRun(engine: Engine, name: string): Promise<RunningLab>
 }
 
 /**
- * Returns the container of a node in a running lab. Throws a usage failure with the nearest node's name if there is
- * none.
+ * Returns the container of a node.
+ * @throws Failure if there is none, suggesting a similar name.
  */
 export async function mustHaveNode(running: RunningLab, node: string): Promise<Container> {
   const container = running.nodes.get(node);

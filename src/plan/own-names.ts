@@ -1,7 +1,7 @@
 import { KEEPALIVED_CONF } from '../drivers/keepalived-conf.ts';
 import type { LabNode } from '../model/node.ts';
 
-/** Returns a node's message with the paths of the user's files replaced by their names in the lab file. */
+/** Replaces the in-node paths of user files in a message with the paths written in the lab file. */
 export function namedByLab(node: LabNode, words: string): string {
   const own = Object.entries(node.files).map(([place, file]): [string, string] => [place, file.path]);
   if (node.keepalived) own.push([KEEPALIVED_CONF, node.keepalived.path]);

@@ -9,17 +9,15 @@ import { wantedKernel } from './choose-kernels.ts';
 
 /** The current free capacity of the engine's machine. */
 export interface Capacity {
-  /** Maximum number of labs at once, by its processors or as requested by the user. */
+  /** Maximum number of concurrent labs, from the CPU count or `--jobs`. */
   readonly labs: number;
-  /** Megabytes that labs may use together. */
+  /** Total memory available to labs. */
   readonly memoryMb: number;
   readonly words: string;
 }
 
-/** Share of the currently free memory that labs may use. */
 const SHARE = 0.7;
 
-/** Returns the memory that a lab will use, in megabytes. */
 export function needOf(lab: Lab): number {
   const most = Math.max(...Object.values(kernels).map((k) => k.takesMb));
   const takes = (n: LabNode) => {
@@ -29,28 +27,28 @@ export function needOf(lab: Lab): number {
   return lab.nodes.reduce((sum, n) => sum + takes(n), kernels[PLAIN].takesMb);
 }
 
-/** What a lab takes of the capacity. */
+/** The share of the capacity that a lab uses. */
 export interface Need {
-  /** The number of labs for which it counts. */
+  /** How many lab slots it occupies. */
   readonly labs: number;
   readonly memoryMb: number;
 }
 
 /**
- * Returns what a lab will take. A program that has the cards of its node for itself polls them, and keeps a processor busy:
- * such a node counts as two more labs, which wait half of their time.
+ * Estimates a lab's resource use. A poll-mode driver keeps one CPU busy, so each such node counts as two extra labs (a
+ * typical lab is idle half the time).
  */
 export function takenBy(lab: Lab): Need {
   return { labs: 1 + 2 * lab.nodes.filter((n) => hugeMbOf(n) !== undefined).length, memoryMb: needOf(lab) };
 }
 
-/** Reads the free capacity of the engine's machine, which may differ from this one. `jobs` is the user's choice. */
+/** Measures the free capacity of the engine's host, which may be remote. `jobs` overrides the concurrency. */
 export async function capacityOf(engine: Engine, jobs: number | undefined): Promise<Capacity> {
   const look = shell('nproc; grep MemAvailable /proc/meminfo');
   const { stdout } = await engine.runOnce(imageTag(NODE), look, kernels[PLAIN].needs, { 'lvslab.probe': 'capacity' });
   const cpus = Number(/^\d+/.exec(stdout)?.[0] ?? 1);
   const free = Number(/MemAvailable: +(\d+)/.exec(stdout)?.[1] ?? 0) / 1024;
-  // Labs wait more than they compute: for adverts, dead intervals, health checks.
+  // Labs spend most of their time waiting for adverts, dead intervals and health checks.
   const labs = Math.max(1, jobs ?? cpus + 1);
   const memoryMb = free * SHARE;
   const why = jobs === undefined ? `${cpus} CPUs` : 'as given by --jobs';
@@ -62,10 +60,10 @@ export async function capacityOf(engine: Engine, jobs: number | undefined): Prom
 }
 
 /**
- * Runs work on each item, as many at once as there is capacity for: an item waits while running work leaves no room for
- * it, but a single item always runs. Work that awaits `alone` goes on by itself, after all others have ended or do the same.
- * Results are in the items' order; items not started before an abort are left out. Throws the error of work, after the
- * running work has ended.
+ * Runs `work` on the items concurrently, as far as capacity allows. At least one item always runs. A job that awaits
+ * `acquireExclusive` resumes alone once all others have finished or are waiting too.
+ * Results are in item order and omit items not started before an abort. The first error is thrown after the running
+ * jobs finish.
  */
 export async function inParallel<T, R>(
   items: readonly T[],
@@ -88,7 +86,7 @@ export async function inParallel<T, R>(
   let failure: { readonly error: unknown } | undefined;
   let active = 0;
   let wake = () => {};
-  /** Work that waits to go on alone. */
+  /** Jobs waiting to run alone. */
   const asking: (() => void)[] = [];
   const enter = (item: T) => {
     take(item, 1);

@@ -7,8 +7,8 @@ import type { KernelName } from '../model/words.ts';
 import type { Running, Unfinished } from './lab-state.ts';
 
 /**
- * One operation on the engine, and its reason. `target` is a node's name, or the container's for a removal. `hold`
- * starts the fabric, and holds the lab from that moment on.
+ * An engine operation and the reason for it. `target` is a node name, or a container name for a removal. `hold` starts
+ * the fabric and takes the lab lock.
  */
 export type Op =
   | { readonly op: 'remove'; readonly target: string; readonly id: string; readonly cause: string }
@@ -24,10 +24,10 @@ export type Op =
       readonly cause: string;
     };
 
-/** Operations in stages: the operations of one stage run in parallel, and all of them end before the next stage. */
+/** A sequence of stages. The operations within a stage run in parallel. */
 export type Plan = readonly (readonly Op[])[];
 
-/** Returns the differences between the running lab and the wanted one, in words; empty if there are none. */
+/** Describes each difference between the running lab and the desired one. */
 export function differences(running: Lab, wanted: Lab): readonly string[] {
   const out: string[] = [];
   const compare = (what: string, a: readonly { name: string }[], b: readonly { name: string }[]) => {
@@ -51,9 +51,9 @@ export function differences(running: Lab, wanted: Lab): readonly string[] {
 }
 
 /**
- * Returns the plan that makes a lab run: empty if it does. Nodes that have ended are started and wired again; nodes
- * whose start another process left unfinished are recreated, because their state is unknown. A lab whose fabric is
- * missing or does not run starts over, because its wires are gone too.
+ * Plans the operations needed to get a lab running, if any. Exited nodes are restarted and reconnected. Nodes whose
+ * start-up was interrupted are recreated, because their state is unknown. If the fabric is not running, all links are
+ * lost and the entire lab is recreated.
  */
 export function reconcile(
   lab: Lab,
@@ -104,7 +104,7 @@ export function reconcile(
   const names = lab.nodes.map((n) => n.name);
   const stages: (readonly Op[])[] = [
     ...removal(running.containers, why ?? ''),
-    // First and alone: everything created later can be found and removed through it.
+    // Create the fabric first, so that everything else can be found and removed through it.
     [{ op: 'create-fabric', target: containerName(lab.name), cause: 'new' }],
     [
       { op: 'hold', target: containerName(lab.name), cause: 'new' },
@@ -116,7 +116,7 @@ export function reconcile(
   return stages.filter((stage) => stage.length > 0);
 }
 
-/** Returns why none of the existing lab can be kept; undefined if it can, '' if none exists. */
+/** Returns why the lab must be recreated: '' if it does not exist yet, undefined if it can be reused. */
 function startOver(
   running: Running,
   { recreate, unfinished }: { readonly recreate: boolean; readonly unfinished: Unfinished },
@@ -143,8 +143,8 @@ function kernelFor(kernels: ReadonlyMap<string, KernelName>, node: string): Kern
 }
 
 /**
- * Returns the plan that removes containers of a lab. The fabric goes last: while it exists, it identifies the others,
- * and what it shares is in use.
+ * Plans the removal of a lab's containers. The fabric goes last, because it identifies the nodes and they mount its
+ * volume.
  */
 export function removal(containers: readonly Container[], cause = 'the lab goes down'): Plan {
   const remove = (c: Container): Op => ({ op: 'remove', target: c.name, id: c.id, cause });

@@ -6,12 +6,12 @@ import type { Emit } from '../events.ts';
 import { whoWeAre } from './hold.ts';
 import type { RunningLab } from './lab-state.ts';
 
-/** In a lab's fabric: the file whose lock is the right to test, and the one that says who has it. */
+/** Files in the fabric: the test lock, and the identity of its holder. */
 const [LOCK, TESTER] = ['/lab/testing', '/lab/tester'];
-/** Seconds in which an earlier test of this process lets go. */
+/** Time for an earlier test in this process to release the lock. */
 const LETS_GO = '2';
 
-/** Returns the keeper of the lock once it has it; undefined if its time is over, or the fabric ended. */
+/** Returns the process that holds the lock once it is acquired, or undefined on timeout or if the fabric exits. */
 async function ask(
   engine: Engine,
   fabric: string,
@@ -19,7 +19,7 @@ async function ask(
   signal: AbortSignal,
 ): Promise<ExecStream | undefined> {
   const keeper = await engine.execStream(fabric, ['flock', ...limit, LOCK, 'tee', TESTER]);
-  keeper.stdin.on('error', () => undefined); // the fabric is gone, and no line comes
+  keeper.stdin.on('error', () => undefined); // the fabric has exited, which also ends stdout
   keeper.stdin.write(`${whoWeAre()}\n`);
   const lines = createInterface({ input: keeper.stdout })[Symbol.asyncIterator]();
   try {
@@ -31,8 +31,8 @@ async function ask(
 }
 
 /**
- * Waits until no other process tests or measures the lab: its faults would be this one's failures. Returns what lets others
- * go on, as the end of this process does; undefined if the lab was taken down meanwhile.
+ * Waits until no other process is testing or measuring the lab, since its faults would cause false failures. Returns a
+ * function that releases the lock, or undefined if the lab was taken down. Exiting also releases the lock.
  */
 export async function becomeTester(
   engine: Engine,

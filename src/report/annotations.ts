@@ -1,15 +1,15 @@
 import { byLab, historyIn, verdictsOf } from './history.ts';
 import type { Report } from './report-types.ts';
 
-/** Where something is: a file, relative to the repository, and a line of it, from 1. */
+/** A path relative to the repository, and a 1-based line. */
 export interface Where {
   readonly file: string;
   readonly line?: number | undefined;
 }
 
 /**
- * Returns GitHub's workflow commands that mark what did not pass, at the steps of the lab files: failed checks and runs
- * that ended early as errors, inconclusive checks and flaky labs as warnings. `whereOf`: the place of a step, or of a lab.
+ * Returns GitHub workflow commands that annotate lab files: errors for failed checks and aborted runs, warnings for
+ * inconclusive checks and flaky labs. `locate` finds a step, or the lab itself, in its file.
  */
 export function annotations(
   reports: readonly Report[],
@@ -23,7 +23,7 @@ export function annotations(
       first && history?.flaky
         ? [command('warning', whereOf(first, undefined), `${first.lab} is flaky`, `runs: ${history.runs.join(', ')}`)]
         : [];
-    // A check that fails in every run is marked once.
+    // Annotate each check once, even if it fails in several runs.
     const marked = [...verdicts.values()].flatMap(({ check, step, verdicts: each }) => {
       const kind = each.includes('failed') ? 'error' : each.includes('inconclusive') ? 'warning' : undefined;
       const run = kind && runs[each.indexOf(kind === 'error' ? 'failed' : 'inconclusive')];
@@ -46,7 +46,7 @@ export function annotations(
     );
     return [...early.slice(0, 1), ...marked, ...flaky];
   });
-  // GitHub shows ten of each kind for a step, the first ones.
+  // GitHub shows only the first ten annotations of each kind per step.
   return [...annotations].sort((a, b) => Number(b.startsWith('::error')) - Number(a.startsWith('::error')));
 }
 
@@ -64,7 +64,7 @@ function data(text: string): string {
   return text.replaceAll('%', '%25').replaceAll('\r', '%0D').replaceAll('\n', '%0A');
 }
 
-/** Escapes the value of a property of a workflow command, by the same source. */
+/** Escapes a property value of a workflow command (same source). */
 function property(text: string): string {
   return data(text).replaceAll(':', '%3A').replaceAll(',', '%2C');
 }

@@ -4,11 +4,11 @@ import { distribution } from './distribution.ts';
 import { leastRankSum, rankSum } from './rank-sum.ts';
 import type { Report } from './report-types.ts';
 
-/** A figure that is compared, of which less is better. */
+/** A metric to compare. Lower is better. */
 interface Compared {
   readonly name: string;
   readonly unit: 'ms' | '';
-  /** Whether the probe's connections measure the time: no finer than their interval, and its own delay. */
+  /** Measured by the probe, so its resolution is limited by the probe's interval and lag. */
   readonly probed?: true;
 }
 const COMPARED = {
@@ -23,10 +23,10 @@ const COMPARED = {
 } as const satisfies Record<string, Compared>;
 type Figure = keyof typeof COMPARED;
 
-/** The probability that any figure at all is told as changed although nothing has changed. */
+/** The probability of reporting any metric as changed when none has. */
 export const CHANCE = 0.01;
 
-/** Which way something changed; `other` if neither side is better: a check that was not judged. */
+/** `other` means neither better nor worse, such as a check that became inconclusive. */
 export type Way = 'worse' | 'better' | 'other';
 
 /** A check whose verdict changed. */
@@ -35,24 +35,24 @@ export interface VerdictChange {
   readonly lab: string;
   readonly check: string;
   readonly direction: Way;
-  /** Undefined where the check is in none of the reports. */
+  /** Undefined if the check is absent from that side. */
   readonly before: Verdict | undefined;
   readonly after: Verdict | undefined;
-  /** What the first check with that verdict saw afterwards; before, if it is gone. */
+  /** The actual result of the first check with the new verdict, or with the old one if the check is now absent. */
   readonly actual: string;
 }
 
-/** A lab that has nothing to compare on one side: it was not tested there, did not come up, or was skipped. */
+/** A lab with no results on one side: it was not tested, failed to start or was skipped. */
 export interface LabChange {
   readonly kind: 'lab';
   readonly lab: string;
   readonly direction: Way;
-  /** Why there is nothing on a side, in words; undefined for the side that has results. */
+  /** Why that side has no results; undefined if it has some. */
   readonly before: string | undefined;
   readonly after: string | undefined;
 }
 
-/** A figure that changed by more than its noise. */
+/** A metric with a statistically significant change. */
 export interface FigureChange {
   readonly kind: 'metric';
   readonly lab: string;
@@ -64,9 +64,9 @@ export interface FigureChange {
   readonly before: number;
   readonly after: number;
   readonly runs: readonly [before: number, after: number];
-  /** The probability of such a difference between samples of the same distribution. */
+  /** The p-value of the rank-sum test. */
   readonly pValue: number;
-  /** How far off a single value can be by the probe; 0 if the probe does not measure it. */
+  /** The probe's measurement uncertainty; 0 for metrics that it does not measure. */
   readonly uncertainty: number;
 }
 
@@ -74,35 +74,34 @@ export interface Comparison {
   readonly changes: readonly (LabChange | VerdictChange | FigureChange)[];
   /** Checks with the same verdict on both sides. */
   readonly unchanged: number;
-  /** Figures that were tested for a change, and those with too few runs to tell one. */
+  /** The number of metrics tested, and the number with too few runs to test. */
   readonly metricsCompared: number;
   readonly metricsSkipped: number;
-  /** What the two sides ran on, where it differs, in words. */
+  /** Descriptions of differences between the two environments. */
   readonly setup: readonly string[];
 }
 
-/** Where the results of a check are in the reports of one side. */
+/** The results of one check on both sides. */
 interface Check {
   readonly lab: string;
   readonly check: string;
-  /** Whether the user ended each run of the lab afterwards: what is not there may only not have been looked at. */
+  /** Whether every "after" run was interrupted, in which case a missing check may simply not have been reached. */
   readonly interrupted: boolean;
   readonly before: CheckResult[];
   readonly after: CheckResult[];
 }
 
 /**
- * Compares the reports of two sides, each of one run or of many. A check counts as failed if it failed in one run, as
- * inconclusive or skipped if it was so in one and failed in none. A figure has changed if the rank-sum test says so at a
- * hundredth, divided by the number of figures (Bonferroni), and its median changed by more than the error of a
- * measurement; `everyMs`: milliseconds between two connections of the probe, which are part of that error.
+ * Compares two sets of reports, each with one or more runs. Each check counts with its worst verdict. A metric has
+ * changed if the rank-sum test is significant at 0.01 divided by the number of metrics (Bonferroni), and its median
+ * moved by more than the measurement uncertainty, which includes `probeIntervalMs`.
  */
 export function compare(before: readonly Report[], after: readonly Report[], everyMs: number): Comparison {
   const labs = labsOf(before, after);
   const checks = labs.flatMap(checksOf);
   const verdicts = checks.flatMap((c) => verdictChange(c) ?? []);
   const pairs = checks.flatMap((c) => (Object.keys(COMPARED) as Figure[]).flatMap((f) => pairOf(c, f, everyMs) ?? []));
-  // A figure with too few runs to show a change at all does not count among the tests.
+  // Metrics with too few runs to ever reach significance are excluded from the correction.
   const able = pairs.filter((p) => leastRankSum(p.a.length, p.b.length) <= CHANCE / pairs.length);
   const figures = able.flatMap((p) => figureChange(p, CHANCE / able.length) ?? []);
   return {
@@ -122,8 +121,8 @@ interface Both {
 }
 
 /**
- * Returns the labs of both sides. A copy has a name of its own (`--name`, the cells of a matrix): a lab whose name the other side
- * lacks is the one there that the same file has made, if that is one.
+ * Pairs labs by name. Instances can be renamed (`--name`, matrix cells), so unmatched labs are paired by lab file where
+ * that is unambiguous.
  */
 function labsOf(before: readonly Report[], after: readonly Report[]): readonly Both[] {
   const [a, b] = [byLab(before), byLab(after)];
@@ -151,7 +150,7 @@ function byLab(reports: readonly Report[]): Labs {
   return new Map(reports.map(({ lab }) => [lab, reports.filter((r) => r.lab === lab)]));
 }
 
-/** Returns why the reports of a lab have nothing to compare, and whether that is a failure of the lab; undefined if they have. */
+/** Returns why a lab has no results to compare and whether the lab itself failed, or undefined if it has results. */
 function nothingIn(reports: readonly Report[]): { readonly why: string; readonly failed: boolean } | undefined {
   if (reports.length === 0) return { why: 'not tested', failed: false };
   if (reports.some((r) => r.results.some((one) => one.verdict !== 'skipped'))) return undefined;
@@ -161,7 +160,7 @@ function nothingIn(reports: readonly Report[]): { readonly why: string; readonly
   return { why: visibleLine(why), failed: ended.errorKind === 'failed' };
 }
 
-/** A lab that did not come up is worse; one that was not tested, or could not be, is neither. */
+/** Failing to start is a regression. Not being tested, or being unable to run on the host, is neutral. */
 function labChange({ lab, before, after }: Both): LabChange | undefined {
   const [a, b] = [nothingIn(before), nothingIn(after)];
   if (a === undefined ? b === undefined : b !== undefined) return undefined;
@@ -187,7 +186,7 @@ function checksOf({ lab, before, after }: Both): readonly Check[] {
   return [...all.values()];
 }
 
-/** From good to bad. */
+/** From best to worst. */
 const VERDICTS: readonly Verdict[] = ['passed', 'skipped', 'inconclusive', 'failed'];
 
 function worst(results: readonly CheckResult[]): CheckResult | undefined {
@@ -204,7 +203,10 @@ function verdictChange({ lab, check, interrupted, before, after }: Check): Verdi
   return { ...changed, direction: way, actual: (b ?? a)?.actual ?? '' };
 }
 
-/** A check that passed and is gone proves nothing any more: that is worse. One that was not judged is neither. */
+/**
+ * A passing check that disappears is a regression, because coverage is lost. Becoming skipped or inconclusive is
+ * neutral.
+ */
 function wayOf(before: Verdict | undefined, after: Verdict | undefined): Way {
   if (after === 'failed' || (before === 'passed' && after === undefined)) return 'worse';
   return after === 'passed' ? 'better' : 'other';
@@ -249,7 +251,7 @@ function figureChange(
   };
 }
 
-/** Returns what differs in what the sides ran on: engines, kernels, load balancers, programs. */
+/** Describes differences in engines, kernels, load balancers and software versions. */
 function setupOf(before: readonly Report[], after: readonly Report[]): readonly string[] {
   const [a, b] = [before, after].map((side) => facts(side.filter((r) => nothingIn([r]) === undefined))) as [
     Facts,

@@ -1,4 +1,4 @@
-/** The results of repeated measurements of the same thing. */
+/** Summary statistics of repeated measurements. */
 export interface Distribution {
   readonly runs: number;
   readonly min: number;
@@ -8,7 +8,7 @@ export interface Distribution {
   readonly values: readonly number[];
 }
 
-/** Returns the distribution of values, by nearest rank; undefined if there are none. */
+/** Uses nearest-rank percentiles. Returns undefined if there are no values. */
 export function distribution(values: readonly number[]): Distribution | undefined {
   const sorted = [...values].sort((a, b) => a - b);
   const rank = (share: number) => sorted[Math.max(0, Math.ceil(share * sorted.length) - 1)] ?? 0;
@@ -23,14 +23,14 @@ export function distribution(values: readonly number[]): Distribution | undefine
   };
 }
 
-/** A bar of a histogram: values from `from` up to, but not including, `to` (the last bar includes it). */
+/** Covers the range [from, to). The last bin also includes `to`. */
 export interface Bar {
   readonly from: number;
   readonly to: number;
   readonly count: number;
 }
 
-/** Sorts values into bars of equal width; one bar if all are equal. */
+/** Groups values into equal-width bins, or a single bin if all are equal. */
 export function histogram({ values, min, max }: Distribution, bars: number): readonly Bar[] {
   if (max === min) return [{ from: min, to: max, count: values.length }];
   const width = (max - min) / bars;

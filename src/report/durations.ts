@@ -4,27 +4,27 @@ import { Failure } from '../failure.ts';
 import { readReports } from './read.ts';
 import type { Report } from './report-types.ts';
 
-/** The file of durations in a merged report, and in labs/: seconds by the name of the lab. */
+/** Maps lab names to seconds. Found in merged reports and in labs/. */
 export const DURATIONS = 'durations.json';
 
 const shape = z.record(z.string(), z.number().nonnegative());
 
-/** Returns how long the test of each lab takes, in milliseconds: the longest of its runs. */
+/** Returns the duration of each lab's longest run. */
 export function durationsOf(reports: readonly Report[]): ReadonlyMap<string, number> {
   const all = new Map<string, number>();
   for (const { lab, ms } of reports) all.set(lab, Math.max(ms, all.get(lab) ?? 0));
   return all;
 }
 
-/** Formats durations as the content of a durations.json, sorted by lab: it changes only where a duration does. */
+/** Formats a durations.json, sorted by lab to keep diffs small. */
 export function formatDurations(durations: ReadonlyMap<string, number>): string {
   const rows = [...durations].sort(([a], [b]) => (a < b ? -1 : 1));
   return `${JSON.stringify(Object.fromEntries(rows.map(([lab, ms]) => [lab, Number((ms / 1000).toFixed(1))])), null, 2)}\n`;
 }
 
 /**
- * Reads durations, in milliseconds by lab: from a durations.json, or from a folder of reports. Throws a Failure if the
- * path has neither.
+ * Reads each lab's duration in milliseconds from a durations.json or a report folder.
+ * @throws Failure if the path is neither.
  */
 export function readDurations(path: string): ReadonlyMap<string, number> {
   const stat = statSync(path, { throwIfNoEntry: false });

@@ -16,16 +16,16 @@ import { Redactor } from '../secrets.ts';
 import { visible, visibleJson } from '../visible.ts';
 
 /**
- * The folder of a test run: what its checks observed, written as it arrives, so that an interrupted run leaves it too.
- * A failed write stops nothing while a lab runs: the creator of the folder reports it at the end.
+ * The evidence folder of a test run. Data is written as it arrives, so it survives an interruption. Write errors do not
+ * stop the test; the owner reports `writeError` at the end.
  */
 export class Evidence {
   readonly folder: string;
-  /** The reason of the first failed write. */
+  /** The first write error, if any. */
   trouble: unknown;
   /** Paths of the files that were written, by their names. */
   readonly #paths = new Map<string, string>();
-  /** Files that grow, open for it: a capture comes in thousands of small pieces. */
+  /** Descriptors stay open because a capture arrives in thousands of small chunks. */
   readonly #open = new Map<string, number>();
 
   /** Masks the lab's secrets in text files. */
@@ -39,7 +39,7 @@ export class Evidence {
     makeFolder(folder);
   }
 
-  /** Writes a file, without anything that a terminal would act on, and returns its name. */
+  /** Writes a text file with control characters escaped, and returns its name. */
   write(name: string, content: string): string {
     // Structured files are redacted field by field before they are serialized, which keeps their syntax intact.
     const text = /\.(json|xml)$/.test(name) ? content : this.redactor.redact(content);
@@ -47,7 +47,7 @@ export class Evidence {
     return name;
   }
 
-  /** Appends to a file: bytes unchanged, text like `write`. */
+  /** Appends to a file. Text is escaped as in `write`; buffers are written unchanged. */
   append(name: string, content: string | Buffer): void {
     this.#keep(() => {
       const file = this.#open.get(name) ?? openRestricted(this.#at(name), 'a', this.#fileMode);
@@ -56,7 +56,7 @@ export class Evidence {
     });
   }
 
-  /** Closes the files; what is appended later opens its file again. */
+  /** Closes all files. A later append reopens its file. */
   close(): void {
     for (const file of this.#open.values()) this.#keep(() => closeSync(file));
     this.#open.clear();

@@ -1,35 +1,32 @@
 import type { Verdict } from '../events.ts';
 import type { History, Report, RunVerdict, Unsteady } from './report-types.ts';
 
-/** Returns how a run of a lab ended. */
 export function runVerdict({ error, interrupted, counts }: Report): RunVerdict {
   if (counts.failed > 0) return 'failed';
   if (error !== undefined || interrupted) return 'error';
   return counts.inconclusive > 0 ? 'inconclusive' : 'passed';
 }
 
-/** From bad to good. */
 const ORDER: readonly RunVerdict[] = ['failed', 'error', 'inconclusive', 'passed'];
 
-/** Returns how a lab ended that was tested once or several times: the worst of its runs. */
 export function worstOf(runs: readonly Report[]): RunVerdict {
   const verdicts = runs.map(runVerdict);
   return ORDER.find((verdict) => verdicts.includes(verdict)) ?? 'passed';
 }
 
-/** Returns what became of a lab in its runs, the first one first. */
+/** `reports` must be in chronological order. */
 export function historyOf(reports: readonly Report[]): History {
   const runs = reports.map(runVerdict);
   const failed = reports.some((r, i) => runs[i] === 'failed' || (runs[i] === 'error' && !r.interrupted));
   return { runs, flaky: failed && runs.includes('passed'), unstableChecks: unsteadyOf(reports) };
 }
 
-/** Returns what became of a lab in its runs, as its last report tells it; undefined if it was tested only once. */
+/** Returns the history stored in the last report, or builds one. Returns undefined for a single run. */
 export function historyIn(reports: readonly Report[]): History | undefined {
   return reports.at(-1)?.history ?? (reports.length > 1 ? historyOf(reports) : undefined);
 }
 
-/** Returns the verdicts of each check, one for each run, by the check. */
+/** Returns each check's verdict per run, keyed by `getCheckKey`. */
 export function verdictsOf(reports: readonly Report[]): ReadonlyMap<string, Unsteady> {
   const all = new Map<string, { check: string; step: string; verdicts: (Verdict | null)[] }>();
   for (const [run, { results }] of reports.entries()) {
@@ -41,14 +38,14 @@ export function verdictsOf(reports: readonly Report[]): ReadonlyMap<string, Unst
         verdicts: reports.map(() => null),
       };
       all.set(key, known);
-      // A check that a step reports several times counts by its worst verdict.
+      // If a step reports a check several times, a failure takes precedence.
       if (known.verdicts[run] !== 'failed') known.verdicts[run] = result.verdict;
     }
   }
   return all;
 }
 
-/** Returns what identifies a check among the runs of a lab. */
+/** Identifies a check across runs. */
 export function checkKey({ step, id, subject }: Report['results'][number]): string {
   return JSON.stringify([step, id, subject]);
 }

@@ -3,12 +3,12 @@ import { collectLabSecrets } from '../model/lab-secrets.ts';
 import type { UserFile } from '../model/node.ts';
 import { mapStrings } from '../visible.ts';
 
-/** The name of the tested lab in a report's folder. */
+/** The file in a report folder that holds the tested lab. */
 export const LAB_FILE = 'lab.json';
 
 /**
- * Returns a lab as a report keeps it: without the bytes of the user's files, without the places of its file and the user's builds, and
- * without passwords.
+ * Prepares a lab for a report by removing the contents of custom files, the paths of the lab file and custom builds,
+ * and passwords.
  */
 export function keptLab(lab: Lab): Lab {
   const bare = (file: UserFile): UserFile => ({ ...file, base64: '' });

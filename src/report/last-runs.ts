@@ -11,16 +11,16 @@ const shape = z.record(
   z.record(z.string(), z.object({ argument: z.string(), passed: z.boolean(), at: z.string() })),
 );
 
-/** How the last test of a lab ended. */
+/** The outcome of a lab's most recent test. */
 export interface LastRun {
   /** The name under which it ran. */
   readonly lab: string;
-  /** What named it on the command line. */
+  /** The command-line argument that selected it. */
   readonly argument: string;
   readonly passed: boolean;
 }
 
-/** Returns the file that remembers how the last test of each lab ended, for each working directory. */
+/** The file stores each lab's latest outcome per working directory. */
 function stateFile(): string {
   return join(process.env['XDG_STATE_HOME'] ?? join(homedir(), '.local', 'state'), 'lvslab', 'tests.json');
 }
@@ -29,16 +29,16 @@ function remembered(): z.infer<typeof shape> {
   try {
     return shape.parse(JSON.parse(readFileSync(stateFile(), 'utf8')));
   } catch {
-    return {}; // there is none yet, or another version wrote it
+    return {}; // missing, or written by another version
   }
 }
 
-/** Returns how the last test of each lab ended that was started from a folder. */
+/** Returns the latest outcomes of the labs tested from `folder`. */
 export function lastRuns(folder: string): readonly LastRun[] {
   return Object.entries(remembered()[folder] ?? {}).map(([lab, run]) => ({ lab, ...run }));
 }
 
-/** Returns how labs ended, from their reports: a lab has passed if it passed in each of its runs. */
+/** Takes reports grouped by lab. A lab passed only if all its runs passed. */
 export function runsIn(reports: readonly (readonly Report[])[]): readonly LastRun[] {
   return reports.flatMap((runs) => {
     const [first] = runs;
@@ -47,7 +47,7 @@ export function runsIn(reports: readonly (readonly Report[])[]): readonly LastRu
   });
 }
 
-/** Remembers how labs ended that were tested from a folder. Returns why it could not, if so. */
+/** Records the outcomes of labs tested from `folder`. Returns an error message on failure. */
 export function remember(folder: string, runs: readonly LastRun[]): string | undefined {
   const at = new Date().toISOString();
   const all = remembered();

@@ -12,7 +12,10 @@ import { junit } from './report.ts';
 import type { Report } from './report-types.ts';
 import { type Divided, readShard } from './shard-file.ts';
 
-/** Reads report folders and merges what they say. Throws a Failure if one has no report, or if they do not belong together. */
+/**
+ * Reads and merges report folders.
+ * @throws Failure if a folder has no report, or the shards do not belong together.
+ */
 export function readMerged(folders: readonly string[]): Merged {
   const all = folders.map((folder) => {
     const path = resolve(folder);
@@ -23,7 +26,7 @@ export function readMerged(folders: readonly string[]): Merged {
       throw new Failure('no-report', { path: folder, why: 'the folder has no results.json' });
     return found;
   });
-  // A folder may be named twice, or with the one above it.
+  // Deduplicate: a folder may be listed twice, or together with its parent.
   const kept = [
     ...new Map(all.flatMap((f) => f.kept).map((k) => [JSON.stringify([k.folder, k.report.lab]), k])).values(),
   ];
@@ -33,7 +36,7 @@ export function readMerged(folders: readonly string[]): Merged {
   return merge(kept, shards);
 }
 
-/** Finds reports and shards in a folder and those below it; a folder with a results.json is one report, or a merged one. */
+/** Finds reports and shard manifests recursively, stopping at any folder that has a results.json. */
 function below(folder: string, deep: number): { kept: readonly Kept[]; shards: readonly Divided[] } {
   const own = readShard(folder);
   const shards = own ? [own] : [];
@@ -53,7 +56,7 @@ function at(folder: string, report: Report, merged: boolean): string {
   return merged ? join(folder, folderOf(report)) : folder;
 }
 
-/** Writes a merged report into a folder, which must be empty or not there. Returns the reports in it. */
+/** Writes a merged report to a new or empty folder. Returns the reports it contains. */
 export function writeMerged(out: string, { kept, missing }: Merged): readonly Report[] {
   const entries = existsSync(out) ? readdirSync(out) : [];
   if (entries.length > 0) throw new Failure('folder-not-empty', { folder: out });
@@ -66,7 +69,7 @@ export function writeMerged(out: string, { kept, missing }: Merged): readonly Re
   const options = { mode: modes.file, flag: 'wx' };
   makeFolder(out, modes.folder);
   for (const { report, folder } of kept) {
-    if (!existsSync(folder)) continue; // the results only, as of a report of which the evidence was not kept
+    if (!existsSync(folder)) continue; // the report has no saved evidence
     copyRestricted(realpathSync(folder), join(out, folderOf(report)), modes);
   }
   writeFileSync(join(out, 'results.json'), visibleJson(reports, 2), options);
@@ -77,7 +80,7 @@ export function writeMerged(out: string, { kept, missing }: Merged): readonly Re
   return reports;
 }
 
-/** Returns the events of all runs in the order of their times, each with the folder of its report. */
+/** Merges the events of all runs chronologically, tagging each with its report folder. */
 function events(kept: readonly Kept[]): string {
   const lines = kept.flatMap(({ report, folder }) => {
     const path = join(folder, 'events.ndjson');
@@ -92,7 +95,7 @@ function events(kept: readonly Kept[]): string {
     .join('');
 }
 
-/** Returns an event with its report; none for a line that is cut off, as the last one of a killed run. */
+/** Skips invalid lines, such as the truncated last line of a killed run. */
 function eventOf(line: string, report: string): readonly { readonly at: string; readonly report: string }[] {
   try {
     const event = upgradeEvent(JSON.parse(line)) as { readonly at: string } | null;

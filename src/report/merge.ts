@@ -8,20 +8,19 @@ export interface Kept {
   readonly folder: string;
 }
 
-/** What several report folders say together. */
 export interface Merged {
-  /** The reports that count, sorted by lab and run, each with its folder; labs without one are not among them. */
+  /** The selected reports, sorted by lab and run. */
   readonly kept: readonly Kept[];
-  /** Labs of a shard of which there is no report, each as a report that says why. */
+  /** A placeholder for each lab that belongs to a shard but has no report. */
   readonly missing: readonly Report[];
-  /** What was left out, and what is missing, in words. */
+  /** Messages about superseded and missing reports. */
   readonly notes: readonly string[];
 }
 
 /**
- * Merges reports. A lab that was tested in several places, as when a machine's job was started again, counts once: the
- * test that started last, with all its runs. The others stay in its history, so that it is called flaky if one of them
- * failed and another passed. Every lab of the shards' division must be there.
+ * Merges reports. If a lab was tested more than once, as when a CI job is retried, the most recent test is used, with
+ * all its runs. Earlier tests stay in its history, so mixed results mark it as flaky. Labs assigned to a shard but not
+ * reported are listed as missing.
  */
 export function merge(found: readonly Kept[], shards: readonly Divided[]): Merged {
   const notes: string[] = [];
@@ -48,7 +47,7 @@ export function merge(found: readonly Kept[], shards: readonly Divided[]): Merge
   return { kept, notes, missing: missing.labs.map((lab) => absent(lab, missing.absent, shards)) };
 }
 
-/** Returns the tests of each lab, sorted by lab; the test that started last is the last; a test has one run or several. */
+/** Groups runs into tests, and tests by lab. Labs are sorted by name and tests by start time. */
 function testsByLab(found: readonly Kept[]): ReadonlyMap<string, readonly (readonly Kept[])[]> {
   const tests = new Map<string, Kept[]>();
   for (const kept of found) {
@@ -70,12 +69,12 @@ function compare(a: string, b: string): number {
   return a === b ? 0 : a < b ? -1 : 1;
 }
 
-/** The folder of a test: that of a run, or the one above it, which holds all its runs. */
+/** The runs of a repeated test share a parent folder. */
 function testFolder({ report, folder }: Kept): string {
   return report.run === undefined ? folder : folder.replace(/[\\/][^\\/]*$/, '');
 }
 
-/** Returns the labs of the division that no report is about, and the numbers of shards without a folder. */
+/** Returns the labs that have no report and the shards that have no folder. */
 function missingOf(
   labs: readonly string[],
   shards: readonly Divided[],
@@ -97,7 +96,7 @@ function absent(lab: string, numbers: readonly number[], shards: readonly Divide
   return unreported(lab, why);
 }
 
-/** Returns the report of a lab of which there is none, with the reason. */
+/** Creates an error report for a lab that has no results. */
 export function unreported(lab: string, why: string): Report {
   return {
     lab,
@@ -119,8 +118,8 @@ export function unreported(lab: string, why: string): Report {
 }
 
 /**
- * Returns why shards do not belong together, if so: another number of shards, other labs, or a lab in two of them. A shard
- * may be there twice, if it was tested again.
+ * Returns an error message if shards disagree on the shard count or the set of labs, or if they overlap. A rerun shard
+ * may appear twice.
  */
 export function mismatch(shards: readonly Divided[]): string | undefined {
   const [first, ...rest] = shards;
@@ -148,12 +147,12 @@ export function spanOf(reports: readonly Report[]): number {
   return times.length === 0 ? 0 : Math.max(...times) - Math.min(...times);
 }
 
-/** Returns the folder of a report within a merged report: each lab has one, and in it each of its runs. */
+/** Returns a report's path within a merged report: `LAB` or `LAB/run-N`. */
 export function folderOf(report: Report): string {
   return report.run === undefined ? report.lab : `${report.lab}/run-${report.run}`;
 }
 
-/** Returns the names of labs that are no name of a folder: they come from a file that anyone may have written. */
+/** Lab names come from untrusted files and are used as folder names. */
 export function oddNames(reports: readonly Report[]): readonly string[] {
   return byLab(reports).flatMap(([first]) => (first && !/^[a-z][a-z0-9-]{0,60}$/.test(first.lab) ? [first.lab] : []));
 }

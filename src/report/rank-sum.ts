@@ -1,12 +1,11 @@
 import erfc from '@stdlib/math-base-special-erfc';
 
-/** Greatest number of values of both samples for which the probability is counted out; above, the normal distribution is used. */
+/** Above this combined sample size, the normal approximation is used. */
 const MOST_COUNTED = 60;
 
 /**
- * Returns the probability (two-sided) that two samples of one distribution differ as much in their ranks as these do: the
- * rank-sum test of Wilcoxon, Mann and Whitney, with mean ranks for equal values. It is counted out for up to 60 values,
- * and otherwise of the normal distribution with corrections for ties and continuity. 1 if a sample is empty.
+ * Returns the two-sided p-value of the Wilcoxon-Mann-Whitney rank-sum test, using mean ranks for ties. Exact for up to
+ * 60 values; otherwise a normal approximation with tie and continuity corrections. Returns 1 if a sample is empty.
  */
 export function rankSum(a: readonly number[], b: readonly number[]): number {
   const [n, m] = [a.length, b.length];
@@ -16,7 +15,7 @@ export function rankSum(a: readonly number[], b: readonly number[]): number {
   return n + m <= MOST_COUNTED ? counted(ranks, n, sum) : approximated(ranks, n, m, sum);
 }
 
-/** Returns the smallest probability that `rankSum` can give for samples of these sizes. */
+/** Returns the smallest possible p-value for these sample sizes. */
 export function leastRankSum(n: number, m: number): number {
   let ways = 1;
   for (let i = 1; i <= n; i++) ways = (ways * (m + i)) / i;
@@ -29,10 +28,10 @@ function doubledRanks(values: readonly number[]): readonly number[] {
   return values.map((v) => sorted.indexOf(v) + 1 + sorted.lastIndexOf(v) + 1);
 }
 
-/** Counts the choices of n ranks whose sum is as far from the mean as this one. */
+/** Returns the fraction of n-element subsets whose rank sum is at least as far from the mean as `sum`. */
 function counted(ranks: readonly number[], n: number, sum: number): number {
   const total = ranks.reduce((s, r) => s + r, 0);
-  // ways[k][s]: choices of k ranks with sum s
+  // combinations[k][s]: the number of subsets of k ranks with sum s
   const ways = Array.from({ length: n + 1 }, () => new Float64Array(total + 1));
   (ways[0] as Float64Array)[0] = 1;
   for (const rank of ranks)

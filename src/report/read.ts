@@ -6,9 +6,9 @@ import { countResults } from '../events.ts';
 import { Failure } from '../failure.ts';
 import type { Report } from './report-types.ts';
 
-/** Folders in one another in which reports are looked for. */
+/** How many folder levels to search for reports. */
 export const DEEP = 4;
-/** Maximum size of a file, in bytes: a report of the largest lab has about one. */
+/** The report of the largest lab is about 1 MiB. */
 const MOST_BYTES = 64 * 1024 * 1024;
 
 const verdict = z.enum(['passed', 'failed', 'inconclusive', 'skipped']);
@@ -26,7 +26,7 @@ const result = z.looseObject({
     .array(z.object({ segment: z.string(), timeUs: z.number(), unexpected: z.literal(true).optional() }))
     .optional(),
 });
-/** What a report has at least, of whatever version. */
+/** The fields common to reports of all versions. */
 export const REPORT = z.looseObject({
   lab: z.string(),
   file: z.string().optional(),
@@ -65,13 +65,13 @@ export const REPORT = z.looseObject({
   retryReasons: z.array(z.string()).default([]),
   cleanupFailures: z.array(z.string()).default([]),
 });
-/** What the results say counts, whatever else the file says. */
+/** Counts are recomputed from the results rather than trusted. */
 const whole = REPORT.transform((one) => ({ ...one, file: one.file ?? one.lab, counts: countResults(one.results) }));
 const file = z.union([whole.transform((one) => [one]), z.array(whole)]);
 
 /**
- * Reads the reports at a path: a file that `lab test --json` printed, or a report's results.json, or a folder with any
- * number of the latter. Throws a Failure if there is none, or if a file is something else.
+ * Reads reports from saved `lab test --json` output, a results.json, or a folder tree of reports.
+ * @throws Failure if there is no report or a file is invalid.
  */
 export function readReports(path: string): readonly Report[] {
   const stat = statSync(path, { throwIfNoEntry: false });
@@ -82,17 +82,20 @@ export function readReports(path: string): readonly Report[] {
   return found.flatMap(reportsIn);
 }
 
-/** Returns the paths of the results.json in a folder, and in the folders below it. */
+/** Finds results.json files recursively. */
 export function resultsBelow(folder: string, deep = DEEP): readonly string[] {
   const entries = readdirSync(folder, { withFileTypes: true }).sort((a, b) => (a.name < b.name ? -1 : 1));
-  // A merged report repeats in its own file what the folders in it have.
+  // Do not descend: a merged report already includes the results of its subfolders.
   if (entries.some((e) => e.isFile() && e.name === 'results.json')) return [join(folder, 'results.json')];
   return entries.flatMap((e) => {
     return e.isDirectory() && deep > 0 ? resultsBelow(join(folder, e.name), deep - 1) : [];
   });
 }
 
-/** Reads the reports in a file: one, or a list of them. Throws a Failure if it has something else. */
+/**
+ * Reads a file with one report or an array of reports.
+ * @throws Failure if it is invalid.
+ */
 export function reportsIn(path: string): readonly Report[] {
   const stat = statSync(path);
   if (!stat.isFile()) throw new Failure('no-report', { path, why: 'it is no file' });
@@ -104,7 +107,7 @@ export function reportsIn(path: string): readonly Report[] {
     throw new Failure('no-report', { path, why: 'it is no JSON' });
   }
   const parsed = file.safeParse(Array.isArray(value) ? value.map(upgradeReport) : upgradeReport(value));
-  // A report has no undefined keys: JSON has none. Keys beside these are as the writer of the report left them.
+  // The cast is safe because JSON has no undefined values. Unknown keys are passed through.
   if (parsed.success) return parsed.data as readonly unknown[] as readonly Report[];
   throw new Failure('no-report', { path, why: 'it is not what `lab test --json` or `--report` writes' });
 }

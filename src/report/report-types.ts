@@ -1,18 +1,18 @@
 import type { CheckResult, Counts, Verdict } from '../events.ts';
 import type { Ending } from '../failure-kinds.ts';
 
-/** A test run, for programs: results.json. */
+/** The machine-readable result of a test run (results.json). */
 export interface Report {
   readonly lab: string;
   readonly file: string;
   readonly source: string;
   readonly started: string;
   readonly ms: number;
-  /** Whether the run was ended before its scenario was complete. */
+  /** Whether the run was interrupted before the scenario finished. */
   readonly interrupted: boolean;
   /** Why the run ended early, if it was not interrupted. */
   readonly error?: string;
-  /** With `error`: whether the lab failed (its nodes did not come up), or the machine could not run it. */
+  /** Set with `error`: whether the lab failed to start or the host could not run it. */
   readonly errorKind?: Ending;
   readonly engine: {
     readonly version: string;
@@ -25,28 +25,28 @@ export interface Report {
     readonly kind: string;
     readonly kernel: string;
     readonly kernelVersion: string;
-    /** On a director: its load balancer, in words; absent if the director did not answer. */
+    /** A director's load balancer; absent if the director did not respond. */
     readonly driver?: string;
   }[];
   readonly software: readonly string[];
   readonly counts: Counts;
   readonly results: readonly CheckResult[];
-  /** What earlier runs could not judge because nodes were stalled, one text per run (`lab test --again`). */
+  /** One message per earlier attempt that was retried because a stall made it inconclusive. */
   readonly retryReasons: readonly string[];
-  /** The combination of a matrix with which the lab was tested, in words (`lab test --matrix`). */
+  /** The label of the matrix cell (`lab test --matrix`). */
   readonly cell?: string;
-  /** The number of the run, from 1, if the lab is tested several times (`lab test --repeat`). */
+  /** The 1-based run number (`lab test --repeat`). */
   readonly run?: number;
-  /** What became of the lab in this run and those before it, if it is tested several times. */
+  /** The outcomes of this and earlier runs, if the lab is tested repeatedly. */
   readonly history?: History;
-  /** Changes in a lab that stays which the run could not undo, each with the reason: `lab heal` undoes them. */
+  /** Changes that could not be undone in a lab that keeps running, with reasons. `lab heal` undoes them. */
   readonly cleanupFailures: readonly string[];
 }
 
-/** How one run of a lab ended: the worst of its checks, or `error` if it ended early. */
+/** The outcome of one run: its worst check verdict, or `error` if it ended early. */
 export type RunVerdict = 'passed' | 'failed' | 'inconclusive' | 'error';
 
-/** A check whose verdict was not the same in every run. */
+/** The verdicts of one check across runs. */
 export interface Unsteady {
   /** Its ID and subject, and the step that reports it. */
   readonly check: string;
@@ -55,9 +55,9 @@ export interface Unsteady {
   readonly verdicts: readonly (Verdict | null)[];
 }
 
-/** What became of a lab that was tested several times. */
+/** The outcomes of a lab that was tested several times. */
 export interface History {
-  /** How each run ended, the first one first. */
+  /** In chronological order. */
   readonly runs: readonly RunVerdict[];
   /** Whether the lab passed in one run and failed in another. */
   readonly flaky: boolean;

@@ -52,7 +52,7 @@ function attributes(t: Totals): Readonly<Record<string, string | number>> {
   return { ...counts, time: seconds.toFixed(3) };
 }
 
-/** A suite of one run of a lab; `all`: every run of the lab. */
+/** Builds the suite for one run of a lab. */
 function suite(report: Report, all: readonly Report[]): Element {
   const history = historyIn(all);
   const verdicts = verdictsOf(all);
@@ -78,8 +78,8 @@ function suite(report: Report, all: readonly Report[]): Element {
 }
 
 /**
- * Formats reports as JUnit XML: one suite for each run of a lab, one case for each check; inconclusive counts as an error.
- * A check that failed, and passed in another run of the lab, is called flaky.
+ * Formats reports as JUnit XML, with one suite per run and one case per check. Inconclusive checks are errors. A failed
+ * check that passed in another run is labelled flaky.
  */
 export function junit(reports: readonly Report[]): string {
   const suites = byLab(reports).flatMap((runs) => runs.map((report) => suite(report, runs)));

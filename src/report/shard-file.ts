@@ -4,7 +4,7 @@ import * as z from 'zod';
 import { Failure } from '../failure.ts';
 import { makeFolder, ownPath } from '../own-file.ts';
 
-/** The file in a report folder that says which part of all labs the report is about. */
+/** Records which shard a report folder belongs to. */
 const SHARD_FILE = 'shard.json';
 
 const shape = z.object({
@@ -13,16 +13,19 @@ const shape = z.object({
   all: z.array(z.string()).readonly(),
 });
 
-/** A shard, its labs, and those of all shards together, by name. */
+/** A shard, the names of its labs, and the names of the labs in all shards. */
 export type Divided = z.infer<typeof shape>;
 
-/** Notes in a report folder, which is created, which labs belong to it. */
+/** Creates the folder if needed. */
 export function noteShard(folder: string, divided: Divided): void {
   makeFolder(folder);
   writeFileSync(ownPath(join(folder, SHARD_FILE)), `${JSON.stringify(divided, null, 2)}\n`);
 }
 
-/** Reads which labs belong to a report folder; undefined if it is not about a shard. Throws a Failure if it is damaged. */
+/**
+ * Returns undefined if the report is not from a shard.
+ * @throws Failure if the file is invalid.
+ */
 export function readShard(folder: string): Divided | undefined {
   const path = join(folder, SHARD_FILE);
   if (!statSync(path, { throwIfNoEntry: false })?.isFile()) return undefined;

@@ -5,16 +5,16 @@ export interface Shard {
   readonly of: number;
 }
 
-/** Returns the shard that a text such as `2/8` names; undefined if it names none. */
+/** Parses text such as `2/8`. Returns undefined if it is invalid. */
 export function parseShard(text: string): Shard | undefined {
   const [, index, of] = /^(\d{1,4})\/(\d{1,4})$/.exec(text)?.map(Number) ?? [];
   return index !== undefined && of !== undefined && index >= 1 && index <= of ? { index, of } : undefined;
 }
 
 /**
- * Divides labs into shards that take about the same time: the longest lab first, each to the shard with the least to do.
- * A lab without a duration counts as the median of those with one; without any, each lab counts the same. The result
- * depends on the names and durations only, so that every machine divides alike. `durations`: milliseconds by lab.
+ * Splits labs into shards of similar duration by assigning each lab, longest first, to the least loaded shard. Labs
+ * with no recorded duration get the median. The result depends only on names and durations, so it is the same on every
+ * machine.
  */
 export function divide(
   labs: readonly string[],

@@ -5,14 +5,13 @@ import { visibleLine } from '../visible.ts';
 import { byLab, historyIn, historyWords, worstOf } from './history.ts';
 import type { Report } from './report-types.ts';
 
-/** Characters of one text of a check, and checks, at most: GitHub takes 1 MiB for a step. */
+/** GitHub limits a step summary to 1 MiB. */
 const MOST_TEXT = 400;
 const MOST_CHECKS = 100;
 
-/** The mark of each way in which a run ends. */
 const MARKS = { passed: '✅', failed: '❌', error: '💥', inconclusive: '❔' } as const;
 
-/** Formats reports as Markdown: a line for each lab, and what did not pass. Text from nodes is shown as it is. */
+/** Formats reports as Markdown: one row per lab, then the checks that did not pass. Text from nodes is escaped. */
 export function summaryMarkdown(reports: readonly Report[]): string {
   const labs = byLab(reports);
   const counts = sumCounts(reports.map((r) => r.counts));
@@ -49,7 +48,7 @@ function row(runs: readonly Report[]): string {
   return `| ${cells.join(' | ')} |`;
 }
 
-/** Returns what did not pass in a run, each as a part that unfolds. */
+/** Formats each failed or inconclusive check as a collapsible section. */
 function wrongIn(report: Report): readonly string[] {
   const run = report.run === undefined ? '' : ` (run ${report.run})`;
   return report.results
@@ -63,7 +62,7 @@ function wrongIn(report: Report): readonly string[] {
     });
 }
 
-/** Returns text that Markdown and HTML show as it is, on one line: every character that either may act on is written out. */
+/** Escapes line breaks and every character that is special in Markdown or HTML. */
 function plain(text: string): string {
   return visibleLine(text).replaceAll(/[!-+\-/:-@[-`{-~]/g, (c) => `&#${c.charCodeAt(0)};`);
 }

@@ -9,12 +9,12 @@ import type { VrrpInstance } from '../model/vrrp.ts';
 import { holds } from '../nodes/addresses.ts';
 import type { StepOf, StepStory } from './step.ts';
 
-/** Milliseconds in which a new master must add its addresses. */
+/** Time allowed for a new master to add its addresses. */
 const HOLDING_MS = 5_000;
-/** Milliseconds to wait for the first reply, and then for the others: they arrive with it, but for a busy machine. */
+/** How long to wait for the first reply, and again for the rest, which can lag on a busy machine. */
 const REPLY_MS = 1000;
 
-/** Checks one ARP request for an address: it gets as many replies as the step expects, counted on the wire. */
+/** Sends one ARP request and counts the replies in the capture. */
 function repliesCheck(lab: Lab, step: StepOf<'arp'>): CheckSpec {
   const from = nodeOf(lab, step.from);
   return {
@@ -51,7 +51,7 @@ function repliesCheck(lab: Lab, step: StepOf<'arp'>): CheckSpec {
         seen: `${replies.length}: ${replies.map((p) => `${bed.nameOfMac(p.senderMac)} with ${p.senderMac}`).join(', ') || 'no reply'}`,
         evidence: lab.segments.map((s) => `${s.name}.pcap (arp)`),
         frames: framesOf(replies),
-        // It makes no reply too many.
+        // A stall can explain missing replies, but not extra ones.
         ...(replies.length < step.replies ? { stall: await bed.stalls.since(start, { atOnce: REPLY_MS / 2 }) } : {}),
       };
     },
@@ -59,8 +59,7 @@ function repliesCheck(lab: Lab, step: StepOf<'arp'>): CheckSpec {
 }
 
 /**
- * Waits until an instance has its master, and the master holds an address. Returns without an error when this takes too
- * long; the check then reports it.
+ * Waits until an instance has a master with the address. Returns silently on timeout; the check reports the problem.
  */
 async function masterHolds(bed: Bed, vrrp: VrrpInstance, address: string): Promise<void> {
   await masterSettles(bed, vrrp);

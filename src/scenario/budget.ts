@@ -18,7 +18,9 @@ import type { VrrpInstance } from '../model/vrrp.ts';
 import { masterDownInterval, masterDownWords, skew, skewWords } from '../model/vrrp-timers.ts';
 import { formatMs } from '../net/duration.ts';
 
-/** Returns how long a director has no real server after it begins to check them; undefined if it has them from the start. */
+/**
+ * Returns how long real servers stay down in `alpha` mode until their first health check. Undefined without `alpha`.
+ */
 export function firstCheck({ alpha, health }: Service): Budget | undefined {
   if (!alpha || !health) return undefined;
   const ms = warmingUp(health) + returnBudget(health);
@@ -26,8 +28,8 @@ export function firstCheck({ alpha, health }: Service): Budget | undefined {
 }
 
 /**
- * Returns how long a backup may take to become master: it waits for silence, but not after a resignation (RFC 3768
- * §6.4.2, RFC 5798 §6.4.2).
+ * Returns how long a backup may take to become master: the master down interval, or just the skew time after a
+ * resignation (RFC 3768 §6.4.2, RFC 5798 §6.4.2).
  */
 export function takeover({ vrrp, to, resigned, dataPlane }: Move): Budget {
   const { priority } = memberOf(vrrp, to.name);
@@ -37,12 +39,12 @@ export function takeover({ vrrp, to, resigned, dataPlane }: Move): Budget {
   return after(dataPlane?.noticed, waits);
 }
 
-/** Adds a time that passes before, if there is one: the director itself must notice the fault, or start again. */
+/** Adds two consecutive budgets, the first of which is optional. */
 export function after(first: Budget | undefined, then: Budget): Budget {
   return first ? { ms: first.ms + then.ms, words: `${first.words} + ${then.words}` } : then;
 }
 
-/** Returns how long routers may continue to send to a director that is gone: until they are notified, or notice it. */
+/** Returns how long routers may keep sending to a failed director. */
 export function withdrawal(left: Withdrawal): Budget {
   return after(left.dataPlane?.noticed ?? slowestOf(left.quorum, quorumGone), leaving(left));
 }
@@ -52,20 +54,19 @@ function slowestOf(services: readonly Service[] = [], budget: (health: HealthChe
   return services.flatMap(({ health }) => (health ? [budget(health)] : [])).sort((a, b) => b.ms - a.ms)[0];
 }
 
-/** Returns how long a director may take to notice that it reaches no real server any more: its checks get no answer. */
+/** Returns how long a director may take to detect that all its real servers are unreachable. */
 function quorumGone(health: HealthCheck): Budget {
   const silent = silentBudget(health);
   return { ms: silent.ms, words: `quorum lost: ${silent.words}` };
 }
 
-/** Returns how long a director may take to notice that it reaches its real servers again. */
+/** Returns how long a director may take to detect that its real servers are reachable again. */
 function quorumBack(health: HealthCheck): Budget {
   return { ms: reunionBudget(health), words: `quorum gained: health check ${formatMs(reunionBudget(health))}` };
 }
 
 /**
- * Returns for how long a director may be silent, in milliseconds, before another one or a router takes it for dead;
- * infinity if none watches it.
+ * Returns the shortest silence after which a peer or router declares a director dead. Infinity if nothing monitors it.
  */
 export function unnoticed(lab: Lab, service: Service): number {
   const domain = domainOf(lab, service.name);
@@ -84,19 +85,19 @@ function leaving({ domain, notified, seenByBfd }: Withdrawal): Budget {
   return after(silence(domain), spread);
 }
 
-/** Returns how long a director may take until routers send to it again. */
+/** Returns how long routers may take to use a recovered director again. */
 export function rejoining({ domain, dataPlane, quorum }: Withdrawal): Budget {
   return after(dataPlane?.returns ?? slowestOf(quorum, quorumBack), after(joining(domain), spreading(domain)));
 }
 
-/** Returns how long a director of this priority hears no master before it is one; `starts`: its keepalived starts anew. */
+/** Returns how long a director waits before becoming master, including the startup delay if keepalived restarts. */
 function electing(vrrp: VrrpInstance, priority: number, starts: boolean): Budget {
   const silence = { ms: masterDownInterval(vrrp, priority), words: masterDownWords(vrrp, priority) };
   const { startupDelay: ms } = vrrp;
   return starts && ms > 0 ? after(silence, { ms, words: `vrrp_startup_delay ${formatMs(ms)}` }) : silence;
 }
 
-/** Returns how long the better director may take to become master again after it is back. */
+/** Returns how long the higher-priority director may take to become master again after it recovers. */
 export function preemption({ vrrp, from, starts, dataPlane, cable }: Move): Budget {
   const elected = electing(vrrp, memberOf(vrrp, from.name).priority, starts);
   const { preemptDelay: ms } = vrrp;
@@ -105,15 +106,15 @@ export function preemption({ vrrp, from, starts, dataPlane, cable }: Move): Budg
 }
 
 /**
- * Longest time for which a client continues to send to a director that has yielded, in milliseconds, if it receives no
- * announcement: its entry is valid for up to 45 s, stays in the delay state for 5 s, and is probed three times (arp(7):
- * base_reachable_time, delay_first_probe_time, ucast_solicit).
+ * How long a client that gets no announcement can keep sending to the old master. Its neighbour entry is reachable for
+ * up to 45 s, delayed for 5 s, then probed three times (arp(7): base_reachable_time, delay_first_probe_time,
+ * ucast_solicit).
  */
 const NEIGHBOUR_MS = 53_000;
 
 /**
- * Returns how long clients may get no answer after the better director is back: the other one yields at its advert, and
- * then clients must be notified.
+ * Returns the allowed outage during failback: the current master yields on the next advert, then clients must learn the
+ * new MAC address.
  */
 export function handover(lab: Lab, fault: Fault, instances: readonly VrrpInstance[]): Budget {
   const [slowest] = [...instances].sort((a, b) => b.advert + b.refresh - a.advert - a.refresh);
@@ -126,7 +127,7 @@ export function handover(lab: Lab, fault: Fault, instances: readonly VrrpInstanc
   return { ms: advert.ms + refreshed.ms, words: `${advert.words} + ${refreshed.words}` };
 }
 
-/** Returns how long an instance without a master may take to have one again after the fault. */
+/** Returns how long an instance that the fault left without a master may take to elect one. */
 function election(lab: Lab, service: Service, fault: Fault): Budget | undefined {
   const own = instancesUnder(lab, service);
   const [budget] = orphanedBy(lab, fault)
@@ -137,8 +138,8 @@ function election(lab: Lab, service: Service, fault: Fault): Budget | undefined 
 }
 
 /**
- * Returns how long a service may take to answer after a fault that had taken it away, or might have: directors elect a master again,
- * health checks add real servers again, and routers meet their neighbours again.
+ * Returns how long a service may take to recover from a fault that may have taken it down: master election, health
+ * checks and routing adjacencies.
  */
 export function regaining(lab: Lab, service: Service, fault: Fault): Budget | undefined {
   const { name, health } = service;
@@ -157,8 +158,8 @@ export function regaining(lab: Lab, service: Service, fault: Fault): Budget | un
 const GARP_DELAY_MS = 5000;
 
 /**
- * Returns the budget for crossed announcements: the director that yields was about to announce its addresses itself,
- * and did so after the better one. Clients send to it until the better one announces the addresses again.
+ * Extends a budget for the case where the yielding director announced the addresses last. Clients then send to it until
+ * the new master repeats its announcement.
  */
 export function crossing(budget: Budget, yielding: string): Budget {
   return {
@@ -167,24 +168,21 @@ export function crossing(budget: Budget, yielding: string): Budget {
   };
 }
 
-/**
- * Returns how long two directors that no longer hear each other take until both are masters, or, when they hear each
- * other again, until only one is.
- */
+/** Returns how long a split brain takes to develop after a partition, or to resolve after it heals. */
 export function splitting(vrrp: VrrpInstance): Budget {
   const worst = Math.min(...vrrp.members.map((m) => m.priority));
   return { ms: masterDownInterval(vrrp, worst), words: masterDownWords(vrrp, worst) };
 }
 
-/** Returns the budget of a fault by which, and by whose end, no client may lose a request. */
+/** Returns a zero-loss budget if neither the fault nor its recovery may lose a request. */
 export function sparing({ kind }: Fault): Budget | undefined {
   const words = faults[kind].spares;
   return words === undefined ? undefined : { ms: 0, words, lossless: true };
 }
 
 /**
- * Returns how long clients may get no answer while a fault is active; undefined if the configuration sets no limit (a
- * wire that loses frames, a director that starves): the outage is then reported, not judged.
+ * Returns the allowed outage while a fault is active. Undefined if the configuration implies no limit (packet loss, CPU
+ * starvation); the outage is then only measured.
  */
 export function outageBudget(lab: Lab, service: Service, fault: Fault, moves: readonly Move[]): Budget | undefined {
   const spared = sparing(fault);
@@ -200,7 +198,7 @@ export function outageBudget(lab: Lab, service: Service, fault: Fault, moves: re
   const [slowest] = [...takeovers, ...withdrawals].sort((a, b) => b.ms - a.ms);
   const real = service.reals.some((r) => r.node === fault.node);
   if (slowest && real && !sparesServer(service, fault)) {
-    // A director that is a real server itself: the others must notice both.
+    // The director is also a real server, so both failures must be detected.
     const removal = lossBudget(lab, service, fault);
     return removal && (removal.ms > slowest.ms ? removal : slowest);
   }
@@ -217,14 +215,16 @@ export function outageBudget(lab: Lab, service: Service, fault: Fault, moves: re
   return undefined;
 }
 
-/** Returns how long health checks may take to remove a real server that a fault hits; undefined if they do not remove it. */
+/**
+ * Returns how long health checks may take to remove the affected real server, or undefined if they will not remove it.
+ */
 export function removing(lab: Lab, service: Service, fault: Fault): Budget | undefined {
   const hit = service.reals.some((r) => r.node === fault.node) && !sparesServer(service, fault);
   const budget = hit ? serverBudget(lab, service, fault) : undefined;
   return budget && budget.ms > 0 ? budget : undefined;
 }
 
-/** Returns how long clients may get no answer because a fault hits their real server; undefined if nothing sets a limit. */
+/** Returns the allowed outage for clients of the affected real server, or undefined if there is no limit. */
 function lossBudget(lab: Lab, service: Service, fault: Fault): Budget | undefined {
   const removal = serverBudget(lab, service, fault);
   return removal && removal.ms > 0 && keepsDeadClients(lab, service) ? undefined : removal;
@@ -232,28 +232,27 @@ function lossBudget(lab: Lab, service: Service, fault: Fault): Budget | undefine
 
 function serverBudget(lab: Lab, service: Service, fault: Fault): Budget | undefined {
   const serving = faults[fault.kind].serving(fault);
-  // Whether the client is one of those that get no answer is chance.
+  // Whether the test client is among those affected is random.
   if (serving === 'keeps' && strandsClients(service)) return undefined;
   if (serving === 'keeps') return { ms: 0, words: 'a drained server keeps its connections' };
   const { health } = service;
   if (!health || (fault.program !== undefined && fault.program !== appOf(service).program)) return undefined;
-  // Another program answers the check, and goes on.
+  // The health check targets a different program, which keeps running.
   if (fault.program !== undefined && otherAsked(lab, service, fault.node) !== undefined) return undefined;
-  // The kernel answers a ping as long as the node runs and its wire carries frames.
+  // The kernel replies to pings as long as the node and its link are up.
   if (health.probe.kind === 'ping' && serving !== 'silent') return undefined;
-  // UDP_CHECK takes no answer for a good one (udp_check_thread in check/check_udp.c of keepalived).
+  // UDP_CHECK treats silence as success (udp_check_thread in keepalived's check/check_udp.c).
   if (health.probe.kind === 'udp' && serving !== 'refuses') return undefined;
   if (serving === 'refuses') return refusedBudget(health);
-  // A TCP_CHECK succeeds as long as the kernel still opens connections, and checks of the user's own may be such ones.
+  // TCP_CHECK passes as long as the kernel accepts connections, and a custom check may do the same.
   const unseen = serving === 'accepts' && ['tcp', 'custom'].includes(health.probe.kind);
   if (serving === 'open' || unseen) return undefined;
   return silentBudget(health);
 }
 
 /**
- * Returns how long a flow of datagrams from one port may get no answer, if clients in general may get none for `budget`:
- * longer if its real server leaves the table and a director then drops its packets until its entry expires. A server
- * that keeps a place with weight 0 (inhibit) keeps its flows.
+ * Returns the allowed outage for a single UDP flow. It exceeds `budget` if the director drops the flow's packets until
+ * its connection entry expires. With inhibit, flows stay on the failed server indefinitely.
  */
 export function flowBudget(lab: Lab, service: Service, fault: Fault, budget: Budget): Budget {
   const { health, protocol } = service;

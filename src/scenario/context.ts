@@ -14,27 +14,23 @@ import { lostWords } from '../nodes/frr-words.ts';
 import { CannotObserve, Outpaced } from '../plan/hand.ts';
 import { isAsPromised } from './ready.ts';
 
-/** Milliseconds of packets that are held before a step, or more if adverts are rare. */
+/** Minimum capture history to retain from before a step. Long advert intervals need more. */
 const BEFORE_MS = 10_000;
 
-/** What a step is told of itself. */
 export interface StepOptions {
   readonly title: string;
-  /** A short name for its files. */
+  /** Used in evidence file names. */
   readonly slug: string;
-  /** Milliseconds for nodes that it starts again. */
+  /** Time allowed for restarted nodes to boot. */
   readonly bootDeadline: number;
-  /** Whether it has time limits, so that failures are judged with regard to stalls. */
+  /** Whether the step has time limits, so that a stall can explain a failure. */
   readonly timed: boolean;
 }
 
-/**
- * A node that is stalled for this part of the time is starved: programs that it starts take many times as long. A node with
- * a processor of its own is never stalled.
- */
+/** A node stalled for this fraction of the time is starved, and its programs run many times slower. */
 const STARVED = 0.05;
 
-/** What a step works with: the bed, and the destination of its results. */
+/** Gives a step access to the testbed and collects its results. */
 export class StepContext {
   readonly bed: Bed;
   readonly emit: Emit;
@@ -61,12 +57,10 @@ export class StepContext {
     this.emit({ type: 'wait', lab: this.bed.running.name, text });
   }
 
-  /** Tells of a fault that took effect at a time (microseconds). */
   fault(text: string, at: number): void {
     this.emit({ type: 'fault', lab: this.bed.running.name, text, timeUs: at });
   }
 
-  /** Tells of a fault's end that took effect at a time (microseconds). */
   faultOver(text: string, at: number): void {
     this.emit({ type: 'fault', lab: this.bed.running.name, text, timeUs: at, healed: true });
   }
@@ -77,10 +71,10 @@ export class StepContext {
   }
 
   /**
-   * Runs checks in parallel and reports their results in the order of the list. In a step with a time limit, a check
-   * that failed while a watched node was stalled is inconclusive, unless it shows that the stall does not explain it.
-   * `excuse` returns the stall that explains a failure, in words; by default, one of those that the check names, or any of
-   * the step.
+   * Runs checks concurrently and reports their results in order. A failure that a stall could explain becomes
+   * inconclusive.
+   * @param findStall Describes the stall that explains a failure. By default, timed steps use the check's
+   * `stallCriteria`.
    */
   async check(
     specs: readonly CheckSpec[],
@@ -98,10 +92,7 @@ export class StepContext {
     }
   }
 
-  /**
-   * Returns a failure that outlasts every stall of this step: the check is run once more, and fails for all of its time;
-   * undefined if it is not one.
-   */
+  /** Reruns a failed check and returns the failure if it lasts longer than any stall in this step. */
   async #lasting(spec: CheckSpec, known: CheckResult): Promise<CheckResult | undefined> {
     if (!spec.lasting) return undefined;
     const later = await runCheck(spec, this.bed, this.title);
@@ -109,21 +100,21 @@ export class StepContext {
     return (await this.stall({ least: spec.within })) === undefined ? { ...later, ms: known.ms + later.ms } : undefined;
   }
 
-  /** Starts a repetition of work that is done several times in one step. */
+  /** Starts the next repetition of a repeated step. */
   again(): void {
     this.#began = this.bed.wire.newest;
     this.#forget();
   }
 
-  /** Forgets packets of which this step asks nothing: otherwise a long scenario on a slow machine looks like a loop. */
+  /** Discards packets that this step does not need. Otherwise long scenarios slow to a crawl on slow machines. */
   #forget(): void {
     const { lab, wire } = this.bed;
     wire.forget(this.#began - 1000 * Math.max(BEFORE_MS, lookBack(lab)));
   }
 
   /**
-   * Returns the stalled node, in words, since this step, or this repetition of it, began, or since `from` (microseconds)
-   * if that is later, or the director that had too little processor time; undefined if neither was long enough to matter.
+   * Describes a stalled node or CPU-starved director since this step or repetition began (or since `sinceUs`, if
+   * later). Undefined if nothing meets the criteria.
    */
   async stall({ from = 0, ...asked }: Excusable = {}): Promise<string | undefined> {
     const since = Math.max(this.#began, from);
@@ -132,11 +123,10 @@ export class StepContext {
   }
 
   /**
-   * Returns the stalled node, in words, if a stall since a time (microseconds) has changed for a while what a contract takes
-   * as given: a time limit was over, so that directors held an election, a health check took a real server of the service
-   * away, or routers lost a neighbour. What is still so is no effect of a stall that has ended, but for check scripts that
-   * take too long on a starved node, again and again. Without such a change, only a stall that took half of a request's
-   * time explains anything.
+   * Describes a stall that temporarily disrupted a service by triggering an election, a real server removal or a lost
+   * routing neighbour, or by lasting half a request timeout.
+   * If the service has not recovered, the stall is not the cause. The exception is a check script that keeps timing out
+   * on a starved node.
    */
   async upset(service: Service, since: number): Promise<string | undefined> {
     const slow = await this.#slowScript(service);
@@ -150,8 +140,8 @@ export class StepContext {
   }
 
   /**
-   * Returns which check script of a service takes too long while nodes are starved, in words. All of this step counts: what
-   * the script has taken out of the table stays out until its next run.
+   * Describes a check script that times out while nodes are starved. Considers the entire step, because a removed
+   * server stays out until the script runs again.
    */
   async #slowScript(service: Service): Promise<string | undefined> {
     const { bed } = this;
@@ -166,7 +156,7 @@ export class StepContext {
     return undefined;
   }
 
-  /** Returns what has changed for a service since a time (microseconds), in words. */
+  /** Describes any election, real server removal or lost neighbour since `startUs`. */
   async #changeOf(service: Service, since: number): Promise<string | undefined> {
     const { lab, wire } = this.bed;
     const packets = wire.since(since);
@@ -183,7 +173,7 @@ export class StepContext {
     return undefined;
   }
 
-  /** Adds a result that is already known. */
+  /** Records a result that the caller has already evaluated. */
   report(
     { id, subject, expected: promised }: Promised,
     verdict: Verdict,
@@ -205,9 +195,9 @@ export class StepContext {
   }
 
   /**
-   * Runs a part that has announced its checks. Each check gets a result: those that an impossible observation leaves
-   * open are inconclusive. So every run reports the same checks. A result that was not announced, or one that is
-   * missing although everything could be observed, is a bug in this program. Returns why something could not be observed.
+   * Runs `work`, which must report exactly the `declared` checks, so that every run has the same list of results. If it
+   * throws an ObservationError, the remaining checks are reported as inconclusive and the error is returned.
+   * @throws Error if a result is undeclared or missing, which is a bug.
    */
   async part(announced: readonly Promised[], work: () => Promise<void>): Promise<CannotObserve | undefined> {
     const from = this.results.length;

@@ -11,11 +11,10 @@ import type { StepContext } from './context.ts';
 import { serversListen, serviceAnswers } from './ready.ts';
 import type { StepOf, StepStory } from './step.ts';
 
-/** The traffic of checks that are only announced: they must not request any. */
+/** A placeholder traffic source for checks that are only listed, never run. */
 export const unasked = () => Promise.reject(new Error('announced checks take no traffic'));
 const ANNOUNCED: Send = { toEvery: unasked, again: unasked, more: unasked, from: 0 };
 
-/** Returns the promises that a contract will report. */
 function contractPromises(lab: Lab, name: string): readonly Promised[] {
   const service = serviceOf(lab, name);
   return [
@@ -26,11 +25,11 @@ function contractPromises(lab: Lab, name: string): readonly Promised[] {
   ].map(promisedBy);
 }
 
-/** Proves on the wire what a service's mode promises. */
+/** Verifies from captured traffic that a service behaves as its forwarding mode requires. */
 async function contractStep(context: StepContext, name: string): Promise<void> {
   const { bed } = context;
   const service = serviceOf(bed.lab, name);
-  // Of the checks that run together, the first that fails finds out what changed since they began.
+  // Concurrent checks share one stall lookup, triggered by the first failure.
   const upset = () => {
     const since = bed.wire.newest;
     let known: Promise<string | undefined> | undefined;
@@ -43,11 +42,11 @@ async function contractStep(context: StepContext, name: string): Promise<void> {
   const domain = domainOf(bed.lab, service.name);
   const settled = Promise.all([
     ...instancesUnder(bed.lab, service).map((vrrp) => masterSettles(bed, vrrp)),
-    // Routing programs of a lab that has just started may still be looking for their neighbours.
+    // In a newly started lab, routing daemons may still be discovering their neighbours.
     ...(domain ? [routesSettle(bed, domain)] : []),
   ]);
-  // A health check that ran before its server listened has removed the server by now: only after that is the table
-  // meaningful. Where the master alone checks, there must be one.
+  // A health check that runs before its server is listening removes the server, so wait before reading the tables. If
+  // only the master runs health checks, wait for the election too.
   const meaningful = Promise.all([serversListen(bed, service), service.suspends || domain ? settled : undefined]);
   await Promise.all([
     bed.stalls.watch(), // a stalled node makes others retransmit
@@ -58,13 +57,13 @@ async function contractStep(context: StepContext, name: string): Promise<void> {
   await context.check(neighbourChecks(bed.lab, service));
   context.wait('traffic');
   const from = bed.wire.newest;
-  // Checks that need unchanged tables come first: to reach every server, others may be set aside for a moment.
+  // These need unmodified tables, so they run first. Reaching every server may temporarily remove some.
   const alone = trials(bed.lab, service);
   if (alone.length > 0) await serviceAnswers(bed, service);
   for (const trial of alone) await context.check([trial], upset());
   const send: Send = {
     toEvery: async () => {
-      // While a director that was stalled comes back to its routers, connections change directors, and are reset.
+      // While a stalled director rejoins its routers, connections move between directors and are reset.
       if (domain) await routesSettle(bed, domain);
       return toEveryServer(bed, service, context.slug);
     },
@@ -75,7 +74,6 @@ async function contractStep(context: StepContext, name: string): Promise<void> {
   await context.check(trafficChecks(bed.lab, service, send), upset());
 }
 
-/** A service's contract. */
 export const contract: StepStory<StepOf<'contract'>> = {
   timed: false,
   title: (_lab, { service }) => `${service} fulfils the contract of its mode`,

@@ -17,32 +17,30 @@ import { takeover, withdrawal } from './budget.ts';
 import type { StepContext } from './context.ts';
 import type { StepOf, StepStory } from './step.ts';
 
-/** Longest time until a bond stops using a dead wire, in milliseconds: LACP misses three messages, one per second. */
+/** A bond stops using a dead link after three missed LACP messages, sent once a second. */
 const LEAVE_MS = 3000;
 
-/** Returns within how many milliseconds a service has found another way, if there is one: a bond's, a backup's, or a route. */
+/** Returns how long a service may take to fail over to another bond member, director or route. */
 function leaving(lab: Lab, { node, links }: CutStep): number {
   const cuts = links.map((link) => cutOf(node, link));
   const others = cuts.flatMap((c) => [...movesOf(lab, c).map(takeover), ...withdrawalsOf(lab, c).map(withdrawal)]);
   return Math.max(LEAVE_MS, ...others.map((budget) => Math.ceil(budget.ms)));
 }
 
-/** Longest time until a reconnected wire is used again: carrier, negotiation with the partner, and its first turn. */
+/** Time allowed for a restored link to get carrier, negotiate with its peer and carry traffic. */
 const REJOIN_MS = 6000;
 const MARGIN_MS = 1000;
-/** Number of connections that must all be answered, or none; milliseconds for each. */
+/** The connections made in each poll. They must all succeed or all fail. */
 const ASKS = 10;
 const ASK_MS = 300;
 
 type CutStep = Step & { kind: 'cut' };
 type Bond = Extract<Device, { kind: 'bond' }>;
 
-/** Describes the wires of a step. */
 function named({ links, node }: CutStep): string {
   return `${links.join(' and ')} of ${node}`;
 }
 
-/** Returns the promises that a cut will report. */
 function cutPromises(lab: Lab, step: CutStep): readonly Promised[] {
   return [whileCut(lab, step), onceMended(lab, step)].map(promisedBy);
 }
@@ -59,8 +57,8 @@ function onceMended(lab: Lab, step: CutStep): CheckSpec {
 }
 
 /**
- * Cuts wires of a node: the service continues, or stops, as the step expects; after the wires are reconnected, it
- * answers again.
+ * Cuts links of a node, checks that the service stays up or goes down as expected, then restores them and checks that
+ * it recovers.
  */
 async function cutStep(context: StepContext, step: CutStep): Promise<void> {
   const { bed } = context;
@@ -80,8 +78,8 @@ async function cutStep(context: StepContext, step: CutStep): Promise<void> {
 }
 
 /**
- * Checks that the service answers again, and that bonds with LACP use the wire again: only then is cutting the other
- * wire meaningful.
+ * Checks that the service responds and that LACP bonds use the restored link, so that a later step can safely cut the
+ * other one.
  */
 function mended(service: Service, node: LabNode, links: readonly string[], when: string): CheckSpec {
   const cards = node.interfaces.filter((i) => links.includes(i.segment)).map((i) => i.name);
@@ -106,9 +104,8 @@ function mended(service: Service, node: LabNode, links: readonly string[], when:
 }
 
 /**
- * Returns whether each slave and its partner are collecting and distributing: LACP's state 63. Of a bond that the node's
- * kernel does not have, the kernel at the other end of its wires tells; the node's own end may be in state 61, as DPDK asks
- * for slow messages.
+ * Returns whether both ends of every member link are collecting and distributing (LACP port state 63). A DPDK bond is
+ * inspected from its peer's kernel, and may be in state 61 because DPDK requests the slow LACP rate.
  */
 async function isWhole(bed: Bed, node: LabNode, bond: Bond): Promise<boolean> {
   const own = inKernel(bed.lab, node);
@@ -124,7 +121,7 @@ function inKernel(lab: Lab, node: LabNode): boolean {
   return node.driver === undefined || driverOf(node).stack(lab, node).devices;
 }
 
-/** Returns the bond at the other end of a bond's wires; the bond itself if there is none. */
+/** Returns the bond at the other end of the links, or the bond itself if there is none. */
 function partnerOf(lab: Lab, node: LabNode, bond: Bond): { readonly node: LabNode; readonly bond: Bond } {
   const wires = (of: LabNode, { over }: Bond) =>
     of.interfaces
@@ -155,10 +152,7 @@ function answering(service: Service, id: string, when: string, budget: number): 
   };
 }
 
-/**
- * Checks that the service does not answer, after there was time to find another path: before that, only the dead path
- * would be tested.
- */
+/** Checks that the service is still down after it has had time to fail over to another path. */
 function silent(service: Service, when: string, leave: number): CheckSpec {
   const began = performance.now();
   return {
@@ -167,7 +161,7 @@ function silent(service: Service, when: string, leave: number): CheckSpec {
     promise: `${when}, no connection is answered, not even ${formatMs(leave)} later`,
     within: leave + MARGIN_MS,
     every: 50,
-    // No stall makes a cut wire answer.
+    // A stall cannot explain a response over a cut link.
     excusable: { least: Number.POSITIVE_INFINITY },
     look: async (bed) => {
       const late = performance.now() - began >= leave;
@@ -189,7 +183,7 @@ async function look(bed: Bed, service: Service): Promise<{ ok: number; words: st
   };
 }
 
-/** A step that cuts wires of a node for a while. */
+/** Temporarily cuts links of a node. */
 export const cut: StepStory<StepOf<'cut'>> = {
   timed: true,
   title: (_lab, step) =>

@@ -19,13 +19,12 @@ import { formatMs } from '../net/duration.ts';
 import { ok, unreachable } from '../result.ts';
 import { asWritten } from '../shell.ts';
 
-/** Number of connections in one look at a service; milliseconds for each. */
+/** Number of connections per poll. */
 const ASKS = 6;
-const ASK_MS = 800; // below TCP's first retransmission after 1 s: a request is answered at once, or it is lost
-/** Number of characters of a command's output that a result shows. */
+const ASK_MS = 800; // below TCP's 1 s initial retransmission, so a request either succeeds first time or is lost
 const SHOWN = 200;
 
-/** Describes an expectation as an obligation, without its times. */
+/** Describes an expectation, without its timeout and duration. */
 export function expectationWords(lab: Lab, e: Expectation): string {
   switch (e.kind) {
     case 'master':
@@ -47,7 +46,7 @@ export function expectationWords(lab: Lab, e: Expectation): string {
   }
 }
 
-/** Describes who asks, if it is not the client as always. */
+/** Describes the request sources, or returns an empty string for the default client. */
 function askersWords(lab: Lab, e: Expectation & { kind: 'responds' }): string {
   if (e.from === undefined) return '';
   if (e.from !== 'one-port') return ` ${e.from} client addresses`;
@@ -57,8 +56,8 @@ function askersWords(lab: Lab, e: Expectation & { kind: 'responds' }): string {
 type Asked = Expectation & { kind: 'responds' | 'unreachable' };
 
 /**
- * Returns who asks in one look at a service, how often, and whether one real server must answer: all datagrams from one port
- * are one connection of IPVS, unless each is scheduled by itself.
+ * Returns the sources and number of requests per poll, and whether a single real server must handle them. IPVS treats
+ * all datagrams from one port as one connection unless one-packet scheduling is on.
  */
 function askingOf(lab: Lab, e: Asked): { from: Askers | undefined; count: number; one: boolean } {
   const from = e.kind === 'responds' ? e.from : undefined;
@@ -69,7 +68,6 @@ function askingOf(lab: Lab, e: Asked): { from: Askers | undefined; count: number
   };
 }
 
-/** Asks a service as an expectation says. */
 async function askAs(bed: Bed, e: Asked): Promise<readonly Request[]> {
   const service = serviceOf(bed.lab, e.service);
   const { from, count } = askingOf(bed.lab, e);
@@ -83,8 +81,7 @@ function instancesOf(lab: Lab, e: Expectation & { kind: 'master' }): string[] {
 }
 
 /**
- * Returns the check of an expectation: it looks until the expectation holds, and then continues to look for as long as
- * it must hold.
+ * Builds a check that polls until the expectation is met, then verifies that it stays met for the required duration.
  */
 export function expectationCheck(lab: Lab, e: Expectation, slug: string): CheckSpec {
   const { id, subject, promise, look, why } = observable(lab, e, slug);
@@ -185,7 +182,7 @@ function observable(lab: Lab, e: Expectation, slug: string): Observable {
   }
 }
 
-/** Returns which real servers should answer, and get no connection by the lab file, in words. */
+/** Points out real servers that are expected to respond but have weight 0. */
 function idleWords(lab: Lab, e: Asked): readonly string[] {
   if (e.kind === 'unreachable') return [];
   return serviceOf(lab, e.service)
@@ -193,7 +190,6 @@ function idleWords(lab: Lab, e: Asked): readonly string[] {
     .map((r) => `${realName(r)} has weight 0 in the lab file, and so gets no new connection, even if no other is left`);
 }
 
-/** Describes how a request remained unanswered. */
 function missWords({ status, ms }: Request): string {
   if (status > 0) return `status ${status}`;
   return ms < ASK_MS ? 'refused or reset' : `no answer within ${formatMs(ASK_MS)}`;
@@ -226,7 +222,7 @@ function runObservable(run: RunCommand, slug: string): Observable {
   };
 }
 
-/** Checks that a command prints what a document shows; the evidence is the output, and how it differs. */
+/** Checks that a command's output matches a document. Saves the output and the diff as evidence. */
 function shownObservable({ node, command, lines }: ShownOutput, promise: string, slug: string): Observable {
   return {
     id: 'expect.output',

@@ -9,20 +9,20 @@ import type { FaultStep } from '../model/step.ts';
 import { outageBudget } from './budget.ts';
 import type { StepContext } from './context.ts';
 
-/** Milliseconds after a budget for which observation continues, to report by how much it was exceeded. */
+/** How long to keep observing past a budget, in order to report the size of the overrun. */
 export const OVERTIME_MS = 5000;
 
-/** Returns how many milliseconds an outage is observed before the service counts as not coming back. */
+/** Returns how long to observe an outage before concluding that the service will not recover. */
 export function longest(budget: Budget): number {
   return budget.ms + SCHEDULING_MARGIN_MS + OVERTIME_MS;
 }
 
-/** Returns how many milliseconds the tables of directors may take to have a service's real servers again. */
+/** Returns how long real servers may take to reappear in the directors' tables. */
 export function reunionWithin({ health }: Service): number {
   return SCHEDULING_MARGIN_MS + (health ? warmingUp(health) + reunionBudget(health) : 1000);
 }
 
-/** The subject of a step, derived from the lab alone: the best director is master of each instance before the fault. */
+/** A fault step and its predicted effects, assuming the highest-priority director of each instance starts as master. */
 export interface Case {
   readonly lab: Lab;
   readonly step: FaultStep;
@@ -30,7 +30,7 @@ export interface Case {
   readonly moves: readonly Move[];
 }
 
-/** One run of a step, and what it works with. */
+/** One repetition of a fault step. */
 export interface Run extends Case {
   readonly context: StepContext;
   readonly slug: string;
@@ -41,8 +41,8 @@ export function caseOf(lab: Lab, step: FaultStep): Case {
 }
 
 /**
- * Returns how long clients may get no answer while the fault is active: the lab file's limit, or one derived from its
- * timers; undefined if there is no limit.
+ * Returns the allowed outage: the limit in the lab file, or one derived from its timers. Undefined if there is no
+ * limit.
  */
 export function budgetOf({ lab, step, service, moves }: Case): Budget | undefined {
   if (typeof step.outage === 'number') return { ms: step.outage, words: 'as given in the lab file' };
@@ -53,7 +53,7 @@ export function isBounded(of: Case): boolean {
   return of.step.outage !== 'lasts' && budgetOf(of) !== undefined;
 }
 
-/** Returns the ID of the outage: a failover if a director takes over. */
+/** The check ID depends on whether the fault causes a failover. */
 export function idOf({ moves }: Case, half: 'fault' | 'heal'): string {
   if (moves.length > 0) return half === 'fault' ? 'failover.outage' : 'return.outage';
   return `${half}.outage`;

@@ -50,19 +50,19 @@ import { clientsKnown, judgeSticking, sticksPromise } from './sticking.ts';
 import { connectionsSynced } from './synced.ts';
 import { judgeOutage, lost, outagePromise, standingPromise, tell } from './verdict.ts';
 
-/** Longest time until a lab that has just started answers: elections, programs that start, checks that add servers. */
+/** Time allowed for a new lab to respond steadily. Covers elections, program startup and the first health checks. */
 const STEADY_AT_FIRST_MS = 30_000;
 
-/** Longest time until a service that came back answers steadily. */
+/** Time allowed for a recovered service to respond steadily. */
 const STEADY_AGAIN_MS = 5000;
 
-/** How long a service is watched under a fault of which clients must notice nothing. */
+/** How long to observe a service during a fault that should not affect clients. */
 const WATCH_MS = 3000;
 
-/** In place of the times of a change, for checks of which only the promises are read. */
+/** Used to build checks that are only listed, never run. */
 const NEVER: Span = { at: 0, done: 0 };
 
-/** Returns the promises that a step will report, once for each of its runs. */
+/** Lists the checks that a step reports, once per repetition. */
 function faultPromises(lab: Lab, step: FaultStep): readonly Promised[] {
   const of = caseOf(lab, step);
   return Array.from({ length: step.repeat }, () => [...strikePromises(of), ...regainPromises(of)]).flat();
@@ -87,14 +87,14 @@ function regainPromises(of: Case): readonly Promised[] {
 }
 
 /**
- * Returns the check that the director which took over reaches every real server, if a client stays with one of them: the client
- * that is watched would not notice. None if the fault may take a real server along.
+ * Checks that the new master reaches every real server when clients are pinned to one, since the probing client would
+ * only test its own. Skipped if the faulty node is also a real server.
  */
 function successorReaches({ lab, service, step, moves }: Case): readonly CheckSpec[] {
   const { node } = step.fault;
   if (step.outage === 'lasts' || moves.length === 0 || !clientDecides(service) || appOf(service).oneWay) return [];
   if (service.reals.some((r) => r.node === node)) return [];
-  // A mask makes one client of all that the lab has.
+  // With a persistence mask, all client addresses count as one client.
   if (service.persistence && service.persistence.mask < (familyOf(service.vip) === 4 ? 32 : 128)) return [];
   const count = clientsOf(lab, service, clients(service));
   return [
@@ -112,7 +112,7 @@ function successorReaches({ lab, service, step, moves }: Case): readonly CheckSp
   ];
 }
 
-/** Injects a fault, watches its effect on the service, heals it, and watches the return. */
+/** Injects a fault, observes its effect on the service, heals it, and observes the recovery. */
 async function faultStep(context: StepContext, step: FaultStep): Promise<void> {
   const of = caseOf(context.bed.lab, step);
   for (let n = 1; n <= step.repeat; n++) {
@@ -125,7 +125,7 @@ async function once(run: Run): Promise<void> {
   const { context, step } = run;
   context.again();
   await prepare(run);
-  // One probe per half: a connection that is held through the return must have been open before it.
+  // Each phase gets new probes, because connections held through the recovery must be opened before it.
   const trouble = await context.part(strikePromises(run), async () => {
     const known = step.sticks ? await clientsKnown(run) : undefined;
     await watched(run, 'fault', () => probed(run, 'loss', STEADY_AT_FIRST_MS, (probes) => strike(run, probes)));
@@ -135,16 +135,16 @@ async function once(run: Run): Promise<void> {
   await context.part(regainPromises(run), () => {
     // There is nothing to heal.
     if (trouble && !isActive) throw trouble;
-    // Without a limit on what clients notice, they may still notice it.
+    // Without an outage limit the service may still be down, so do not wait for it.
     return watched(run, 'heal', () =>
       probed(run, 'return', isBounded(run) ? STEADY_AGAIN_MS : 0, (probes) => regain(run, probes)),
     );
   });
-  // Even if something could not be observed, the next run finds the lab in the same state.
+  // Restore the lab for the next repetition, even after an observation error.
   await context.bed.changes.undoAll();
 }
 
-/** Watches the table of the director that a fault hits, if the fault must leave its services alone. */
+/** Runs `work` while watching the affected director's table, if the fault must not disturb it. */
 async function watched(run: Run, half: 'fault' | 'heal', work: () => Promise<void>): Promise<void> {
   if (!watchesTable(run)) return work();
   const watch = await TableWatch.start(run.context.bed, run.step.fault.node);
@@ -171,8 +171,7 @@ async function probed(
 }
 
 /**
- * Returns the checks while the fault is active, since it took effect: the checks of one list run in parallel,
- * the lists one after the other.
+ * Builds the checks to run while the fault is active. Groups run in sequence; checks within a group run concurrently.
  */
 function strikeChecks({ lab, step, moves }: Case, slug: string, struck: Span): readonly (readonly CheckSpec[])[] {
   const { fault } = step;
@@ -192,7 +191,7 @@ async function strike(run: Run, probes: readonly Probe[]): Promise<void> {
   const { bed } = context;
   const { fault } = step;
   if (step.flow === 'survives') await connectionsSynced(run);
-  // A stall since the preparation may have made another one master: the fault would cost clients nothing.
+  // A stall since the preparation may have changed the master, which would make the fault harmless.
   await Promise.all(moves.map(({ vrrp, from }) => masterSettles(bed, vrrp, from.name)));
   if (faults[fault.kind].node(fault) !== 'runs') bed.stalls.leave(fault.node);
   const struck = await spanOf(bed, inject(bed, fault));
@@ -210,7 +209,7 @@ async function strike(run: Run, probes: readonly Probe[]): Promise<void> {
   // Requests sent before the change is complete prove nothing.
   const settled = Math.max(at, bed.wire.newest);
   const watch = async (probe: Probe) => {
-    // If the expected loss may be zero, its absence is shown by watching for a while.
+    // If there may be no outage to wait for, observe for a fixed time.
     if (budget === undefined || budget.ms === 0) await probe.watched(at + WATCH_MS * 1000, bed.signal);
     const held = step.flow !== undefined || step.flows > 1;
     return { probe, outage: await noticed(context, probe, { since: at, settled, budget, held }) };
@@ -224,7 +223,7 @@ async function strike(run: Run, probes: readonly Probe[]): Promise<void> {
   await context.check(successorReaches(run));
 }
 
-/** Returns the takeover that reverses a move: the former master from whichever director took over. */
+/** Reverses a failover: the original master takes over from its successor. */
 function reversed({ vrrp, from, to, or }: Move): Parameters<typeof takeoverCheck>[1] {
   return { vrrp, to: from, from: to, also: or };
 }
@@ -243,23 +242,22 @@ function successorWords(moves: readonly Move[]): string {
 }
 
 /**
- * Returns how long a better director certainly leaves the other one master after it is back, in milliseconds: that it is back may be
- * known late. One whose keepalived ran on may have begun to wait before, an owner never waits, and in a sync group another instance
- * may take it along.
+ * Returns the minimum time a recovered director must wait before preempting, less a margin because its recovery may be
+ * detected late. There is no minimum if keepalived kept running (its delay may have started earlier), for the address
+ * owner, or in a sync group.
  */
 function heldBack({ vrrp, from, starts }: Move): number {
   const waits = starts && vrrp.sync === undefined && memberOf(vrrp, from.name).priority !== OWNER;
   return waits ? Math.max(vrrp.preemptDelay - SCHEDULING_MARGIN_MS, 0) : 0;
 }
 
-/** Returns the moves that are reversed when the fault is healed. */
+/** Returns the failovers that are reversed when the fault is healed. */
 function returning({ moves }: Case): readonly Move[] {
   return moves.filter((m) => m.returns);
 }
 
 /**
- * Returns the checks after the fault is healed, since that took effect: the checks of one list run in parallel,
- * the lists one after the other. Announcements count from `heard` (microseconds).
+ * Builds the checks to run after the fault is healed. Groups run in sequence; checks within a group run concurrently.
  */
 export function regainChecks(of: Case, slug: string, back: Span, heard = back.at): readonly (readonly CheckSpec[])[] {
   const { lab, step, service, moves } = of;
@@ -271,26 +269,26 @@ export function regainChecks(of: Case, slug: string, back: Span, heard = back.at
         ...announced(lab, step, move, { since: heard, from: back.at }),
       ]),
       ...moves.filter((m) => !m.returns).map((move) => keepsCheck('return.nopreempt', move, back)),
-      // After a partition: only the better director is master, after the other has heard it.
+      // Once a partition heals, only the higher-priority director remains master.
       ...splitBy(lab, step.fault).map((vrrp) => mastersExpected(lab, vrrp, [vrrp.members[0]?.node ?? ''], slug)),
       ...withdrawalsOf(lab, step.fault).map((w) =>
         nextHopsCheck('return.nexthops', lab, w.domain, w.domain.members, rejoining(w)),
       ),
       ...(service.suspends ? [] : tables),
     ],
-    // Only the master's table is judged: that of the director that is master again.
+    // Only the master's table is checked here, so this must run after the failback.
     ...(service.suspends && tables.length > 0 ? [tables] : []),
     ...step.healed.map((e, i) => [expectationCheck(lab, e, `${slug}-healed-${i + 1}`)]),
   ];
 }
 
-/** Returns how long clients may get no answer after the fault is healed. */
+/** Returns the allowed outage after the fault is healed. */
 function returnBudget(of: Case): Budget {
   const spared = sparing(of.step.fault);
   if (spared && of.step.outage === 'budget') return spared;
   const own = instancesUnder(of.lab, of.service);
   const { node, kind } = of.step.fault;
-  // A director that heard nobody may have become master, too, and yields now.
+  // A director that received no adverts may have become a second master, and now yields.
   const torn = isBounded(of) || !faults[kind].returnsUnaware(of.step.fault, of.lab) ? [] : own;
   const back = [
     ...returning(of).map((m) => m.vrrp),
@@ -317,11 +315,11 @@ async function regain(run: Run, probes: readonly Probe[]): Promise<void> {
   await bed.stalls.watch();
   context.faultOver(faults[step.fault.kind].words(step.fault)[1], ready);
   if (back.length > 0) context.wait(`${back[0]?.from.name} to preempt`);
-  // A node that starts again may be master, and have announced that, before it counts as ready.
+  // A restarted node may become master and announce its addresses before it is reported ready.
   const heard = faults[step.fault.kind].node(step.fault) === 'ends' ? from : ready;
   for (const checks of regainChecks(run, slug, healed, heard)) await context.check(checks);
   const taken = Math.max(ready, ...back.map((move) => firstAdvert(bed, move, ready)));
-  // Losses before the fault was healed belong to the fault: all of them until then, if it left no answer.
+  // If the outage has no limit, losses up to the end of healing are attributed to the fault.
   const since = isBounded(run) ? from : Math.max(taken, healed.done);
   const settled = Math.max(taken, bed.wire.newest);
   const plain = returnBudget(run);
@@ -334,17 +332,14 @@ async function regain(run: Run, probes: readonly Probe[]): Promise<void> {
   for (const { probe, outage } of all) await judgeOutage(run, { half: 'heal', outage, budget, probe, since });
 }
 
-/**
- * Returns the budget of a return, extended by what the wires showed: crossed announcements are only known after it is
- * over.
- */
+/** Extends the recovery budget if the capture shows an announcement race, which is only known afterwards. */
 function widened(run: Run, plain: Budget, packets: readonly Packet[]): Budget {
   const own = instancesUnder(run.lab, run.service);
   const late = returning(run).find(({ vrrp, from, to }) => own.includes(vrrp) && crossed(vrrp, to, from, packets));
   return late ? crossing(plain, late.to.name) : plain;
 }
 
-/** Checks that the better director announces its return, if it has reason to. */
+/** Checks that the recovered master announces its addresses, if it is expected to. */
 function announced(lab: Lab, step: FaultStep, move: Move, when: Counted): readonly CheckSpec[] {
   const { ms, words } = preemption(move);
   const { refresh } = move.vrrp;
@@ -365,13 +360,12 @@ function firstAdvert(bed: Bed, { vrrp, from }: Move, since: number): number {
   return sent?.at ?? since;
 }
 
-/** Checks which directors are masters after a partition has taken effect, or is over. */
+/** Checks which directors are masters after a partition begins or ends. */
 function mastersExpected(lab: Lab, vrrp: VrrpInstance, nodes: readonly string[], slug: string): CheckSpec {
   const within = splitting(vrrp).ms + SCHEDULING_MARGIN_MS;
   return expectationCheck(lab, { kind: 'master', nodes, instance: vrrp.name, within, every: 20, lasts: 0 }, slug);
 }
 
-/** Describes a step as an obligation. */
 function faultTitle(step: FaultStep, moves: readonly Move[]): string {
   const [made] = faults[step.fault.kind].words(step.fault);
   const times = step.repeat > 1 ? `, ${step.repeat} times` : '';
@@ -381,7 +375,7 @@ function faultTitle(step: FaultStep, moves: readonly Move[]): string {
     : `${step.service} survives ${made}${times}`;
 }
 
-/** A step that injects a fault, and checks what clients notice of it. */
+/** Injects a fault and checks its impact on clients. */
 export const fault: StepStory<StepOf<'fault'>> = {
   timed: true,
   title: (lab, step) => faultTitle(step, movesOf(lab, step.fault)),

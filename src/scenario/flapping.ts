@@ -14,17 +14,18 @@ import { type Case, type Run, reunionWithin } from './fault-run.ts';
 /** Separates two tables. */
 const MARKER = '--lvslab--';
 
-/** A line that says that the table was looked at, and how far apart two looks were at most, in milliseconds. */
+/** Matches the watcher's progress line, which gives the longest gap between polls in milliseconds. */
 const LOOKED = /^looked (\d+)$/;
 
-/** Longest time until the first table is there, in milliseconds. */
 const FIRST_MS = 5000;
-/** Milliseconds for which a table must stay as it is until it is judged: the director may not have read its configuration yet. */
+/**
+ * How long a table must be stable before it is evaluated, since the director may not have read its configuration yet.
+ */
 const SETTLED_MS = 1000;
-/** Milliseconds between two looks at a table in which nothing may have happened unseen. */
+/** A longer gap between polls could hide a change. */
 const SPARSE_MS = 1000;
 
-/** A table at a time in microseconds: the lines of each service, as the director's own tool saves them. */
+/** A table at one point in time: the saved lines of each service. */
 export interface Saved {
   readonly at: number;
   readonly services: ReadonlyMap<string, string>;
@@ -50,7 +51,7 @@ export function readSaved(lines: readonly string[]): readonly Saved[] {
   return tables;
 }
 
-/** A service in successive tables: how it is at the end, and how long it was otherwise meanwhile, in milliseconds. */
+/** How a service changed across snapshots, and how long it spent in an unexpected intermediate state. */
 export interface Course {
   readonly service: string;
   readonly end: 'same' | 'changed' | 'new' | 'gone';
@@ -58,8 +59,8 @@ export interface Course {
 }
 
 /**
- * Returns whether a service is being added or removed: keepalived does so line by line. Where a service is there before and after,
- * nothing in between is excused: clients ask it all the time.
+ * Returns whether a service is partly added or removed, which keepalived does line by line. A service that exists both
+ * before and after may have no intermediate state, because clients are using it.
  */
 function isHalf(own: string | undefined, before: string | undefined, after: string | undefined): boolean {
   if (own === undefined || (before !== undefined && after !== undefined)) return false;
@@ -68,8 +69,8 @@ function isHalf(own: string | undefined, before: string | undefined, after: stri
 }
 
 /**
- * Returns the course of every service. A service has flapped if it was neither as before nor as at the end, nor half added or removed;
- * `until` is the end of the last table, in microseconds.
+ * Returns the history of every service. A service flaps when it is in neither its initial nor its final state, unless
+ * it is being added or removed. The last snapshot lasts until `endUs`.
  */
 export function courses(tables: readonly Saved[], until: number): readonly Course[] {
   const [first, last] = [tables[0], tables.at(-1)];
@@ -94,7 +95,7 @@ export class TableWatch {
   readonly conf: string;
   readonly #run: ExecStream;
   readonly #lines: string[] = [];
-  /** When the table was last seen to change, and when somebody is known to have looked. */
+  /** Timestamps from `performance.now()`. */
   #changed = performance.now();
   #looked = performance.now();
   #gap = 0;
@@ -115,7 +116,7 @@ export class TableWatch {
     run.stderr.resume();
   }
 
-  /** Starts to watch; returns when the first table is there, or after five seconds: then the verdict tells that it is not. */
+  /** Starts watching and waits for the first snapshot. Returns silently on timeout; the check reports the problem. */
   static async start(bed: Bed, director: string): Promise<TableWatch> {
     const conf = await confOf(bed, director);
     const save = script('watch-table', MARKER, ...bed.control(director).save);
@@ -125,17 +126,17 @@ export class TableWatch {
     return watch;
   }
 
-  /** What was printed so far. */
+  /** The watcher's output so far. */
   get lines(): readonly string[] {
     return [...this.#lines];
   }
 
-  /** Whether the table was seen to be as it is for some time. */
+  /** Whether the table has been unchanged for `SETTLED_MS`. */
   get isSettled(): boolean {
     return this.#looked - this.#changed > SETTLED_MS;
   }
 
-  /** The longest time for which nobody saw the table, in milliseconds. */
+  /** The longest gap between two polls. */
   get gap(): number {
     return Math.max(this.#gap, performance.now() - this.#looked);
   }
@@ -149,12 +150,11 @@ function confOf(bed: Bed, director: string): Promise<string> {
   return bed.run(director, ['cat', KEEPALIVED_CONF]);
 }
 
-/** Returns whether a step watches a director's table: the fault must leave the services in it alone. */
+/** Returns whether the fault must leave the director's services undisturbed. */
 export function watchesTable({ step }: Case): boolean {
   return faults[step.fault.kind].spares !== undefined;
 }
 
-/** Returns the promise about the services in a director's table. */
 export function keptPromise({ step }: Case, half: 'fault' | 'heal'): Promised {
   const { node } = step.fault;
   return {
@@ -164,14 +164,14 @@ export function keptPromise({ step }: Case, half: 'fault' | 'heal'): Promised {
   };
 }
 
-/** Judges what happened to the services in a director's table, and ends the watch. */
+/** Stops the watch and reports whether the director's table stayed stable. */
 export async function judgeKept(run: Run, half: 'fault' | 'heal', watch: TableWatch): Promise<void> {
   const { context, slug, step, service } = run;
   const { bed } = context;
   const { node } = step.fault;
   const isSpared = sparedBy(nodeOf(bed.lab, node), watch.conf, await confOf(bed, node));
   const lostIn = (all: readonly Course[]) => all.filter((c) => c.end !== 'same' && isSpared(c.service));
-  // A server that was taken away for a moment may not be back yet.
+  // A server that was briefly removed may not be back yet.
   const isWhole = () => (watch.isSettled && lostIn(courses(readSaved(watch.lines), 0)).length === 0 ? true : undefined);
   await eventually(isWhole, { within: reunionWithin(service), every: 20, signal: bed.signal });
   const until = await bed.now();
@@ -188,7 +188,7 @@ export async function judgeKept(run: Run, half: 'fault' | 'heal', watch: TableWa
     ...all.filter((c) => c.flapped > 0).map((c) => `${c.service} was otherwise for ${formatMs(c.flapped)}`),
     ...lostIn(all).map((c) => `${c.service} is not as before, and the configuration says nothing else of it`),
   ];
-  // A stall explains it only by what it changed, such as a health check that took a real server away.
+  // A stall only explains this if it had an effect, such as a health check removing a real server.
   const stall =
     wrong.length > 0
       ? await context.upset(service, tables[0]?.at ?? 0)

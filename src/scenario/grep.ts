@@ -4,8 +4,8 @@ import { promisesOf } from './run.ts';
 import { storyOf } from './steps.ts';
 
 /**
- * Returns the lab with the steps that a pattern matches only; undefined if it matches none. The pattern is matched against
- * `LAB STEP`, and for each check of the step against `LAB STEP ID SUBJECT`, as test runners match a test's full title.
+ * Returns the lab with only the steps that match a pattern, or undefined if none do. The pattern is tested against `LAB
+ * STEP` and, for each check, `LAB STEP ID SUBJECT`.
  */
 export function grepLab(lab: Lab, pattern: RegExp): Lab | undefined {
   const scenario = lab.scenario.filter((step) => {

@@ -20,10 +20,7 @@ import type { StepOf, StepStory } from './step.ts';
 type HealthStep = Step & { kind: 'health' };
 type Weight = number | 'none';
 
-/**
- * Returns the checks of a step: its server is in service, is removed after it was stopped, and is added again after it
- * was started.
- */
+/** Builds three checks: the server is in service, is removed when stopped, and is restored when restarted. */
 function healthChecks(lab: Lab, step: HealthStep, slug: string) {
   const service = serviceOf(lab, step.service);
   const health = found(service.health, `health check of ${service.name}`);
@@ -57,7 +54,6 @@ function healthChecks(lab: Lab, step: HealthStep, slug: string) {
   };
 }
 
-/** Returns the promises that a health step will report. */
 function healthPromises(lab: Lab, step: HealthStep): readonly Promised[] {
   const { removed, returned } = healthChecks(lab, step, '');
   return [removed, returned].map(promisedBy);
@@ -95,7 +91,8 @@ interface WeightRule {
 }
 
 /**
- * Checks that a real server has the expected weight on every director that checks it, by a deadline that counts from the first look.
+ * Checks that a real server reaches the expected weight on every director that monitors it. The timeout starts at the
+ * first poll.
  */
 export function weightCheck(service: Service, real: Real, slug: string, rule: WeightRule): CheckSpec {
   const since = new Map<string, number>();
@@ -120,8 +117,7 @@ export function weightCheck(service: Service, real: Real, slug: string, rule: We
       });
       const evidence = [bed.evidence.write(`${rule.id}-${slug}.txt`, `${seen.join('\n')}\n`)];
       const ok = weights.length > 0 && weights.every((w) => rule.holds(w.weight));
-      // Looks have intervals and take time: a state that the first look after the deadline sees may have been reached
-      // in time.
+      // A change first observed after the deadline may still have happened in time, between two polls.
       if (ok && [...since.values()].some((ms) => ms > within))
         throw new Outpaced(`${seen.join(', ')}, and no earlier look ended by ${formatMs(within)}`);
       return { ok, seen: seen.join(', '), evidence, figures: Object.fromEntries(since) };
@@ -129,7 +125,7 @@ export function weightCheck(service: Service, real: Real, slug: string, rule: We
   };
 }
 
-/** A step that stops the program of a real server, and starts it again. */
+/** Stops and restarts a real server's program. */
 export const health: StepStory<StepOf<'health'>> = {
   timed: true,
   title: (_lab, { service, stop }) => `${service} removes ${stop} while it is down, and adds it again`,

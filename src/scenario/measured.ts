@@ -6,11 +6,11 @@ interface Measurement {
   readonly ids: readonly string[];
   readonly figure: string;
   readonly name: string;
-  /** The figure of which it is a share; absent if it is a time. */
+  /** The metric that this one is a percentage of. Omitted for durations. */
   readonly of?: string;
 }
 
-/** The figures that are collected from each run, by the check that reports them, and their names. */
+/** The metrics collected from each run, and the checks that report them. */
 const MEASURED: readonly Measurement[] = [
   { ids: ['failover.master'], figure: 'firstAdvertMs', name: 'first advert' },
   { ids: ['failover.outage', 'fault.outage', 'fault.impact'], figure: 'firstLossMs', name: 'first loss' },
@@ -26,23 +26,23 @@ const MEASURED: readonly Measurement[] = [
   { ids: ['return.outage', 'heal.outage'], figure: 'outageMs', name: 'outage on return' },
   { ids: ['return.outage', 'heal.outage'], figure: 'flowsBroken', of: 'flows', name: 'held broken on return' },
 ];
-/** A figure of all runs. */
+/** One metric across all runs. */
 export interface Measured {
   readonly name: string;
   readonly unit: 'ms' | '%';
   readonly distribution: Distribution;
 }
 
-/** What repeated runs of a fault say together. */
+/** Statistics over repeated runs of a fault. */
 export interface Outages {
   readonly measured: readonly Measured[];
-  /** The longest outage that was promised, in milliseconds, if there is a limit. */
+  /** The outage limit in milliseconds, if any. */
   readonly budgetMs: number | undefined;
-  /** By how much each time may be wrong, in milliseconds. */
+  /** The measurement uncertainty in milliseconds. */
   readonly uncertaintyMs: number;
 }
 
-/** Returns the distributions of what clients noticed of a fault, from the results of its runs. */
+/** Computes the distribution of each metric from the results of repeated runs. */
 export function outagesIn(results: readonly CheckResult[]): Outages {
   const measured = MEASURED.flatMap(({ ids, figure, of, name }): Measured[] => {
     const values = figures(results, ids, figure);

@@ -5,25 +5,24 @@ import { longest } from './fault-run.ts';
 import { flowsOf, measure, type Outage } from './outage.ts';
 import type { Probe } from './probe.ts';
 
-/** How long an open connection may be silent after the service is back: its retransmissions have backed off. */
+/** How long an open connection may stay silent after recovery, due to retransmission backoff. */
 const FLOW_MS = 6000;
 
-/** What is waited for before an outage is measured; times in microseconds. */
 interface Awaited {
-  /** The time of the fault, or of its end. */
+  /** When the fault was injected or healed. */
   readonly since: number;
-  /** The time at which everything that it changes has changed. */
+  /** When all of its effects were complete. */
   readonly settled: number;
-  /** How long clients may get no answer; undefined: their answers are not waited for. */
+  /** The allowed outage. If undefined, do not wait for recovery. */
   readonly budget: Budget | undefined;
-  /** Whether the held connections are waited for, too. */
+  /** Whether to also wait for the held connections. */
   readonly held: boolean;
 }
 
 /**
- * Waits until a client is answered steadily, or should have been long ago, and returns what it has noticed up to that
- * moment: a connection that is lost later, while something else is waited for, would look like a service that does not
- * come back. An answer proves that a held connection survived if the service was back by then, and the change complete.
+ * Waits until the service responds steadily or is long overdue, then measures the outage. It measures immediately,
+ * because an unrelated later loss would look like a failure to recover. A held connection survived if it got a response
+ * after both the recovery and `settledUs`.
  */
 export async function noticed(
   context: Pick<StepContext, 'stall'> & { readonly bed: Pick<Bed, 'signal'> },
@@ -33,7 +32,7 @@ export async function noticed(
   const { signal } = context.bed;
   if (budget) {
     const steady = () => probe.steady(settled, longest(budget), signal);
-    // A stalled node may make the recovery begin anew: it then gets its whole time once more.
+    // A stall can restart the recovery, so allow the full time once more.
     if (!(await steady()) && (await context.stall()) !== undefined) await steady();
   }
   const outage = measure(probe.samples, since, settled);

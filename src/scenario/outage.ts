@@ -4,14 +4,13 @@ import { readSaid } from '../said.ts';
 /** One attempt of the probe (images/node/src/probe/probe.c); times in microseconds of the engine's wall clock. */
 export interface Sample {
   /**
-   * A new connection (for datagrams: a new port); a request on a held connection; a datagram of the stream; a duplicate
-   * answer to one of the stream's datagrams.
+   * `new`: a new connection (for UDP, a new source port).
+   * `held`: a request on a long-lived connection.
+   * `stream`: a datagram of the continuous stream.
+   * `again`: a duplicate response to a stream datagram.
    */
   readonly kind: 'new' | 'held' | 'stream' | 'again';
-  /**
-   * The number of a new connection, in the order of their starts, or of a datagram; they are reported in the order of
-   * their ends. For held connections, the number of the connection.
-   */
+  /** The sequence number of the connection or datagram, in start order. Samples are reported in completion order. */
   readonly n: number;
   readonly at: number;
   readonly end: number;
@@ -22,25 +21,22 @@ export interface Sample {
   readonly server?: string;
 }
 
-/** What clients observed of a fault. Times in milliseconds; those with "after" count from the fault. */
+/** The impact of a fault on a client. The `After` times are relative to the fault. */
 export interface Outage {
   readonly attempts: number;
   readonly lost: number;
   /**
-   * The time from the start of the first lost connection to that of the first answered one after the last lost one; 0
-   * if none was lost.
+   * From the start of the first lost connection to the start of the first success after the last loss. 0 if nothing was
+   * lost.
    */
   readonly outage: number;
   readonly firstLossAfter: number | undefined;
   readonly recoveryAfter: number | undefined;
-  /** The time of recovery on the wall clock, in microseconds. */
+  /** Wall clock time. */
   readonly recoveredAt: number | undefined;
-  /** How many times the service went away again after it had come back. */
+  /** How many times the service failed again after recovering. */
   readonly flaps: number;
-  /**
-   * Whether the outage is over: nothing was lost, or all of the last connections were answered, at least STEADY of
-   * them.
-   */
+  /** True if nothing was lost, or at least `STEADY_SAMPLE_COUNT` connections succeeded after the last loss. */
   readonly over: boolean;
   /** The probe's own worst lag. */
   readonly worstLag: number;
@@ -50,15 +46,15 @@ export interface Outage {
 }
 
 /**
- * Number of consecutive answers after which a service counts as steady: a service that loses every second connection
- * may answer the last one.
+ * Consecutive successes needed to call a service steady. One is not enough, since it may be losing every other
+ * connection.
  */
 export const STEADY = 10;
 
 /**
- * Returns whether the newest STEADY connections started after a time (microseconds), one after the other, all fit. A lost
- * connection is reported only after its timeout, when later ones have long been answered: connections count up to the
- * first one that is not reported.
+ * Returns whether the latest `STEADY_SAMPLE_COUNT` consecutive connections after `afterUs`, and any later ones, match a
+ * predicate. Losses are only reported after their timeout, so the consecutive run ends at the first gap in the sequence
+ * numbers.
  */
 export function endsIn(samples: readonly Sample[], after: number, fits: (s: Sample) => boolean): boolean {
   const all = samples.filter((s) => s.kind === 'new' && s.at > after).sort((a, b) => a.n - b.n);
@@ -67,12 +63,11 @@ export function endsIn(samples: readonly Sample[], after: number, fits: (s: Samp
   return reported >= STEADY && all.slice(reported - STEADY).every(fits);
 }
 
-/** The fate of the held connections. */
 export interface Flows {
   readonly open: number;
   /**
-   * Answered after the recovery (or, without a loss, after the fault). Connections that neither survived nor broke were
-   * silent to the end.
+   * Connections that got a response after the recovery (or after the fault, if nothing was lost). Those that neither
+   * survived nor broke stayed silent.
    */
   readonly survived: number;
   readonly broken: number;
@@ -84,9 +79,9 @@ export interface Flows {
 export interface Stream {
   readonly sent: number;
   readonly lost: number;
-  /** Number of datagrams that were answered more than once. */
+  /** Number of datagrams with more than one response. */
   readonly again: number;
-  /** The longest time without an answered datagram, in milliseconds. */
+  /** The longest time without a response. */
   readonly gap: number;
 }
 
@@ -101,18 +96,14 @@ const SAMPLE = z.strictObject({
   server: z.string().optional(),
 });
 
-/**
- * Parses a line of the probe; returns undefined if it is not one (the probe was cut off within it, or another program
- * answers in its place).
- */
+/** Parses one line of probe output. Returns undefined for a truncated line or another program's output. */
 export function parseSample(line: string): Sample | undefined {
   return readSaid(SAMPLE, line) as Sample | undefined;
 }
 
 /**
- * Returns the connections by which a service is back, of those after the last one that is known to be lost: the last STEADY or more
- * without a gap in their numbers. A lost one is reported only after its timeout, when later ones have long been answered, so a gap
- * is a loss. Without so many, returns those up to the first gap.
+ * Given the samples after the last known loss, returns the last unbroken run of at least `STEADY_SAMPLE_COUNT`, or else
+ * the first run. A gap in the sequence numbers is a loss that has not timed out yet.
  */
 function back(samples: readonly Sample[]): readonly Sample[] {
   const runs: Sample[][] = [];
@@ -124,8 +115,8 @@ function back(samples: readonly Sample[]): readonly Sample[] {
 }
 
 /**
- * Evaluates the samples since a fault at `fault` (microseconds). An attempt counts by its start. A held connection has
- * survived only if it was answered after `settled`: by then, everything that the fault changes has changed.
+ * Measures the outage from the attempts that started at or after `faultUs`. A held connection only survives if it gets
+ * a response after `settledUs`, when the fault has taken full effect.
  */
 export function measure(samples: readonly Sample[], fault: number, settled = fault): Outage {
   const fresh = samples.filter((s) => s.kind === 'new' && s.at >= fault).sort((a, b) => a.at - b.at);
@@ -151,10 +142,7 @@ export function measure(samples: readonly Sample[], fault: number, settled = fau
   };
 }
 
-/**
- * Returns the fate of the held connections since a fault at `fault` (microseconds): those have survived that were answered
- * after `recovered`.
- */
+/** Counts the held connections that broke after `faultUs`, and those that got a response after `recoveredUs`. */
 export function flowsOf(samples: readonly Sample[], fault: number, recovered: number): Flows {
   const held = samples.filter((s) => s.kind === 'held');
   const gone = new Set(held.filter((s) => !s.ok && s.end < fault).map((s) => s.n));

@@ -7,12 +7,12 @@ import { routesBack, wireOf } from '../modes/index.ts';
 import { endpoint } from '../net/cidr.ts';
 import type { Case } from './fault-run.ts';
 
-/** How long a reply may take that first went to the former master, in milliseconds: TCP sends it again after one second, then two. */
+/** A reply that first went to the old master is retransmitted after 1 s and again 2 s later. */
 const REPLY_MS = 4000;
 
 /**
- * Returns the check that replies pass the director which took over, where it must translate them. The client that is watched may not
- * notice: schedulers that count connections avoid a server with half-open ones. Packets count from `since` (microseconds).
+ * Checks that replies return through the new master in modes that translate them. The probe alone could miss this,
+ * because least-connection schedulers avoid a server with half-open connections.
  */
 export function repliesPass({ lab, service, step, moves }: Case, since = 0): readonly CheckSpec[] {
   const wire = wireOf(service);
@@ -30,7 +30,8 @@ export function repliesPass({ lab, service, step, moves }: Case, since = 0): rea
       look: (bed) => {
         const packets = bed.wire.since(since);
         const from = successors.flatMap((n) => macsOf(n));
-        // A router may be between a director and its real servers: then both send the packet.
+        // With a router between the director and the real servers, the last hop has the router's MAC, so match by
+        // client.
         const passed = new Set(packets.flatMap((p) => ('srcPort' in p && from.includes(p.srcMac) ? clientEnd(p) : [])));
         const given = arrivals(lab, service, packets).filter((p) => passed.has(clientEnd(p)));
         const answered = new Set(

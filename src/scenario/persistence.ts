@@ -22,8 +22,8 @@ import type { StepOf, StepStory } from './step.ts';
 const ASKS = 10;
 
 /**
- * Returns the promises about a client: it stays with its server, together with clients that share its address under the
- * mask, and it moves after the timeout.
+ * Returns the expectations: a client keeps its server, shares it with clients under the same mask, and is rescheduled
+ * after the timeout.
  */
 function promises(lab: Lab, service: Service) {
   const { time, mask } = found(service.persistence, `persistence of ${service.name}`);
@@ -55,7 +55,6 @@ function promises(lab: Lab, service: Service) {
   };
 }
 
-/** Returns the promises that a persistence step will report. */
 function persistencePromises(lab: Lab, name: string): readonly Promised[] {
   const service = serviceOf(lab, name);
   const { sticks, shared, moves } = promises(lab, service);
@@ -93,9 +92,9 @@ async function persistenceStep(context: StepContext, name: string): Promise<void
 }
 
 /**
- * Waits until the director has no template of the service: a template that outlived its timeout, because an aborted
- * connection held it, keeps the timeout that the kernel then set, also for new connections (ip_vs_conn.c,
- * ip_vs_conn_expire). Throws CannotObserve if one stays longer than that.
+ * Waits until the director has no persistence templates for the service. If an aborted connection keeps a template
+ * alive, the kernel gives it a new timeout that also applies to later connections (ip_vs_conn_expire in ip_vs_conn.c).
+ * @throws ObservationError on timeout.
  */
 async function templatesGone(context: StepContext, service: Service): Promise<void> {
   const { bed } = context;
@@ -121,7 +120,7 @@ async function templatesOf(bed: Bed, service: Service): Promise<readonly TableCo
 
 const NOBODY = 'nobody';
 
-/** Returns which servers answer connections, one after the other. */
+/** Sends sequential requests and returns the server that handled each. */
 async function servedBy(
   context: StepContext,
   service: Service,
@@ -133,15 +132,13 @@ async function servedBy(
   return requests.map((r) => r.server || NOBODY);
 }
 
-/** Returns whether each of ASKS connections was answered by this server. */
 function isOnly(seen: readonly string[], server: string): boolean {
   return seen.length === ASKS && server !== NOBODY && seen.every((s) => s === server);
 }
 
 /**
- * Checks that the template expires at its timeout, not before. It was renewed by a connection between `asked` (of
- * performance.now()) and the first look, so the former bounds when an expiry is too early, the latter when it is too
- * late.
+ * Checks that the template expires on time. It was last refreshed between `requestedAtMs` and the first poll, so early
+ * expiry is measured from the former and late expiry from the latter.
  */
 function expiryCheck(lab: Lab, service: Service, asked: number): CheckSpec {
   const { time } = found(service.persistence, `persistence of ${service.name}`);
@@ -171,7 +168,6 @@ function expiryCheck(lab: Lab, service: Service, asked: number): CheckSpec {
   };
 }
 
-/** A step that checks the persistence of a service. */
 export const persistence: StepStory<StepOf<'persistence'>> = {
   timed: true,
   title: (_lab, { service }) => `${service} keeps a client at its real server for the persistence time`,

@@ -12,8 +12,8 @@ import type { Run } from './fault-run.ts';
 import { serverIsIn, serversAreChecked, serversListen, serviceAnswers, speaksVrrp, tablesHold } from './ready.ts';
 
 /**
- * Prepares the state that a fault must find, so that it has the same effect in every run: servers in service, the best
- * director as master, of several equal ones the one that the fault names, routes to all directors, and a service that answers.
+ * Puts the lab in a known state so that a fault has the same effect in every run: servers in service, the expected
+ * master (on a priority tie, the fault's target), routes to all directors, and a responding service.
  */
 export async function prepare(run: Run): Promise<void> {
   const { context, lab, step, service } = run;
@@ -31,13 +31,13 @@ export async function prepare(run: Run): Promise<void> {
   if (faults[step.fault.kind].aim === 'wires') await serversAreChecked(bed, service, step.fault.node);
   const domains = domainsIn(lab).filter((o) => o.services.includes(service.name));
   await Promise.all(domains.map((domain) => routesSettle(bed, domain)));
-  // A held connection is opened only once.
+  // Held connections are not retried, so the service must be up first.
   await serviceAnswers(bed, service);
 }
 
 /**
- * Returns the director that must be master of an instance before a fault, if it would not become it by itself: the node that the
- * fault hits, or the other one of a pair, where it is as good as the best others, or the best director, where preemption is off.
+ * Returns the director that must be made master before a fault, if the election does not guarantee it: the fault's
+ * target or peer on a priority tie, or the highest-priority director if preemption is off.
  */
 export function masterBefore(vrrp: VrrpInstance, { node, other }: Pick<Fault, 'node' | 'other'>): string | undefined {
   const best = bestOf(vrrp).map((m) => m.node);
@@ -45,7 +45,6 @@ export function masterBefore(vrrp: VrrpInstance, { node, other }: Pick<Fault, 'n
   return vrrp.preempt ? undefined : best[0];
 }
 
-/** How often a hand-over is tried. */
 const HAND_OVERS = 3;
 
 /** An instance, and the director that is to become its master. */
@@ -55,16 +54,16 @@ interface Handed {
 }
 
 /**
- * Makes directors masters of instances that nothing else gives them: the current masters, and all directors that are as
- * good, stop sending VRRP until they have taken over.
+ * Forces a change of master by stopping keepalived on the current master and on equal-priority directors until the
+ * target takes over.
  */
 async function handOver(run: Run, held: readonly Handed[]): Promise<void> {
   const { bed } = run.context;
   const open = () => held.find(({ vrrp, to }) => !isMasterAlone(bed, vrrp, to));
-  // On a busy machine an equal that starts again may miss adverts for so long that it takes over at once.
+  // On a busy machine, a restarted peer can miss enough adverts to take over again.
   for (let tries = 0; tries < HAND_OVERS && open(); tries++) await handOverOnce(run, held);
   const left = open();
-  // Otherwise the fault would not take the instance from it.
+  // With the wrong master, the fault would not cause a failover.
   if (left)
     throw new CannotObserve(
       `${left.to} cannot be made master of ${left.vrrp.name}: ${mastersOf(bed, left.vrrp).join(' and ') || 'no director'} is master`,

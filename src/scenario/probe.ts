@@ -9,22 +9,21 @@ import type { Evidence } from '../report/evidence.ts';
 import { endsIn, parseSample, type Sample } from './outage.ts';
 import { Receipts } from './receipts.ts';
 
-/** Milliseconds between two looks at the wires for datagrams that nobody answers. */
+/** How often to scan the capture for one-way datagrams. */
 const RECEIPTS_MS = 50;
 
-/** Longest time for watching, in milliseconds. */
 const WATCH_DEADLINE_MS = 30_000;
 
 /** A client that sends requests to a service continuously; see images/node/src/probe/probe.c. */
 export class Probe {
-  /** Milliseconds between two new connections. */
+  /** Time between new connections. */
   static readonly everyMs = 25;
-  /** Below TCP's first retransmission after 1 s: an attempt is answered at once, or it is lost. */
+  /** Below TCP's 1 s initial retransmission, so an attempt either succeeds first time or is lost. */
   static readonly timeoutMs = 800;
   readonly client: string;
   readonly file: string;
   readonly samples: Sample[] = [];
-  /** Milliseconds between two of its connections: its app's own pace, if that is slower. */
+  /** Time between new connections. Some apps need longer than the default. */
   readonly pace: number;
   readonly #runs: readonly ExecStream[];
   #receipts: NodeJS.Timeout | undefined;
@@ -34,7 +33,7 @@ export class Probe {
     this.pace = pace;
     this.#runs = runs;
     this.file = file;
-    evidence.write(file, ''); // a report's folder may have been used before
+    evidence.write(file, ''); // overwrite any file from an earlier run
     for (const run of runs) this.#read(run, evidence);
   }
 
@@ -42,13 +41,13 @@ export class Probe {
     run.stdout.on('data', (chunk: Buffer) => evidence.append(this.file, chunk));
     eachLine(run.stdout, (line) => {
       const sample = parseSample(line);
-      // A slower pace makes the times of an outage less exact, as a late start does.
+      // A longer interval reduces precision just as a late start does, so count it as lag.
       if (sample) this.samples.push({ ...sample, lag: sample.lag + 1000 * (this.pace - Probe.everyMs) });
     });
     run.stderr.resume();
   }
 
-  /** Reads from the wires, again and again, which datagrams have arrived. */
+  /** Polls the capture for delivered datagrams. */
   #watch(receipts: Receipts, evidence: Evidence): void {
     this.#receipts = setInterval(() => {
       const samples = receipts.next();
@@ -58,9 +57,9 @@ export class Probe {
   }
 
   /**
-   * Starts to probe a service from a client, with `flows` held connections; returns when it is answered steadily, and
-   * on each of these connections. Throws CannotObserve if that takes longer than `steadyWithin` milliseconds; 0: does not
-   * wait for it.
+   * Starts probing a service with `flows` held connections. Waits until both new and held connections succeed, unless
+   * `steadyTimeoutMs` is 0.
+   * @throws ObservationError on timeout.
    */
   static async start(
     bed: Bed,
@@ -86,7 +85,7 @@ export class Probe {
     );
   }
 
-  /** Waits until this many held connections have been answered. */
+  /** Waits until `flows` held connections have each had a response. */
   async #held(flows: number, within: number, signal: AbortSignal): Promise<boolean> {
     const look = () => {
       const open = new Set(this.samples.filter((s) => s.kind === 'held' && s.ok).map((s) => s.n));
@@ -95,16 +94,13 @@ export class Probe {
     return (await eventually(look, { within, every: 10, signal })) ?? false;
   }
 
-  /** Waits until connections have been started up to a time (microseconds), and have ended. */
+  /** Waits for a sample that started after `timeUs`. Returns silently after 30 s. */
   async watched(until: number, signal: AbortSignal): Promise<void> {
     const look = () => (this.samples.some((s) => s.kind === 'new' && s.at > until) ? true : undefined);
     await eventually(look, { within: WATCH_DEADLINE_MS, every: 10, signal });
   }
 
-  /**
-   * Waits until each held connection was answered after a time (microseconds), or has broken. Returns false at the
-   * deadline (milliseconds).
-   */
+  /** Waits until each held connection has broken or had a response after `afterUs`. Returns false on timeout. */
   async heldReported(after: number, within: number, signal: AbortSignal): Promise<boolean> {
     const look = () => {
       const held = this.samples.filter((s) => s.kind === 'held');
@@ -114,15 +110,12 @@ export class Probe {
     return (await eventually(look, { within, every: 10, signal })) ?? false;
   }
 
-  /**
-   * Waits until several consecutive connections, started after a time (microseconds), are answered. Returns false at
-   * the deadline (milliseconds).
-   */
+  /** Waits until several consecutive connections started after `afterUs` succeed. Returns false on timeout. */
   async steady(after: number, within: number, signal: AbortSignal): Promise<boolean> {
     return this.#newest(after, (s) => s.ok, within, signal);
   }
 
-  /** Waits in the same way until they all fail. */
+  /** Like `waitUntilSteady`, but waits for consecutive failures. */
   async gone(after: number, within: number, signal: AbortSignal): Promise<boolean> {
     return this.#newest(after, (s) => !s.ok, within, signal);
   }
@@ -138,7 +131,7 @@ export class Probe {
   }
 }
 
-/** Several clients that send requests to a service continuously, each with its own probe. */
+/** One probe for each of several clients. */
 export class Probes {
   readonly each: readonly Probe[];
 
@@ -146,7 +139,7 @@ export class Probes {
     this.each = each;
   }
 
-  /** Starts a probe on each client; see Probe.start. If one throws, none stays. */
+  /** Starts a probe on each client. If any fails to start, stops the rest. */
   static async start(
     bed: Bed,
     service: Service,
@@ -176,10 +169,7 @@ function paceOf(service: Service): number {
   return appOf(service).pace ?? Probe.everyMs;
 }
 
-/**
- * Returns the commands that send requests to a service continuously: new connections, and held ones, from the same
- * program or one of the app's own. `everyMs`: milliseconds between two new connections.
- */
+/** Builds the probe command, plus a separate command for held connections if the app has one. */
 export function commandsFor(
   service: Service,
   flows: number,

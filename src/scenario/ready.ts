@@ -16,14 +16,13 @@ import type { SnatRule } from '../model/snat.ts';
 import { CannotObserve } from '../plan/hand.ts';
 import { shell } from '../shell.ts';
 
-/** Seconds in which the programs of a lab that has just started must listen. */
+/** Time allowed for the programs of a new lab to start listening. */
 const LISTEN_S = 5;
-/** Milliseconds for one answer. */
 const ANSWER_MS = 500;
 
 /**
- * Waits until the programs of a service's real servers listen: a node is ready when they have been started, and the
- * first connection may arrive before they listen. The checks report a program that never listens.
+ * Waits until a service's real servers are listening. A node is ready as soon as its programs start, which can be
+ * earlier. Returns silently on timeout; the checks report the problem.
  */
 export async function serversListen(bed: Bed, service: Service): Promise<void> {
   const app = appOf(service);
@@ -33,7 +32,7 @@ export async function serversListen(bed: Bed, service: Service): Promise<void> {
   );
 }
 
-/** Does the same for the node outside of an SNAT rule. */
+/** Waits until the outside host of an SNAT rule is listening. */
 export async function outsideListens(bed: Bed, rule: SnatRule): Promise<void> {
   await Promise.all(
     nodeOf(bed.lab, rule.outside).serve.map(({ port, protocol }) =>
@@ -43,8 +42,8 @@ export async function outsideListens(bed: Bed, rule: SnatRule): Promise<void> {
 }
 
 /**
- * Waits until every director that checks a real server has added it to its table, if this node is one: an earlier fault would
- * have no effect.
+ * If `node` is a real server, waits until it is in the table of every director that monitors it. A fault injected
+ * earlier would have no effect.
  */
 export async function serverIsIn(bed: Bed, service: Service, node: string): Promise<void> {
   const real = service.reals.find((r) => r.node === node);
@@ -60,9 +59,9 @@ export async function serverIsIn(bed: Bed, service: Service, node: string): Prom
 }
 
 /**
- * Waits until a director has checked its real servers since its keepalived started, if this node is one. The first check comes at
- * any moment within an interval (`delay_loop`, or `warmup`) and has no retries: a director that is cut off during it loses its
- * real servers at once.
+ * If `node` is a director, waits until its first health checks are done. They run at a random point in the first
+ * interval (`delay_loop` or `warmup`) without retries, so a director disconnected then would lose its real servers
+ * immediately.
  */
 export async function serversAreChecked(bed: Bed, { health }: Service, node: string): Promise<void> {
   if (!health || nodeOf(bed.lab, node).kind !== 'director') return;
@@ -76,9 +75,8 @@ export async function serversAreChecked(bed: Bed, { health }: Service, node: str
 }
 
 /**
- * Waits until the other directors have removed a real server that is gone, or given it weight 0, for at most `within`
- * milliseconds. Until then clients may be answered by chance: a director that has just become master may balance nothing
- * yet.
+ * Waits until the other directors have removed a failed real server or set its weight to 0. Until then requests may
+ * succeed by luck, as a new master may not be balancing yet.
  */
 export async function serverIsOut(bed: Bed, service: Service, node: string, within: number): Promise<void> {
   const look = async () => {
@@ -105,7 +103,7 @@ export async function tablesHold(bed: Bed, service: Service): Promise<void> {
   await eventually(look, { within, every: 100, signal: bed.signal });
 }
 
-/** Returns whether a service has one master, routes to its directors, and tables as in the lab, or has them again soon. */
+/** Returns whether a service has, or soon regains, a single master, routes to its directors and correct tables. */
 export async function isAsPromised(bed: Bed, service: Service): Promise<boolean> {
   const { lab } = bed;
   const domain = domainOf(lab, service.name);
@@ -119,15 +117,12 @@ export async function isAsPromised(bed: Bed, service: Service): Promise<boolean>
   return results.every((r) => r.verdict === 'passed');
 }
 
-/** Waits until a node listens for adverts: from then on it works as a backup. */
+/** Waits until a node is listening for adverts, and so can act as a backup. */
 export async function speaksVrrp(bed: Bed, node: string): Promise<void> {
   await waitsFor(bed, node, HEARS_ADVERTS, LISTEN_S);
 }
 
-/**
- * Waits until a service of a lab that has just started answers its client: by then, its director has added its servers
- * too.
- */
+/** Waits until a service responds, which also means that its director has added the real servers. */
 export async function serviceAnswers(bed: Bed, service: Service): Promise<void> {
   const look = async () => {
     const [request] = await ask(bed, service, { count: 1, timeout: ANSWER_MS }).catch((error: unknown) => {
@@ -144,9 +139,9 @@ async function listens(bed: Bed, node: string, server: Server, port: number): Pr
   await waitsFor(bed, node, ['nodectl', 'await', listening(server, port)], within);
 }
 
-/** Waits until a command succeeds on a node, for at most `within` seconds. */
+/** Waits until a command succeeds on a node. Returns silently on timeout. */
 async function waitsFor(bed: Bed, node: string, command: readonly string[], within: number): Promise<void> {
   const loop = shell('until "$@"; do sleep 0.02; done', ...command);
-  // The checks also report a node that is missing.
+  // The checks report missing nodes.
   await bed.tryRun(node, ['timeout', String(within), ...loop]).catch(() => undefined);
 }

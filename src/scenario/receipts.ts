@@ -8,23 +8,20 @@ import type { Sample } from './outage.ts';
 /** A line of the probe that nobody answers: it says its kind and its number (images/node/src/probe/probe.c). */
 const LINE = /lvslab \d+ - - (new|stream) (\d+)$/;
 
-/**
- * Microseconds by which the capture of one segment may be behind that of another: a datagram may be seen later than a newer
- * one, and its receipt, too.
- */
+/** How far one segment's capture can lag behind another's, so that datagrams and receipts appear out of order. */
 const BEHIND = 500_000;
 
-/** What becomes of a client's datagrams that nobody answers, from the wires: each is received in time, or lost. */
+/** Uses the capture to determine whether each of a client's one-way datagrams arrived in time. */
 export class Receipts {
   readonly #bed: Pick<Bed, 'lab' | 'wire'>;
   readonly #service: Service;
   readonly #client: LabNode;
   readonly #timeout: number;
-  /** Datagrams whose fate `next` has returned, with their times, as far back as it looks. */
+  /** The send times of datagrams in the current window that `poll` has already returned. */
   readonly #reported = new Map<string, number>();
   #from: number;
 
-  /** `timeout`: milliseconds for a datagram to arrive. */
+  /** @param timeoutMs Time allowed for a datagram to arrive. */
   constructor(bed: Pick<Bed, 'lab' | 'wire'>, service: Service, client: string, timeout: number) {
     this.#bed = bed;
     this.#service = service;
@@ -33,7 +30,7 @@ export class Receipts {
     this.#from = bed.wire.newest;
   }
 
-  /** Returns what has become known since the last call. */
+  /** Returns the samples resolved since the last call. */
   next(): readonly Sample[] {
     const { lab, wire } = this.#bed;
     const packets = wire.since(this.#from);
@@ -54,7 +51,7 @@ export class Receipts {
       else continue;
       this.#reported.set(line, at);
     }
-    // The fate of everything before is known, and stays so.
+    // All earlier datagrams have been resolved.
     this.#from = Math.max(this.#from, wire.newest - latest - BEHIND);
     for (const [line, at] of this.#reported) if (at < this.#from) this.#reported.delete(line);
     return samples;

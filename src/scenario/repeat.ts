@@ -9,21 +9,19 @@ import { runVerdict } from '../report/history.ts';
 import type { Report } from '../report/report-types.ts';
 import { type Tested, type TestRun, testUntilJudged } from './test-lab.ts';
 
-/** How often a lab is tested. */
 export interface Repeats {
   /** Number of runs; Infinity for no limit. */
   readonly times: number;
-  /** Whether the first run that fails is the last. */
+  /** Stop after the first failed run. */
   readonly untilFailure: boolean;
-  /** How many times a run is tried anew if a stalled node prevented a verdict. */
+  /** How many times to retry a run that a stall made inconclusive. */
   readonly again: number;
 }
 
-/** What ends a test early, for all labs together. */
+/** Decides when to stop testing early, across all labs. */
 export interface Stop {
-  /** Called after each run. */
   ended(tested: Tested): void;
-  /** Whether no other run starts. */
+  /** Returns true if no more runs should start. */
   enough(): boolean;
 }
 
@@ -32,15 +30,14 @@ export function repeats({ times, untilFailure }: Repeats): boolean {
   return times > 1 || untilFailure;
 }
 
-/** Returns whether a run failed: a check, or the lab itself. Machines that cannot run it are no failure of the lab. */
+/** Returns whether a check or the lab itself failed. An unsupported machine does not count as a failure. */
 export function hasFailed({ report, failure }: Tested): boolean {
   return report.counts.failed > 0 || (failure instanceof Failure && failure.kind === 'failed');
 }
 
 /**
- * Tests a lab as often as wanted, one run after the other; returns all runs. It ends early when the machine cannot run the
- * lab, when the user interrupts it, and when nothing is to start any more. Without a folder for the report, the folders
- * of runs that passed are removed.
+ * Tests a lab repeatedly and returns every outcome. Stops early if the machine cannot run the lab, on interrupt, or
+ * when `shouldStop` returns true. Temporary report folders of passing runs are deleted.
  */
 export async function testRepeatedly(
   engine: Engine,

@@ -7,14 +7,14 @@ import type { Step } from '../model/step.ts';
 import { StepContext } from './context.ts';
 import { storyOf } from './steps.ts';
 
-/** Returns the promises that a step will report, in this order: the same in every run, whatever happens. */
+/** Lists the checks that a step reports. The list and its order are the same in every run. */
 export function promisesOf(lab: Lab, step: Step): readonly Promised[] {
   return storyOf(step).promises(lab, step);
 }
 
 /**
- * Runs a scenario, step by step. Results are added to `results` as they arrive, so that an interrupted run has them.
- * With `bail`, a step in which a check fails is the last.
+ * Runs a scenario step by step. Appends to `results` as it goes, so that they survive an interrupt. With `bail`, stops
+ * after the first step that has a failure.
  */
 export async function runScenario(
   bed: Bed,
@@ -23,7 +23,7 @@ export async function runScenario(
   { bootDeadline, bail }: { readonly bootDeadline: number; readonly bail: boolean },
   results: CheckResult[],
 ): Promise<void> {
-  // A contract waits for the right masters itself; an expectation would meet those of an election that goes on.
+  // A contract waits for the election itself, but an expectation would run in the middle of it.
   if (scenario[0]?.kind === 'check') await Promise.all(bed.lab.vrrp.map((vrrp) => masterSettles(bed, vrrp)));
   for (const [i, step] of scenario.entries()) {
     const story = storyOf(step);
@@ -40,14 +40,13 @@ export async function runScenario(
       if (story.timed) await bed.stalls.watch();
       await story.run(context, step);
     });
-    // Changes of a step that could not be observed to its end are undone too; a failed undo is repeated once at the
-    // end, and reported.
+    // Undo changes even if the step ended early. A failed undo is retried once at the end of the test, then reported.
     await bed.changes.undoAll();
     if (bail && results.some((r) => r.verdict === 'failed')) return;
   }
 }
 
-/** Reports a scenario that cannot run here: every check that it would report is skipped, with the reason. */
+/** Reports every check of a scenario as skipped. */
 export function skipScenario(lab: Lab, scenario: readonly Step[], emit: Emit, why: string): readonly CheckResult[] {
   return scenario.flatMap((step) => {
     const title = storyOf(step).title(lab, step);

@@ -15,7 +15,7 @@ import { unasked } from './contract.ts';
 import { outsideListens } from './ready.ts';
 import type { StepOf, StepStory } from './step.ts';
 
-/** Milliseconds in which a table that nothing checks must match. */
+/** Time allowed for the table to match when the rule has no health check. */
 const TABLE_MS = 2000;
 
 function ruleOf(lab: Lab, name: string): SnatRule {
@@ -25,7 +25,6 @@ function ruleOf(lab: Lab, name: string): SnatRule {
   );
 }
 
-/** Returns the promises that an SNAT rule's contract will report. */
 function snatPromises(lab: Lab, name: string): readonly Promised[] {
   const rule = ruleOf(lab, name);
   return [...standingChecks(lab, rule), ...wireChecks(lab, rule, unasked, unasked)].map(promisedBy);
@@ -55,7 +54,7 @@ function wireChecks(
   ];
 }
 
-/** Returns a rule as the director has it that carries it now: the master, if VRRP moves the rule's address. */
+/** Returns the rule as it applies on the active director, which is the master if VRRP manages the rule's address. */
 async function carried(bed: Bed, rule: SnatRule): Promise<SnatRule> {
   const vrrp = rule.successors && bed.lab.vrrp.find((v) => v.addresses.some((a) => a.address === rule.to));
   if (!vrrp) return rule;
@@ -63,7 +62,7 @@ async function carried(bed: Bed, rule: SnatRule): Promise<SnatRule> {
   return snatOn([rule], bed.masterOf(vrrp).name)[0] ?? rule;
 }
 
-/** Proves on the wire what an SNAT rule promises. */
+/** Verifies an SNAT rule from captured traffic. */
 async function snatStep(context: StepContext, name: string): Promise<void> {
   const { bed } = context;
   const meant = ruleOf(bed.lab, name);
@@ -80,7 +79,6 @@ async function snatStep(context: StepContext, name: string): Promise<void> {
   await context.check(wireChecks(bed.lab, rule, get, again));
 }
 
-/** The contract of an SNAT rule. */
 export const snat: StepStory<StepOf<'snat'>> = {
   timed: false,
   title: (_lab, { rule }) => `${rule} lets inside hosts out with its address`,

@@ -3,7 +3,7 @@ import { readSource, type Source } from '../lab/source.ts';
 import type { Lab } from '../model/lab.ts';
 import { storyOf } from './steps.ts';
 
-/** Returns the lines of a lab file at which the steps of its scenario are, by their titles; none if it cannot be read. */
+/** Maps step titles to line numbers in the lab file. Empty if the file cannot be read. */
 export function stepLines(file: string, lab: Lab): ReadonlyMap<string, number> {
   const lines = new Map<string, number>();
   const source = read(file);
@@ -18,7 +18,7 @@ export function stepLines(file: string, lab: Lab): ReadonlyMap<string, number> {
   return lines;
 }
 
-/** Returns what a step of a lab without a scenario comes from. */
+/** Returns the path of the service or SNAT rule that a default step was generated from. */
 function unwritten(step: Lab['scenario'][number]): readonly string[] {
   if (step.kind === 'contract') return ['services', step.service];
   return step.kind === 'snat' ? ['snat', step.rule] : [];

@@ -6,13 +6,13 @@ import type { StepContext } from './context.ts';
 /** A step of one kind. */
 export type StepOf<K extends Step['kind']> = Extract<Step, { readonly kind: K }>;
 
-/** A kind of step: its title, the promises that it will report, and how it runs. */
+/** Implements one kind of scenario step. */
 export interface StepStory<S extends Step = Step> {
-  /** Whether it has time limits: stalls are then watched. */
+  /** Whether the step has time limits, and so needs stall monitoring. */
   readonly timed: boolean;
-  /** Returns the step as an obligation, for a report. */
+  /** Returns a title that states the expected behaviour. */
   title(lab: Lab, step: S): string;
-  /** Returns the promises that it will report, in this order: the same in every run, whatever happens. */
+  /** Lists the checks that the step reports. The list and its order must be the same in every run. */
   promises(lab: Lab, step: S): readonly Promised[];
   run(context: StepContext, step: S): Promise<void>;
 }

@@ -9,7 +9,6 @@ import { persistence } from './persistence.ts';
 import { snat } from './snat.ts';
 import type { StepOf, StepStory } from './step.ts';
 
-/** Every kind of step. */
 const steps: { readonly [K in Step['kind']]: StepStory<StepOf<K>> } = {
   contract,
   snat,
@@ -21,7 +20,6 @@ const steps: { readonly [K in Step['kind']]: StepStory<StepOf<K>> } = {
   cut,
 };
 
-/** Returns the kind of a step. */
 export function storyOf(step: Step): StepStory {
   return steps[step.kind];
 }

@@ -7,13 +7,12 @@ import { Outpaced } from '../plan/hand.ts';
 import type { Case, Run } from './fault-run.ts';
 import { successorsKnow } from './synced.ts';
 
-/** Clients by address, with the real servers that they reached, and the time (of performance.now()). */
+/** The real servers that each client address reached, and when (`performance.now()`). */
 interface Clients {
   readonly servers: ReadonlyMap<string, readonly string[]>;
   readonly since: number;
 }
 
-/** Returns the promise about clients that must stay with their servers. */
 export function sticksPromise({ lab, step, service }: Case): Promised {
   const [made] = faults[step.fault.kind].words(step.fault);
   return {
@@ -23,10 +22,7 @@ export function sticksPromise({ lab, step, service }: Case): Promised {
   };
 }
 
-/**
- * Sends requests from many clients to the service and returns their real servers, after every director that may take
- * over has had time to learn of them.
- */
+/** Records which real server each of many clients reaches, then waits for the connections to sync to the backups. */
 export async function clientsKnown(run: Run): Promise<Clients> {
   const since = performance.now();
   const servers = await fromMany(run.context.bed, run.service, clientsOf(run.lab, run.service, SOURCES), 1);
@@ -37,21 +33,18 @@ export async function clientsKnown(run: Run): Promise<Clients> {
   return { servers, since };
 }
 
-/**
- * Returns every second client, then the others: if servers take turns, half of the clients get another server in this
- * order, whichever server is first.
- */
+/** Reorders clients so that a round-robin scheduler would give half of them a different server, wherever it starts. */
 function halves<T>(all: readonly T[]): readonly T[] {
   return [...all.filter((_, i) => i % 2 === 0), ...all.filter((_, i) => i % 2 === 1)];
 }
 
 /**
- * Checks that each client still reaches its real server. Throws CannotObserve if so much time has passed that it need
- * not.
+ * Checks that each client still reaches the same real server.
+ * @throws ObservationError if clients moved after the persistence timeout had expired.
  */
 export async function judgeSticking(run: Run, { servers, since }: Clients): Promise<void> {
   const { context, service } = run;
-  // In a different order: a scheduler that starts anew and takes turns would assign the same servers in the same order.
+  // Change the order, or a fresh round-robin scheduler would reproduce the same assignments.
   const after = await fromMany(context.bed, service, servers.size, 1, halves);
   const moved = [...servers].filter(([client, [server]]) => after.get(client)?.[0] !== server);
   const passed = performance.now() - since;

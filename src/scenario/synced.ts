@@ -3,15 +3,12 @@ import { eventually } from '../eventually.ts';
 import { successorsOf } from '../faults/moves.ts';
 import type { Run } from './fault-run.ts';
 
-/**
- * How long the master may keep connections before it sends them to the others (lvs_sync_daemon: two seconds), with a
- * reserve.
- */
+/** The sync daemon (lvs_sync_daemon) buffers connections for up to 2 s. The rest is margin. */
 const SYNC_MS = 4000;
 
 /**
- * Waits until every director that may take over knows enough connections. The check reports a director that never learns of
- * them.
+ * Waits until the connection table of every possible successor satisfies `isSynced`. Returns silently on timeout; the
+ * check reports the problem.
  */
 export async function successorsKnow(
   { context: { bed }, moves }: Run,
@@ -26,8 +23,8 @@ export async function successorsKnow(
 }
 
 /**
- * Waits until every director that may take over knows the connections that the master has now, if the master sends them: a
- * held connection was opened a moment ago, and would otherwise survive by luck.
+ * If the sync daemon is enabled, waits until the backups have the master's current connections. Otherwise a newly
+ * opened connection would only survive by luck.
  */
 export async function connectionsSynced(run: Run): Promise<void> {
   const { context, moves } = run;

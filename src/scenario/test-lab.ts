@@ -44,20 +44,19 @@ import { runScenario, skipScenario } from './run.ts';
 export interface TestRun {
   /** The lab with the scenario to run. */
   readonly lab: Lab;
-  /** The user's name for it on the command line. */
+  /** The lab as given on the command line. */
   readonly argument: string;
-  /** Whether it runs already: it is then tested as it is, and stays. */
+  /** If true, the lab is tested as is and left running. */
   readonly runs: boolean;
-  /** Folder of the report; a temporary one if absent. */
+  /** The report folder. Defaults to a temporary one. */
   readonly report?: string | undefined;
   readonly keep: boolean;
   /** Whether the test ends after the first step in which a check fails. */
   readonly bail: boolean;
-  /** Milliseconds that nodes may take to start. */
   readonly bootDeadline: number;
-  /** The combination of a matrix with which it is tested, in words. */
+  /** Describes the matrix combination under test. */
   readonly cell?: string;
-  /** Why it cannot run with this combination: none of it is tested. */
+  /** Set if this combination cannot run, in which case all checks are skipped. */
   readonly cannot?: Failure | undefined;
   /** The reports of earlier runs of the same lab, when it is tested several times. */
   readonly before?: readonly Report[];
@@ -72,8 +71,8 @@ export interface Tested {
 }
 
 /**
- * Tests a lab, and tests it again, at most `again` times, if nothing failed and a stalled node prevented a verdict.
- * Other labs may be what stalled it, so it is then tested alone. Returns the last run.
+ * Tests a lab, retrying up to `maxRetries` times if nothing failed but a stall made a check inconclusive. Retries run
+ * alone, since other labs may have caused the stall. Returns the last outcome.
  */
 export async function testUntilJudged(
   engine: Engine,
@@ -94,12 +93,11 @@ export async function testUntilJudged(
   }
 }
 
-/** Longest time from the removal of a lab's first node to that of its fabric, in milliseconds. */
+/** Maximum time between the removal of a lab's first node and the removal of its fabric. */
 const GOING_MS = 2000;
-/** Milliseconds in which directors tell what runs on them. */
 const ABOUT_MS = 3000;
 
-/** Starts a lab unless it runs, runs its scenario, writes the report, and removes what it started, whatever fails. */
+/** Starts a lab if needed, runs its scenario and writes the report. Cleans up what it started even on failure. */
 export async function testLab(
   engine: Engine,
   run: TestRun,
@@ -111,7 +109,7 @@ export async function testLab(
   const redactor = collectLabSecrets(lab);
   const evidence = new Evidence(run.report ?? mkdtempSync(join(tmpdir(), 'lvslab-')), redactor, getReportModes(lab));
   let failure: unknown;
-  /** Does a part of the report: a failure is reported, and does not prevent the other parts. */
+  /** Records the first error instead of throwing, so that the remaining stages still run. */
   const attempt = async (work: () => unknown) => {
     try {
       await work();
@@ -130,7 +128,7 @@ export async function testLab(
   const results: CheckResult[] = [];
   const left: string[] = [];
   let running: RunningLab | undefined;
-  /** The fabric of the lab, if this call has created it. */
+  /** Set if this call created the lab. */
   let mine: string | undefined;
   let release: (() => void) | undefined;
   const watch = new AbortController();
@@ -181,7 +179,7 @@ export async function testLab(
   await attempt(async () => {
     const seen = running ?? (await observe(engine, lab.name));
     await attempt(() => keepLogs(engine, evidence, seen.nodes));
-    // Nodes that go before their fabric cause engine errors that mean nothing.
+    // If the lab is being taken down, its nodes disappear before the fabric and cause misleading engine errors.
     if (running && failure instanceof Refusal)
       await eventually(() => (taken.signal.aborted ? true : undefined), { within: GOING_MS, every: 20 });
     const alive = taken.signal.aborted ? undefined : running;
@@ -192,7 +190,7 @@ export async function testLab(
   await attempt(async () => {
     if (mine !== undefined && !run.keep) await whenBack(() => takeDown(engine, lab.name, record, mine));
   });
-  release?.(); // whoever waits tests a lab that stays
+  release?.(); // after teardown, so that the next test does not get a lab that is being removed
   failure ??= evidence.trouble;
   if (left.length > 0) {
     record({ type: 'cleanup-failed', lab: lab.name, changes: left });
@@ -224,16 +222,16 @@ function early(failure: unknown): Pick<Report, 'error' | 'errorKind'> {
   };
 }
 
-/** Where a test writes to, and what ends it. */
+/** The outputs and abort signals of a test. */
 interface TestSession {
   readonly evidence: Evidence;
   readonly emit: Emit;
   readonly signal: AbortSignal;
-  /** Aborted when the lab is taken down meanwhile. */
+  /** Aborted if the lab is taken down during the test. */
   readonly taken: AbortSignal;
 }
 
-/** Runs a lab's scenario. Changes in a lab that stays which could not be undone are added to `left`. */
+/** Runs a lab's scenario. If the lab keeps running, changes that could not be undone are added to `leftoverChanges`. */
 async function runTest(
   engine: Engine,
   running: RunningLab,
@@ -242,9 +240,9 @@ async function runTest(
   { results, left }: { readonly results: CheckResult[]; readonly left: string[] },
 ): Promise<void> {
   const until = AbortSignal.any([signal, taken]);
-  setMaxListeners(0, until); // everything that runs in parallel listens to it
+  setMaxListeners(0, until); // every concurrent operation adds a listener
   const segments = running.lab.segments.map((s) => s.name);
-  for (const segment of segments) evidence.write(pcapName(segment), ''); // a report's folder may have been used before
+  for (const segment of segments) evidence.write(pcapName(segment), ''); // overwrite any file from an earlier run
   const savePackets = createRedactingSink(evidence.keepPacket, evidence.redactor);
   const wire = await openWire(engine, running.fabric.id, segments, savePackets, { signal: until, gone: taken });
   const undoWithin = Math.max(UNDO_MS, bootDeadline);
@@ -275,9 +273,7 @@ async function runTest(
   }
 }
 
-/**
- * Returns what produced the results: the engine, each node's kernel with its version, and the programs in the images.
- */
+/** Describes the test environment: the engine, each node's kernel, and the software in the images. */
 async function describe(
   engine: Engine,
   lab: Lab,
@@ -309,7 +305,7 @@ async function describe(
   };
 }
 
-/** Returns what runs on each director that answers, in words. */
+/** Describes the load balancer on each director that responds. */
 async function driversIn(engine: Engine, running: RunningLab): Promise<ReadonlyMap<string, string>> {
   const hand = new Hand(engine, running, AbortSignal.timeout(ABOUT_MS));
   const described = await Promise.all(
@@ -317,7 +313,7 @@ async function driversIn(engine: Engine, running: RunningLab): Promise<ReadonlyM
       const control = driverOf(d).control((command) => hand.run(d.name, command), d);
       return control.about().then(
         (words) => [[d.name, words]],
-        () => [], // it ended, or hangs: its results say so
+        () => [], // it exited or hung, which the check results already show
       );
     }),
   );

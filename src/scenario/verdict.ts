@@ -9,7 +9,7 @@ import { budgetOf, type Case, idOf, longest, OVERTIME_MS, type Run, subjectOf } 
 import type { Flows, Outage, Stream } from './outage.ts';
 import { Probe } from './probe.ts';
 
-/** Returns the promise about what a client notices while the fault is active. */
+/** Declares the check of a fault's impact on one client. */
 export function standingPromise(of: Case, client: string): Promised {
   const { step } = of;
   const subject = subjectOf(of, client);
@@ -21,7 +21,7 @@ export function standingPromise(of: Case, client: string): Promised {
   return { id: 'fault.impact', subject, expected: promised };
 }
 
-/** Returns the promise about how long a client may get no answer. */
+/** Declares the check of one client's outage limit. */
 export function outagePromise(of: Case, half: 'fault' | 'heal', budget: Budget, client: string): Promised {
   const fate = half === 'fault' && of.step.flow !== undefined ? `, and ${flowWords(of.step)}` : '';
   const own = half === 'fault' ? flowBudget(of.lab, of.service, of.step.fault, budget) : budget;
@@ -35,12 +35,11 @@ export function outagePromise(of: Case, half: 'fault' | 'heal', budget: Budget, 
   };
 }
 
-/** Words the limit of a flow of datagrams. */
 function limitWords({ ms, words }: Budget): string {
   return Number.isFinite(ms) ? `at most ${formatMs(ms)} (${words})` : `no limit (${words})`;
 }
 
-/** Checks that the service is gone for as long as the fault is active. */
+/** Checks that the service is down while the fault is active. */
 export async function lost(run: Run, probe: Probe, at: number): Promise<void> {
   const { context } = run;
   const gone = await probe.gone(at, OVERTIME_MS, context.bed.signal);
@@ -52,7 +51,7 @@ export async function lost(run: Run, probe: Probe, at: number): Promise<void> {
   );
 }
 
-/** Reports what clients noticed if there is no limit: only what the step says of open connections is judged. */
+/** Reports the impact of a fault that has no outage limit. Only the expectation for held connections can fail. */
 export async function tell(run: Run, o: Outage, probe: Probe): Promise<void> {
   const wrong = flowHolds(run.step, o) === false;
   const stall = wrong ? await run.context.stall(brokenBy(run, 'fault', o)) : undefined;
@@ -72,7 +71,7 @@ function evidenceOf({ file, pace }: Probe): string {
   return `${file} (a connection every ${pace} ms, each given ${Probe.timeoutMs} ms)`;
 }
 
-/** What a client noticed of a fault or of its end, from a time on (microseconds), and what it may notice. */
+/** A measured outage and the budget to compare it with. */
 interface Judged {
   readonly half: 'fault' | 'heal';
   readonly outage: Outage;
@@ -81,7 +80,7 @@ interface Judged {
   readonly since: number;
 }
 
-/** Judges what clients noticed against the budget. */
+/** Compares an outage with its budget and reports the result. */
 export async function judgeOutage(run: Run, { half, outage: o, budget, probe, since }: Judged): Promise<void> {
   const { context, step, moves } = run;
   const { bed } = context;
@@ -118,8 +117,8 @@ export async function judgeOutage(run: Run, { half, outage: o, budget, probe, si
 }
 
 /**
- * Returns which stalls may have broken an open connection that should survive the fault; undefined if none broke. A stall
- * delays packets: it breaks a connection only if another node takes the stalled one for dead.
+ * Returns the criteria for a stall to explain a connection that should have survived, or undefined if none broke. A
+ * stall only delays packets, unless it is long enough for a peer to declare the node dead.
  */
 export function brokenBy(
   { lab, service, step }: Pick<Case, 'lab' | 'service' | 'step'>,
@@ -131,9 +130,9 @@ export function brokenBy(
 }
 
 /**
- * Returns which stalls may have made an outage too long that is not over, or ended too late; `now` is in microseconds. A recovery may begin anew after it, and then takes its
- * whole time once more, but no longer. A service that is not back even then (see `steady` in fault.ts) is excused only
- * by stalls that are as long as what it was given beyond its time.
+ * Returns the criteria for a stall to explain an outage that exceeded its budget. A stall can restart the recovery, so
+ * it must fall within one observation period of the end. If the service never recovered (see `observeOutage`), stalls
+ * must also total `OVERTIME_MS`.
  */
 export function excusable(o: Pick<Outage, 'over' | 'recoveredAt'>, budget: Budget, now: number): Excusable {
   const before = 1000 * longest(budget);
@@ -141,7 +140,7 @@ export function excusable(o: Pick<Outage, 'over' | 'recoveredAt'>, budget: Budge
   return { from: now - before, least: OVERTIME_MS };
 }
 
-/** Returns whether the open connections fared as the step expects; undefined if it expects nothing. */
+/** Returns whether held connections behaved as the step expects, or undefined if it has no expectation. */
 function flowHolds(step: FaultStep, { flows }: Outage): boolean | undefined {
   if (step.flow === undefined) return undefined;
   return flows.open > 0 && (flows.survived === flows.open) === (step.flow === 'survives');

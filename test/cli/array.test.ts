@@ -1,4 +1,6 @@
-/** Jobs for any scheduler that numbers tasks: what `lab test --on array` prints, and what a task without an engine says. */
+/**
+ * Tests array jobs for generic schedulers: the output of `lab test --on array`, and tasks that run without an engine.
+ */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -142,7 +144,7 @@ describe('lab report merge of outputs', () => {
       ['one', undefined],
       ['two', expect.stringContaining('no output has a verdict of its task')],
     ]);
-    // The same output twice, as a collector of logs may have it, is the same try.
+    // A log collector may deliver the same output twice. That counts as one attempt.
     const whole = [first, first, output('c', 1, names, ended('two'))];
     expect(await lab(['report', 'merge', ...whole, '--out', join(folder, 'whole')])).toMatchObject({ code: 0 });
   });

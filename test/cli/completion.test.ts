@@ -15,7 +15,7 @@ const NO_ENGINE = { DOCKER_HOST: 'tcp://127.0.0.1:1' };
 let engine: Server;
 let env: Record<string, string>;
 
-/** An engine with one running lab, `mine`, and one whose name a shell would act on. */
+/** Fakes an engine with two running labs: `mine`, and one with shell metacharacters in its name. */
 function answers(): Server {
   const made = fnatLab();
   const containers = ['mine', 'evil$(id)\u001b[2J'].map((name) => ({
@@ -46,7 +46,7 @@ afterAll(() => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-/** Returns what a call by a shell prints: how it goes on, and the words. */
+/** Runs `lab __complete` and returns the kind of completion and the candidates. */
 async function asked(words: readonly string[], more: Record<string, string> = env) {
   const { code, stdout, stderr } = await lab(['__complete', ...words], { env: more });
   expect([code, stderr]).toEqual([0, '']);
@@ -77,13 +77,13 @@ describe('the hidden call of a shell', () => {
   });
 });
 
-/** Runs a shell, and returns the lines that it prints; the engine answers meanwhile. */
+/** Runs a shell and returns its output lines. Asynchronous so that the fake engine can respond. */
 async function shell(name: string, ...args: readonly string[]): Promise<readonly string[]> {
   const { stdout } = await promisify(execFile)(name, args, { env: { ...process.env, ...env } });
   return stdout.split('\n').filter((line) => line !== '');
 }
 
-/** Whether a shell is there; if not, its tests are skipped. */
+/** Tests for a shell are skipped if it is not installed. */
 const there = (shell: string) => spawnSync(shell, ['-c', 'true']).status === 0;
 
 describe.runIf(there('bash'))('bash', () => {

@@ -1,4 +1,4 @@
-/** `lab config`: what a user sets once, where it is kept, and what goes before it. */
+/** Tests `lab config`: how settings are stored and what overrides them. */
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -11,7 +11,7 @@ const env = { XDG_CONFIG_HOME: folder };
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 beforeEach(() => rmSync(file, { force: true }));
 
-/** Which registry a command uses: it is told what is wrong with its name. */
+/** Returns the registry that a command uses, extracted from the error about its invalid name. */
 async function registryOf(args: readonly string[], more: Record<string, string> = {}): Promise<string | undefined> {
   const { stderr } = await lab(['images', 'push', ...args], { env: { ...env, ...more } });
   return /"(.*)" is no name of a registry/.exec(stderr)?.[1];

@@ -21,14 +21,14 @@ const READ: Readonly<Record<string, unknown>> = {
 };
 const SAID = 'authorization denied by plugin readers: request rejected by administrative policy';
 
-/** Returns what the engine tells a reader: it has every image except QEMU's. */
+/** Returns the response to a GET request. The engine has every image except the QEMU one. */
 function read(path: string, filters: string): readonly [number, unknown] {
   if (path.includes('qemu')) return [404, { message: 'No such image' }];
   if (filters.includes(`${LABEL.lab}=`) && !filters.includes('mine')) return [200, []];
   return [200, READ[path] ?? { Id: 'sha256:1', Size: 1, Config: {} }];
 }
 
-/** An engine whose authorisation lets clients read only. */
+/** A fake engine whose authorization plugin allows only reads. */
 const server = createServer((request, response) => {
   request.resume();
   const { pathname, searchParams } = new URL(request.url ?? '', 'http://engine');

@@ -15,7 +15,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { lab } from '../warm-lab.ts';
 
-/** What must be answered at once: what waits for a file or a device would wait for ever. */
+/** Sets a deadline, because a command that reads a FIFO or device would block forever. */
 const AT_ONCE = { deadline: 20_000, env: { DOCKER_HOST: 'tcp://127.0.0.1:1' } };
 
 const folder = realpathSync(mkdtempSync(join(tmpdir(), 'lvslab-intake-')));
@@ -44,7 +44,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-/** A lab of one node that takes these files, each on a line of its own from the fifth on. */
+/** Writes a one-node lab that references the given files, one per line from line 5. */
 function writeTaking(paths: readonly string[], key = 'files'): string {
   const file = join(mine, 'lab.yaml');
   const takes = paths.map((path, i) => `    /x${i}: ${JSON.stringify(path)}\n`).join('');

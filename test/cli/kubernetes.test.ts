@@ -1,4 +1,4 @@
-/** `lab test --on kubernetes` against an API that is made up here: what becomes of a job when the cluster refuses or is silent. */
+/** Tests `lab test --on kubernetes` against a fake API server that rejects requests or is unreachable. */
 import { chmodSync, existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
@@ -18,12 +18,12 @@ const env = {
   LAB_REGISTRY: 'registry.example.org',
   LAB_PUSHED: join(folder, 'pushed.json'),
   XDG_STATE_HOME: folder,
-  DOCKER_HOST: 'unix:///none', // the machine that asks needs no engine
+  DOCKER_HOST: 'unix:///none', // submitting a job needs no local engine
   PATH: `${folder}:${process.env['PATH']}`,
 };
 
 type Answer = readonly [status: number, body: unknown];
-/** What the API answers to a method and a path; an object that was posted is `body`. */
+/** The fake API's current handler. Receives "METHOD path" and the request body. */
 let answer: (asked: string, body: string) => Answer;
 
 const server = createServer(async (request, response) => {
@@ -34,7 +34,7 @@ const server = createServer(async (request, response) => {
 });
 
 beforeAll(async () => {
-  // A proxy that is there already, and stays until it is killed.
+  // A fake `kubectl proxy` that links to the test server's socket and runs until killed.
   const kubectl = `#!/bin/sh
 [ "$1" = proxy ] || exit 0
 ln -s '${socket}' "\${2#--unix-socket=}"
@@ -54,7 +54,7 @@ beforeEach(() => {
   answer = () => [404, { message: 'not found' }];
 });
 
-/** Answers as a cluster does on which the task of a job has its verdict at once. */
+/** Returns a handler for a cluster on which the job's task finishes immediately. */
 function testing(): typeof answer {
   let job: IndexedJob | undefined;
   const pod = () => ({

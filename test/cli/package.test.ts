@@ -16,7 +16,7 @@ const run = (file: string, args: readonly string[]) =>
     env: { ...process.env, DOCKER_HOST: 'tcp://127.0.0.1:1' },
   });
 
-/** A user's program. */
+/** A sample program that uses the library. */
 const PROGRAM = `import { type Event, Failure, Lab } from 'lvslab';
 import { TestLab } from 'lvslab/testcontainers';
 try {
@@ -103,7 +103,7 @@ describe('the package', () => {
   it('is a library with types', () => {
     writeFileSync(join(folder, 'program.mts'), PROGRAM);
     const compiler = { module: 'nodenext', target: 'es2023', lib: ['es2023', 'esnext.disposable'], strict: true };
-    // Of the types of others a user has only those of Node.
+    // Users may have no third-party types other than @types/node.
     mkdirSync(join(folder, 'node_modules', '@types'));
     symlinkSync(resolve('node_modules/@types/node'), join(folder, 'node_modules', '@types', 'node'));
     const compilerOptions = { ...compiler, types: ['node'] };

@@ -15,7 +15,7 @@ interface Made {
   readonly more?: object;
 }
 
-/** Writes the report of a run as `lab test --report` does; `path`: its folder. */
+/** Writes the report of a run to the folder `path`, as `lab test --report` does. */
 function write(path: string, name: string, { verdict = 'passed', started = '10:00', more = {} }: Made = {}): void {
   const at = `2026-01-01T${started}:00.000Z`;
   const result = {
@@ -67,7 +67,7 @@ describe('lab report merge', () => {
     expect(JSON.parse(read('durations.json'))).toEqual({ a: 60, b: 60, c: 60 });
     expect(read('b/lan.pcap')).toBe('packets of b');
     expect(existsSync(join(out, 'b', 'link'))).toBe(false);
-    // Its reports are read once, and it can be merged again.
+    // The merged folder counts each report once and can be merged again.
     expect((await lab(['compare', out, join(folder, 'good')], NO_ENGINE)).stdout).toContain('3 reports');
     const again = await merge(out.slice(folder.length + 1));
     expect([again.code, again.read('c/lan.pcap')]).toEqual([0, 'packets of c']);

@@ -9,7 +9,7 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 const env = { DOCKER_HOST: 'tcp://127.0.0.1:1', XDG_STATE_HOME: join(folder, 'state') };
 const test = (args: readonly string[], cwd?: string) => lab(['test', ...args], { env, ...(cwd ? { cwd } : {}) });
 
-/** Remembers how tests ended that were started from the folder. */
+/** Records the outcomes of previous runs started from the test folder. */
 function remember(runs: Readonly<Record<string, boolean>>): void {
   const here = Object.entries(runs).map(([name, passed]) => [name, { argument: name, passed, at: '' }]);
   mkdirSync(join(folder, 'state', 'lvslab'), { recursive: true });

@@ -1,4 +1,4 @@
-/** `lab ui` with no engine: what it refuses, what it says of the engine, and that it ends. */
+/** Tests `lab ui` without an engine: access control, error reporting and shutdown. */
 import { request } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import WebSocket from 'ws';
@@ -18,7 +18,7 @@ beforeAll(async () => {
 });
 afterAll(() => ui.child.kill());
 
-/** Asks the server, and returns its status and text. */
+/** Sends a GET request to the UI server. */
 const get = (path: string, headers: Record<string, string> = {}) =>
   new Promise<{ status: number | undefined; body: string; headers: NodeJS.Dict<string | string[]> }>((done, failed) => {
     request({ host: '127.0.0.1', port, path, headers }, (answer) => {
@@ -31,10 +31,10 @@ const get = (path: string, headers: Record<string, string> = {}) =>
   });
 
 type Said = Record<string, unknown>;
-/** What each page has heard, from its beginning. */
+/** All messages received on each socket. */
 const said = new Map<WebSocket, Said[]>();
 
-/** Opens the page's socket; returns what it hears, or the status with which it was refused. */
+/** Opens the page's WebSocket. Returns the socket, or the HTTP status if the upgrade is rejected. */
 const socket = (protocols: string[], headers: Record<string, string>) =>
   new Promise<WebSocket | number | undefined>((done) => {
     const page = new WebSocket(`ws://127.0.0.1:${port}/live`, protocols, { headers });
@@ -45,7 +45,7 @@ const socket = (protocols: string[], headers: Record<string, string>) =>
     page.on('error', () => undefined);
   });
 
-/** Waits until a page has heard a message of a type. */
+/** Waits for a message of the given type. */
 const heard = async (page: WebSocket, type: string) => {
   const find = () => said.get(page)?.find((message) => message['type'] === type);
   await expect.poll(find, { timeout: 30_000 }).toBeDefined();

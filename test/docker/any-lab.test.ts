@@ -17,7 +17,7 @@ afterAll(async () => {
   await lab(['down', 'anylab']);
 });
 
-/** What the labs that are brought up have between them. */
+/** Features that the sampled labs must cover between them. */
 const KINDS: Readonly<Record<string, (lab: Lab) => boolean>> = {
   VRRP: ({ vrrp }) => vrrp.length > 0,
   OSPF: ({ ospf }) => ospf.length > 0,
@@ -29,9 +29,9 @@ const KINDS: Readonly<Record<string, (lab: Lab) => boolean>> = {
   SNAT: ({ snat }) => snat.length > 0,
 };
 
-/** The same labs in every run; others by LAB_SEED. */
+/** Fixed so that every run uses the same labs. Set LAB_SEED to try others. */
 const SEED = Number(process.env['LAB_SEED'] ?? 1);
-/** After so many altered labs each kind has been among those that validate. */
+/** Enough mutated labs for every feature to appear in a valid one. */
 const MOST = 2000;
 
 function resolved(file: unknown): Lab | undefined {
@@ -40,7 +40,7 @@ function resolved(file: unknown): Lab | undefined {
   return read.ok ? read.value : undefined;
 }
 
-/** Altered labs that `lab validate` takes, each with the kinds that none before it has. */
+/** Returns mutated labs that pass `lab validate`, each with the features that it is the first to cover. */
 function sample(): readonly (readonly [kinds: string, file: LabFile])[] {
   const strangers = Array.from({ length: 40 }, (_, i) => strangerOf(40 * (SEED - 1) + i + 1)).filter(resolved);
   const simple = ['nat-one-arm', 'snat'].map((name) => parse(readFileSync(`labs/${name}/lab.yaml`, 'utf8')) as LabFile);

@@ -1,4 +1,4 @@
-/** A task of a job as a scheduler calls it: `lab task` on an engine, and the report of what it prints. */
+/** Runs `lab task` the way a batch scheduler does, and builds a report from its output. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';

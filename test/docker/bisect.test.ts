@@ -11,7 +11,7 @@ const repository = join(folder, 'repository');
 const git = (...args: readonly string[]) =>
   execFileSync('git', ['-c', 'user.name=a', '-c', 'user.email=a@b', '-C', repository, ...args], { encoding: 'utf8' });
 
-/** Words of keepalived's health check, and others of the same length that a web server refuses. */
+/** The request line of keepalived's health check, and a replacement of the same length that web servers reject. */
 const [ASKS, REFUSED] = ['GET %s HTTP/1', 'GET %s HTTX/1'];
 
 it('the commit with which a check begins to fail is found; one that cannot be built is skipped', async () => {
@@ -48,7 +48,7 @@ it('the commit with which a check begins to fail is found; one that cannot be bu
   expect(stdout).toMatch(/^skip {2}[0-9a-f]+ change 3: sh ended with 1, so there is no build$/m);
   expect(stdout).toMatch(/^bad {3}[0-9a-f]+ change 4: web: /m);
 
-  // Mended, so that it can be built: then it is found.
+  // Once the skipped commit builds, it is identified as the first bad one.
   git('checkout', '-q', '-b', 'mended');
   writeFileSync(join(folder, 'none'), wrong);
   const found = await labOk(['bisect', file, ...args, '--bad', 'mended', '--', 'sh', 'build.sh']);

@@ -9,31 +9,31 @@ import { nodeOf } from '../../src/model/lookup.ts';
 import { type LabFile, lab, writeLab } from '../lab.ts';
 import { record } from '../recorded.ts';
 
-/** One way to break a lab of the catalogue, by what any lab file can do, and the check that must name it. */
+/** A way to break a catalogue lab using ordinary lab-file settings, and the check that must detect it. */
 export interface Control {
   readonly lab: string;
   readonly broken: string;
   /** The check that must fail. */
   readonly caughtBy: string;
-  /** What the check must have seen: the cause itself, not its consequence. */
+  /** Must match the failed check's message. It should identify the cause rather than a symptom. */
   readonly seen: RegExp;
-  /** The node that is broken, or several. */
+  /** The node or nodes to break. */
   readonly node?: string | readonly string[];
-  /** A setup script for it, after the lab's own... */
+  /** A setup script that runs after the node's generated setup. */
   readonly setup?: string;
-  /** ...sysctls... */
+  /** Additional sysctls for the node. */
   readonly sysctls?: Readonly<Record<string, string | number>>;
-  /** ...routes in place of its own... */
+  /** Replaces the node's routes. */
   readonly routes?: Readonly<Record<string, string>>;
-  /** ...or a change of its keepalived.conf. */
+  /** A pattern and replacement to apply to the node's keepalived.conf. */
   readonly conf?: readonly [RegExp, string];
-  /** Checks that fail for the same cause. */
+  /** Other checks that must fail for the same reason. */
   readonly also?: readonly string[];
-  /** What is run instead of the lab's scenario. */
+  /** Replaces the lab's scenario. Defaults to the contract of the service `web`. */
   readonly scenario?: readonly unknown[];
 }
 
-/** A check's result, as the report has it. */
+/** A check result as it appears in the JSON report. */
 export interface Result {
   id: string;
   subject: string;
@@ -42,7 +42,7 @@ export interface Result {
   stalled?: true;
 }
 
-/** Writes a lab of the catalogue with something changed, together with its own files. */
+/** Writes a modified copy of a catalogue lab and its supporting files. Returns the path of the lab file. */
 export function broken(folder: string, control: Control, name: string): string {
   const file = parse(readFileSync(`labs/${control.lab}/lab.yaml`, 'utf8')) as LabFile;
   file.lab = name;
@@ -73,24 +73,24 @@ export function broken(folder: string, control: Control, name: string): string {
   return writeLab(folder, file, beside);
 }
 
-/** Runs of a lab in which a node may be stalled, before that is the result. */
+/** Maximum number of runs of a lab when stalls make the result inconclusive. */
 const TRIALS = 3;
-/** Milliseconds for all of them. */
+/** Timeout for all attempts together. */
 export const TRIALS_MS = TRIALS * 120_000;
 
-/** Lines of each node's log that are shown of a control that is not caught. */
+/** Number of log lines to show per node when a negative test fails. */
 const LINES = 60;
 
 export interface Outcome {
   readonly code: number | null;
   readonly results: readonly Result[];
-  /** All of it, in words: for a test that fails. */
+  /** Stderr, results and node logs, for use in assertion messages. */
   readonly output: string;
 }
 
 /**
- * Tests a lab and returns what its checks said. If one of the named checks could not be judged because a
- * node was stalled, the lab is run again; never if it failed or passed.
+ * Tests a lab and returns its check results. Retries only if a stall made one of the checks in `ids` inconclusive,
+ * never after a pass or failure.
  */
 export async function results(path: string, ids: readonly string[]): Promise<Outcome> {
   const report = `${path}-report`;
@@ -102,7 +102,7 @@ export async function results(path: string, ids: readonly string[]): Promise<Out
   }
 }
 
-/** The last lines of what each node wrote. */
+/** Returns the last lines of each node's log. */
 function logs(report: string): string {
   const files = existsSync(report) ? readdirSync(report).filter((f) => f.startsWith('log-')) : [];
   return files
@@ -110,7 +110,7 @@ function logs(report: string): string {
     .join('\n');
 }
 
-/** Records a control's contract, and that of its lab as it is, for test/unit/replay.test.ts: see CONTRIBUTING.md. */
+/** Records the contracts of the broken and the intact lab as fixtures for the replay tests. See CONTRIBUTING.md. */
 async function keep(folder: string, control: Control, name: string): Promise<void> {
   if (control.scenario) return;
   const path = join(folder, name, 'lab.yaml');
@@ -129,15 +129,14 @@ async function keep(folder: string, control: Control, name: string): Promise<voi
   record(`${asIs}-report`, asIs, service.name, `${service.mode}-${control.lab}`);
 }
 
-/** Returns the first control of each check; with LAB_CONTROLS=all every one. */
+/** Returns the first test case for each check, or all of them with LAB_CONTROLS=all. */
 function chosen(controls: readonly Control[]): readonly Control[] {
   if (process.env['LAB_CONTROLS'] === 'all') return controls;
   return controls.filter((c, i) => controls.findIndex((o) => o.caughtBy === c.caughtBy) === i);
 }
 
 /**
- * A test for each control that is chosen: the check that is named must fail, and say why. Names of the labs begin with
- * `prefix`.
+ * Defines a test for each selected case: the named check must fail and report the cause. Lab names start with `prefix`.
  */
 export function itIsCaught(folder: string, prefix: string, controls: readonly Control[]): void {
   it.concurrent.each(chosen(controls).map((c, i) => ({ ...c, name: `${prefix}${i}-${c.lab}` })))(

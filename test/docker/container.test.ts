@@ -1,4 +1,4 @@
-/** `lab` in a container of its own, as docker-compose.yml runs it for people without Node. */
+/** Runs `lab` in a container through docker-compose.yml, the setup for users without Node. */
 import { execFile } from 'node:child_process';
 import { chownSync, cpSync, mkdirSync, readdirSync, statSync } from 'node:fs';
 import { request } from 'node:http';
@@ -13,16 +13,16 @@ import { containersOf, docker, leavesNothing } from './state.ts';
 
 const run = promisify(execFile);
 const LAB = 'in-container';
-/** The user whose working folder it is: nobody of this machine, so that nothing works because of its name. */
+/** Owner of the working folder. The UID has no account on the host, so nothing can depend on a user name. */
 const USER = 12345;
 const folder = leavesNothing('container', (name) => name === LAB);
 const work = join(folder, 'work');
-/** The project as people without Node have it. */
+/** A copy of the project without dependencies or build output, like a fresh clone. */
 const clone = join(folder, 'clone');
 const NOT_CLONED = ['.git', 'dist', 'node_modules', 'site'];
 const host = process.env['DOCKER_HOST'] ?? 'unix:///var/run/docker.sock';
 
-/** Compose as the engine has it: a plugin, or a command of its own. */
+/** Finds Docker Compose, either as a plugin or as a standalone command. */
 async function composeCommand(): Promise<readonly [string, ...string[]] | undefined> {
   for (const command of [['docker', 'compose'], ['docker-compose']] as const) {
     const [file, ...args] = command;
@@ -82,7 +82,7 @@ describe.skipIf(found === undefined || !host.startsWith('unix://') || process.ge
     it('has no right of root, and refuses as the command does', async () => {
       const { stdout } = await compose(
         ...['run', '--rm', '-T', '--entrypoint', 'sh', 'lab', '-c'],
-        // A `node` of ours in place of Node shows what the command would have been given.
+        // A fake `node` prints the privileges that the CLI would run with.
         "printf '#!/bin/sh\\ncat /proc/self/status\\n' > /tmp/node && chmod 755 /tmp/node && PATH=/tmp:$PATH lab ls",
       );
       expect(stdout).toMatch(new RegExp(`^Uid:\\t${USER}\\t${USER}\\t${USER}`, 'm'));

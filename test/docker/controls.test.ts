@@ -133,7 +133,7 @@ const CONTROLS: readonly Omit<Control, 'lab'>[] = [
     seen: /lb2: weight 100/,
     node: 'lb2',
     conf: [/retry 2/g, 'retry 60'],
-    // The contract sees every first check: keepalived does not repeat that one when it fails.
+    // Run the contract first to wait for the initial health checks, which keepalived does not retry on failure.
     scenario: [{ contract: 'web' }, ...HEALTH],
   },
   {

@@ -6,7 +6,7 @@ import { fnatFile, lab, labOk, writeLab } from '../lab.ts';
 import type { Result } from './broken.ts';
 import { execIn, leavesNothing } from './state.ts';
 
-/** Why directors with DPVS are not tested here: the user's own build is missing. */
+/** Set if no DPVS build is available. */
 const missing = drivers.dpvs.missing();
 
 const NAME = 'controls-dpvs';
@@ -17,7 +17,7 @@ interface Report {
   readonly results: readonly Result[];
 }
 
-/** One way to break a director with DPVS that runs, how it is mended, and the check that must name it. */
+/** Commands that break and repair a running DPVS director, and the check that must detect the problem. */
 interface Control {
   readonly broken: string;
   readonly by: string;
@@ -174,19 +174,19 @@ describe.skipIf(missing !== undefined)('a director with DPVS that is broken', ()
     const { stdout } = await lab(['test', NAME, '--json', '--report', mkdtempSync(join(folder, 'c-'))]);
     await offloads('off');
     const { results } = JSON.parse(stdout) as Report;
-    // Answers of a hundred bytes are whole segments: the contract of small requests holds.
+    // Responses of about 100 bytes fit in one TCP segment, so the contract's small requests still succeed.
     expect(results.find((r) => r.id === 'service.responds')?.verdict, stdout).toBe('passed');
     expect(results.find((r) => r.id === 'run')?.actual ?? '', stdout).toMatch(/^exit code 124/);
   });
 
   it('the LIP has no free port: fnat.ports', async () => {
-    // More than the 64,511 ports that the LIP has, within the 300 s of a UDP connection.
+    // Use up all 64,511 ports of the LIP within the 300 s UDP connection timeout.
     const addresses = (change: 'add' | 'del') =>
       labOk(['exec', NAME, 'client', '--', 'ip', 'addr', change, '10.0.0.49/16', 'dev', 'eth0']);
     await addresses('add');
     await labOk(['exec', NAME, 'client', '--', 'perl', '-MSocket', '-e', FLOOD]);
     const { stdout } = await lab(['test', NAME, '--json', '--report', mkdtempSync(join(folder, 'c-'))]);
-    // Its connections last 300 s: DPVS is started again.
+    // Restart DPVS rather than wait 300 s for the connections to expire.
     for (const command of ['stop', 'start']) await labOk(['exec', NAME, 'lb', '--', 'svc', command, 'dpvs']);
     await addresses('del');
     const { results } = JSON.parse(stdout) as Report;
@@ -215,12 +215,12 @@ describe.skipIf(missing !== undefined)('a director with DPVS whose keepalived do
   });
 });
 
-/** Takes a second on a busy machine; thirteen and more where frames are lost, and TCP waits for each retransmission. */
+/** Takes about 1 s on a busy machine, but 13 s or more if frames are dropped and TCP has to retransmit. */
 const DOWNLOADS = `timeout 6 curl -s ${'-o /dev/null http://10.0.0.100/big '.repeat(5).trim()}`;
 
 /**
- * Sends datagrams from 79,500 ports, a round at a time, as fast as DPVS's queue takes them: 15,000 more than there are
- * free, because one that is lost takes none.
+ * Sends datagrams from 79,500 ports, in batches that the DPVS queue can absorb. That is 15,000 more ports than the LIP
+ * has, because a dropped datagram does not use one up.
  */
 const FLOOD = `$to = sockaddr_in(80, inet_aton("10.0.0.100"));
 for ([48, 65535], [49, 16024]) { ($host, $last) = @$_; for $port (1024 .. $last) {
@@ -228,7 +228,7 @@ for ([48, 65535], [49, 16024]) { ($host, $last) = @$_; for $port (1024 .. $last)
   close $s; select(undef, undef, undef, 0.001) unless $port % 10;
 } }`;
 
-/** A director whose VIP keepalived moves. */
+/** Builds a lab whose VIP is managed by keepalived. */
 function oneArm() {
   return {
     driver: 'dpvs',
@@ -244,7 +244,7 @@ function oneArm() {
   };
 }
 
-/** The lab of DPVS's tutorial in short: WAN on eth0, which is dpdk0, and LAN on eth1. */
+/** Builds a reduced version of the DPVS tutorial lab: WAN on eth0 (dpdk0) and LAN on eth1. */
 function twoArm() {
   return {
     driver: 'dpvs',

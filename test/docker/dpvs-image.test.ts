@@ -1,4 +1,6 @@
-/** A build of DPVS that is in an image of the engine: made here from the folder with the user's build, and removed. */
+/**
+ * Tests DPVS builds supplied as container images. The images are created from the build folder and removed afterwards.
+ */
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { pack } from 'tar-stream';
@@ -19,7 +21,7 @@ const NAME = 'dpvs-image';
 
 leavesNothing(NAME, (name) => name === NAME);
 
-/** An image whose programs are behind links, on a PATH of its own, and of which dpvs needs a library that is only there. */
+/** An image with symlinked programs on a custom PATH, whose dpvs binary needs a library that no other image has. */
 const DOCKERFILE = `ARG BASE
 FROM \${BASE}
 COPY bin /srv/build
@@ -40,7 +42,7 @@ async function follow(stream: NodeJS.ReadableStream): Promise<void> {
   );
 }
 
-/** Returns a tar with the programs of the build in a folder, and a Dockerfile if there is one. */
+/** Returns a tar archive with the DPVS programs under `folder` and an optional Dockerfile. */
 function tarOf(folder: string, dockerfile?: string) {
   const tar = pack();
   if (dockerfile !== undefined) tar.entry({ name: 'Dockerfile' }, dockerfile);
@@ -52,7 +54,7 @@ function tarOf(folder: string, dockerfile?: string) {
   return tar as unknown as NodeJS.ReadableStream;
 }
 
-/** Removes the images that were built of an image. */
+/** Removes the images that were built from `reference`. */
 async function removeMade(reference: string): Promise<void> {
   const { Id: id } = await docker.getImage(reference).inspect();
   const made = await docker.listImages({ filters: { label: [`lvslab.dpvs=${id}`] } });

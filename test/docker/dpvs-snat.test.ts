@@ -7,20 +7,20 @@ import { type LabFile, lab, labOk, writeLab } from '../lab.ts';
 import type { Result } from './broken.ts';
 import { leavesNothing } from './state.ts';
 
-/** Why labs with DPVS are not tested here: the user's own build is missing. */
+/** Set if no DPVS build is available. */
 const missing = drivers.dpvs.missing();
 
 const CHANGED = 'controls-snat';
 const PLAIN = 'controls-hooks';
 const folder = leavesNothing('dpvs-snat', (name) => name === CHANGED || name === PLAIN);
 
-/** The lab in which keepalived sets up SNAT, under another name. */
+/** Returns a renamed copy of the lab in which keepalived sets up SNAT. */
 function snatLab(name: string, change: (text: string) => string = (text) => text): LabFile {
   const file = parse(readFileSync('labs/snat-keepalived/lab.yaml', 'utf8'), { merge: true }) as LabFile;
   return { ...(parse(change(stringify(file, { aliasDuplicateObjects: false }))) as LabFile), lab: name };
 }
 
-/** One way to break a director that runs, how it is mended, and the check that must name it. */
+/** Commands that break and repair a running director, and the check that must detect the problem. */
 interface Control {
   readonly broken: string;
   readonly by: string;
@@ -32,7 +32,7 @@ interface Control {
 const TCP = '-H proto=tcp,src-range=192.168.100.1-192.168.100.254,oif=dpdk0';
 const OTHER = '-H proto=tcp,src-range=192.168.7.1-192.168.7.254,oif=dpdk0';
 const until = (command: string) => `timeout 30 sh -c 'until ${command}; do sleep 0.1; done'`;
-/** keepalived has found the address good: it has a server in each service, and its hook has given dpdk0 the address. */
+/** Waits until the SNAT address is healthy: every service lists it, and keepalived's hook has added it to dpdk0. */
 const TRANSLATES = until('[ "$(ipvsadm -ln | grep -c SNAT)" = 3 ] && dpip addr show | grep -q 123.1.2.3');
 const CONTROLS: readonly Control[] = [
   {

@@ -8,7 +8,7 @@ import { lab } from '../lab.ts';
 import type { Result } from './broken.ts';
 import { leavesNothing } from './state.ts';
 
-/** Why labs with DPVS are not tested here: the user's own build is missing. */
+/** Set if no DPVS build is available. */
 const missing = drivers.dpvs.missing();
 
 const folder = leavesNothing('dpvs', (name) => DPVS_LABS.includes(name));

@@ -6,14 +6,14 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { imageTag, NODE } from '../../src/engine/images.ts';
 import { leavesNothing } from './state.ts';
 
-/** The lab of the installed package. */
+/** Name of the lab that the installed package starts. */
 const PACKED = 'packed';
 const folder = leavesNothing('examples', (name) => name.startsWith('example-') || name === PACKED);
 const run = promisify(execFile);
 
 /**
- * Runs the tests of an example as its reader does, in a folder of its own, with the package as it is published. Everything
- * else that its package.json names is here already, so that nothing is downloaded.
+ * Runs an example's tests in a separate folder against the packed package, as a user would. Its other dependencies are
+ * symlinked, so nothing is downloaded.
  */
 async function testExample(name: string): Promise<string> {
   const cwd = join(folder, name);
@@ -25,7 +25,7 @@ async function testExample(name: string): Promise<string> {
   symlinkSync(join(folder, 'package'), join(cwd, 'node_modules', 'lvslab'));
   for (const other of ['.bin', ...Object.keys(devDependencies)].filter((d) => d !== 'lvslab'))
     symlinkSync(resolve('node_modules', other), join(cwd, 'node_modules', other));
-  // No registry of images is needed either: the lab's own node has nginx and curl.
+  // The node image already has nginx and curl, so no image registry is needed either.
   const env = { ...process.env, APP_IMAGE: imageTag(NODE), TESTCONTAINERS_RYUK_DISABLED: 'true', NO_COLOR: '1' };
   return (await run('npm', ['test'], { cwd, env })).stdout;
 }

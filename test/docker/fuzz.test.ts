@@ -1,7 +1,7 @@
 /**
- * The parsers of the node's own programs (images/node/src) take whatever bytes come: each is fed altered examples
- * under gcc's sanitizers for addresses and undefined behaviour (test/fuzz), where those programs are compiled.
- * FUZZ_SEED and FUZZ_INPUTS choose others than the usual ones; a failure names its seed and the very input.
+ * Fuzzes the parsers of the node utilities (images/node/src) with mutated examples under gcc's address and undefined
+ * behaviour sanitizers. The harnesses are in test/fuzz.
+ * FUZZ_SEED and FUZZ_INPUTS override the defaults. A failure prints its seed and the exact input.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,11 +13,11 @@ import { docker } from './state.ts';
 const SOURCES = 'images/node/src';
 const SEED = process.env['FUZZ_SEED'] ?? '1';
 const INPUTS = process.env['FUZZ_INPUTS'] ?? '200000';
-/** The stage of the image's Dockerfile that has the compiler; whoever built the image has it. */
+/** The Dockerfile stage that contains the compiler. It is part of the node image build. */
 const STAGE = 'compiler';
 const TAG = `lvslab-test/${STAGE}`;
 
-/** Each harness of test/fuzz, and what it needs of the programs' own sources. */
+/** The source files that each harness in test/fuzz needs. */
 const HARNESSES = {
   frames: ['nodectl/frames.c', 'common/buf.c', 'common/die.c'],
   services: ['nodectl/services.c', 'nodectl/ready.c', 'common/numbers.c', 'common/buf.c', 'common/die.c'],
@@ -67,7 +67,10 @@ afterAll(async () => {
   engine.close();
 });
 
-/** Runs a line of shell in the container, with the programs built under sanitizers found first. Memory that a program has when it ends is no leak. */
+/**
+ * Runs a shell command with the sanitized binaries first on PATH. Memory still allocated at exit is not treated as a
+ * leak.
+ */
 function sanitized(line: string) {
   return engine.exec(container, [
     'sh',
@@ -95,7 +98,7 @@ describe('parsers of the node’s own programs', () => {
   });
 
   it('gcc’s analyzer has no doubts', { timeout: 300_000 }, async () => {
-    // Descriptors that live as long as their program are not leaks.
+    // File descriptors that stay open until the program exits are not leaks.
     const flags = ['-fanalyzer', '-Wno-analyzer-fd-leak', '-Wno-analyzer-fd-use-without-check'];
     const { code, stdout, stderr } = await engine.exec(container, ['sh', `/${SOURCES}/build.sh`, '/tmp/out', ...flags]);
     expect([code, stdout, stderr]).toEqual([0, '', '']);
@@ -108,7 +111,7 @@ describe('User-Mode Linux', () => {
     const run = async (how: string) =>
       (await engine.exec(container, ['sh', '-c', `${build} && ${how} /tmp/wakes`])).stdout.trim().split('\n');
     const last = '0 events, then it sleeps until the timer';
-    // What it does by itself: three events at once, which the next signal overwrites, and sleep after a signal.
+    // Without the shim, it reads three events at a time, which the next signal overwrites, and sleeps after a signal.
     expect(await run('')).toEqual(['3 events', '0 events', '1 signal, then it sleeps until the timer', last]);
     expect(await run('LD_PRELOAD=/tmp/umlwake.so')).toEqual([
       ...['1 events', '1 events', '1 events', '0 events'],
@@ -199,7 +202,7 @@ describe('the node’s own programs, under sanitizers', () => {
   });
 
   it('the server that reads TOA answers many at once, behind one that is slow, and what is no request', async () => {
-    // A client that never reads its 6 MB, and one that never ends its request, hold their connections meanwhile.
+    // Two clients stay connected throughout: one never reads its 6 MB, and the other never finishes its request.
     const clients = String.raw`
 exec 8<> /dev/tcp/127.0.0.1/8080 9<> /dev/tcp/127.0.0.1/8081
 for i in $(seq 100); do printf 'GET /big HTTP/1.1\r\n\r\n' >&8; done
@@ -256,7 +259,7 @@ wait
   it('process 1 runs any number of programs, tells of all, and of one that is not there', async () => {
     const names = Array.from({ length: 300 }, (_, i) => `${String(i).padStart(3, '0')}-${'n'.repeat(60)}`);
     const lines = names.map((name) => `${name}\t\t\tsleep\t1000\n`).join('');
-    // A FIFO where it writes its state would hold it up for good.
+    // Opening a FIFO in place of the state file would block init forever.
     const setup = `mkdir -p /lab /run /usr/local/lib/lab && mkfifo /lab/state.new && : > /usr/local/lib/lab/init.sh && printf '${lines}' > /lab/services`;
     const start =
       'nodectl init > /tmp/init.log 2>&1 & timeout 60 sh -c "until [ -e /lab/state ]; do sleep 0.05; done"; cat /lab/state';
@@ -275,7 +278,8 @@ wait
   });
 
   it('process 1 starts a program when those that it is after are ready, at boot and by svc', async () => {
-    // The first is ready when the test says so; the second ends with 9 when the first is not; the third when it is told to.
+    // "one" becomes ready when /tmp/go exists. "two" exits with 9 unless "one" is ready. "three" exits if /tmp/end
+    // exists.
     const hold = 'until [ -e /tmp/go ]; do sleep 0.01; done; echo $$ > /run/one; exec sleep 1000';
     const then = '[ -e /run/one ] || exit 9; echo $$ > /run/two; exec sleep 1000';
     const third = '[ ! -e /tmp/end ] || exit 3; echo $$ > /run/three; exec sleep 1000';
@@ -288,7 +292,7 @@ wait
     const begin = [
       'rm -f /lab/state /tmp/go /tmp/end; mkdir -p /lab /run /usr/local/lib/lab; : > /usr/local/lib/lab/init.sh',
       `cat > /lab/services << 'END'\n${lines.join('\n')}\nEND`,
-      // What an earlier run left is not taken for this one's.
+      // Stale PID files from an earlier run must be ignored.
       'for one in /run/one /run/two /run/three; do echo 1 > $one; done',
       'nodectl init > /tmp/ready.log 2>&1 &',
       until('svc status three 2> /dev/null | grep -q running'),
@@ -307,7 +311,7 @@ wait
       until('svc status two | grep -q waiting'),
       'touch /tmp/go; wait $two; svc status two; svc start two; echo $?',
       'svc stop three; touch /tmp/end; svc start three; echo $?',
-      // Who is not to start is not waited for.
+      // A service does not wait for a dependency that is stopped.
       'svc stop two; svc stop one; svc start two; svc status',
     ].join('\n');
     const { stdout, stderr } = await sanitized(again);

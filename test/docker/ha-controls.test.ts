@@ -2,22 +2,23 @@ import { describe } from 'vitest';
 import { type Control, itIsCaught } from './broken.ts';
 import { leavesNothing } from './state.ts';
 
-/** A line of the setup script that changes a routing program's configuration before it starts. */
+/** Returns a setup script line that edits ospfd.conf before the daemon starts. */
 const ospfd = (expression: string) => `sed -i '${expression}' /etc/frr/ospfd.conf`;
 
-/** Two masters that reject each other's adverts: each has come to be one by the second look. */
+/** Directors that reject each other's adverts have both become master by the time the second contract runs. */
 const TWICE = [{ contract: 'web' }, { contract: 'web' }];
 
 /**
- * The directors of lab dr-ospf that get the connections of lb1. A third of 64 moves at least, to any of them (the switch
- * orders its routes as they came up); two thirds of those break. None breaks in (7/9)^64, 1 of 10 million runs.
+ * The directors in dr-ospf that take over connections from lb1. At least a third of the 64 connections move, to any of
+ * them (the switch orders routes by when they came up), and two thirds of those break. The chance that none breaks is
+ * (7/9)^64, or 1 in 10 million.
  */
 const OTHERS = ['lb2', 'lb3', 'lb4'];
 
-/** A real server of lab reload, as ipvsadm names it. */
+/** ipvsadm arguments that select a real server in the `reload` lab. */
 const SERVER = '-t 10.20.0.100:80 -r 10.20.0.3:80';
 
-/** The lines of the setup script that run commands as soon as keepalived of lab reload gets its new configuration. */
+/** Returns a setup script that runs `commands` as soon as keepalived.conf is replaced in the `reload` lab. */
 const onReload = (commands: string) =>
   `(until grep -q ' 81 {' /etc/keepalived/keepalived.conf; do sleep 0.05; done; ${commands}) > /dev/null 2>&1 &`;
 
@@ -107,7 +108,7 @@ const CONTROLS: readonly Control[] = [
     caughtBy: 'vip.arp',
     seen: /lb1 and lb2 answered|lb2 and lb1 answered/,
     node: 'lb2',
-    // which has no passwords
+    // VRRPv3 has no authentication.
     conf: [/virtual_router_id 17\n([\s\S]*?)\s*authentication \{[^}]*\}/, 'virtual_router_id 17\n    version 3\n$1'],
     scenario: TWICE,
   },
@@ -236,7 +237,7 @@ const CONTROLS: readonly Control[] = [
     node: 'lb2',
     conf: [/persistence_timeout 10/, ''],
   },
-  // what survives
+  // Connection survival
   {
     lab: 'nat-mysql',
     broken: 'connections are promised to survive, and no sync daemon runs',
@@ -255,7 +256,7 @@ const CONTROLS: readonly Control[] = [
     conf: [/vrrp_sync_group[\s\S]*?\n\}\n/, ''],
     scenario: [{ fault: 'cut:director1@wan' }],
   },
-  // health checks
+  // Health checks
   {
     lab: 'health-checks',
     broken: 'TLS is checked on a wrong port',

@@ -17,7 +17,7 @@ afterAll(async () => {
   await lab(['down', NAME]);
 });
 
-/** What is told makes no use of the engine's own words: an id, or nothing at all after a colon. */
+/** Asserts that no raw engine error leaks into the output, such as a container ID or an empty message after a colon. */
 function inOurWords(outcome: Outcome): void {
   const said = `${outcome.stdout}${outcome.stderr}`;
   expect(said).not.toMatch(/[0-9a-f]{12,}/);
@@ -25,7 +25,7 @@ function inOurWords(outcome: Outcome): void {
   expect(said).not.toMatch(/:\s*$/);
 }
 
-/** Breaks a lab that runs, by hand. */
+/** Ways to damage a running lab directly through the engine. */
 const breaks = {
   'node a removed': () => docker.getContainer(`lvslab.${NAME}.a`).remove({ force: true }),
   'node a ended': () => docker.getContainer(`lvslab.${NAME}.a`).kill(),
@@ -98,7 +98,7 @@ describe.each([
   });
 });
 
-/** Runs the command on a terminal of its own. */
+/** Runs the CLI in a pseudo-terminal and returns its output. */
 async function onTerminal(args: readonly string[]): Promise<string> {
   const child = spawn('script', ['-qec', [process.execPath, resolve('bin/lab'), ...args].join(' '), '/dev/null']);
   let said = '';

@@ -17,7 +17,7 @@ afterAll(async () => {
   await labOk(['down', 'hand']);
 });
 
-/** Asks the service until it answers; the first look is at once. */
+/** Polls the service until it responds, starting immediately. */
 const ANSWERS = ['timeout', '10', 'sh', '-c', 'until curl -s -m 1 http://192.168.100.254; do sleep 0.1; done'];
 
 it('a node has the programs that `lab import` takes for granted', async () => {
@@ -103,7 +103,7 @@ describe('faults by hand', () => {
 
   it('are measured, again and again', async () => {
     const { code, stdout } = await lab(['measure', 'hand', '--fault', 'stop:lb1/keepalived', '--runs', '2', '--json']);
-    expect([0, 3]).toContain(code); // a node may be stalled
+    expect([0, 3]).toContain(code); // 3 means that a node stalled
     const measurement = JSON.parse(stdout) as {
       fault: string;
       service: string;
@@ -172,7 +172,7 @@ describe('commands of one lane', () => {
 
 describe('lab test --retries', () => {
   it('tests a lab once more where a node stood still, and not where a check failed', async () => {
-    // What must hold at once may be broken by a stall.
+    // With a zero timeout, a stall can explain the failure.
     const command = 'sleep 2; false';
     const scenario = [{ check: { run: { on: 'client', command, within: '0s' } } }];
     const path = writeLab(folder, { ...fnatFile(), lab: 'still', scenario });
@@ -184,7 +184,7 @@ describe('lab test --retries', () => {
         pause ??= (async () => {
           const node = docker.getContainer('lvslab.still.rs2');
           await node.pause();
-          await delay(700); // for so long it stands still
+          await delay(700); // the duration of the stall
           await node.unpause();
         })();
     });

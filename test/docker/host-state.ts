@@ -2,7 +2,7 @@ import { deepEqual } from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { docker } from './state.ts';
 
-/** What the tests may not change: containers, volumes, links, and the host's network sysctls. */
+/** Captures what the tests must leave unchanged: containers, volumes, links and the host's network sysctls. */
 async function hostState(): Promise<object> {
   const containers = (await docker.listContainers({ all: true })).map((c) => c.Names[0]).sort();
   const run = (command: string, args: string[]) =>
@@ -15,12 +15,15 @@ async function hostState(): Promise<object> {
   return { containers, volumes, links, sysctls };
 }
 
-/** Returns the images with a keepalived of the user's: several files make some, side by side, and none may take another's. */
+/**
+ * Lists images with a custom keepalived. Several test files build these concurrently, so they are removed only at the
+ * end.
+ */
 async function ownKeepalived(): Promise<readonly string[]> {
   return (await docker.listImages({ filters: { reference: ['lvslab/keepalived'] } })).map((i) => i.Id);
 }
 
-/** Runs before all tests that use the engine; what it returns runs after them, and throws if they changed the machine. */
+/** Global setup for tests that use the engine. The returned teardown throws if the tests changed the host. */
 export default async function keepsHost(): Promise<() => Promise<void>> {
   const before = await hostState();
   const images = await ownKeepalived();

@@ -5,39 +5,39 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { lab, labOk, type Outcome, writeLab } from '../lab.ts';
 import { leavesNothing } from './state.ts';
 
-/** Milliseconds that any command on a lab of hostile nodes may take, on a machine that others use too. */
+/** Time limit for any command on a lab with hostile nodes, allowing for a shared machine. */
 const DEADLINE_MS = 100_000;
 
 const folder = leavesNothing('hostile', (lab) => lab === 'hostile' || lab === 'liars');
-/** A folder of this machine: what a node may want to write into. */
+/** A host folder that the nodes try to write to. */
 const outside = join(folder, 'outside');
-/** What is in a file there, which a node may want to read, or have read to somebody. */
+/** Contents of a file in that folder, which the nodes try to read or trick the CLI into reading. */
 const SECRET = randomUUID();
 
 /**
- * Nodes, by what their script does to the places that are written or read of them. A script has all that a node ever
- * has: root in its container, with the rights that containers with scripts are given.
+ * Setup scripts by node name. They tamper with the paths that the CLI reads and writes. A setup script has the most
+ * privileges that a node can get: root in its container, with the capabilities granted to scripted nodes.
  */
 const SCRIPTS: Readonly<Record<string, string>> = {
-  // Files of this node are under /lab2, which leads to the machine's own if a link can.
+  // Tries to point /lab2, where this node's files are written, at the host folder.
   link: `for root in /proc/[0-9]*/root; do [ ! -e "$root${outside}" ] || ln -sfn "$root${outside}" /lab2; done
 [ -L /lab2 ] || ln -sfn /proc/1/root${outside} /lab2`,
-  // Its own folder is elsewhere, and what we read of it is a FIFO.
+  // Moves /lab and replaces the files that are read from it with FIFOs.
   moved: `cp -a /lab /lab.real; rm -rf /lab 2>/dev/null || mv /lab /lab.old; ln -sfn /lab.real /lab
 rm -f /lab/state; mkfifo /lab/state; rm -f /lab/ip.batch; mkfifo /lab/ip.batch`,
-  // What is written when it is started again, and read when it is checked, never ends, or takes nothing.
+  // Replaces the files used for restarts and checks with FIFOs, /dev/zero and /dev/full.
   pipes: `rm -f /lab/state.new /lab/files.list /lab/files.tar /lab/setup.name /x; mkfifo /lab/state.new /lab/files.list /lab/files.tar; ln -s /dev/zero /lab/setup.name; ln -s /dev/full /x`,
-  // It prints the secret if it finds it, and has it read to whoever reads its files.
+  // Prints the secret if it can, and symlinks its own files to it.
   reader: `for root in '' /proc/[0-9]*/root; do cat "$root${outside}/secret" 2> /dev/null || true; done
 for file in /lab/state /lab/setup.name /lab/services /etc/hostname /x; do ln -sfn "/proc/1/root${outside}/secret" "$file" || true; done`,
-  // Folders where files belong.
+  // Puts folders where files are expected.
   folders: `rm -f /lab/services; mkdir -p /lab/services/x /etc/hosts.d; rm -f /x; mkdir -p /x/y`,
-  // A state that is huge, and a log that is, with words for the terminal in it.
+  // Creates a huge state file and a huge log full of terminal escape sequences.
   huge: `truncate -s 3G /lab/state.big; mv /lab/state.big /lab/state; yes "$(printf '\\033]0;owned\\007\\033[2J')" | head -c 3000000`,
-  // Programs of ours that never end, or never stop talking.
+  // Replaces utilities with programs that print endless or malformed output.
   programs: `for p in svc heartbeat; do rm -f /usr/local/bin/$p; printf '#!/bin/sh\\nexec yes %s\\n' "$p" > /usr/local/bin/$p; chmod 755 /usr/local/bin/$p; done
 ip=$(command -v ip); rm -f $ip; printf '#!/bin/sh\\necho {\\n' > $ip; chmod 755 $ip`,
-  // More connections than anybody takes, none of which says who it is; and everything else that the socket could be made to do.
+  // Floods the fabric socket with unidentified connections, then tries to write next to it and to remove it.
   babbler: `cat > /babble.pl <<'END'
 use Socket;
 my @all;
@@ -54,9 +54,9 @@ setsid perl /babble.pl > /dev/null 2>&1 &
 if { : > /wire/x; } 2> /dev/null; then echo "CAN write beside the socket"; fi
 rm -f /wire/sock 2> /dev/null || true; [ -S /wire/sock ] || echo "CAN remove the socket"
 true`,
-  // A guest, whose word comes to its container by a file: where it is read there is something that never ends.
+  // A guest kernel reports its state to the container through a file. Replaces that file with a FIFO.
   guest: `rm -f /lab/state; mkfifo /lab/state; ln -sfn /proc/1/root${outside} /lab2`,
-  // The known ways to root on the machine.
+  // Tries well-known container escapes.
   mounts: `try() { if "$@" 2> /dev/null; then echo "CAN $*"; fi; }
 mkdir -p /m
 try mount -t cgroup -o memory none /m
@@ -77,12 +77,12 @@ try nsenter -t 1 -p true
 true`,
 };
 
-/** What a server's node does only once it is up: the folder of the configuration that it needs to come up is elsewhere. */
+/** Redirects /etc/nginx to the host folder. This runs after boot because nginx needs its configuration to start. */
 const LATER = `rm -rf /etc/nginx; ln -sfn /proc/1/root${outside} /etc/nginx; for p in /proc/[0-9]*; do [ ! -e "$p/root${outside}" ] || ln -sfn "$p/root${outside}" /etc/nginx; done`;
 
 /**
- * What a director does that wants to be thought well of: it forwards nothing, while its programs show the table as it was, and
- * a line that no terminal should see. Its configuration never ends.
+ * Makes a director look healthy: it forwards nothing, while a fake ipvsadm prints the old table and a terminal escape
+ * sequence. Its keepalived.conf becomes an endless file.
  */
 const LIE = `mkdir /told
 for how in -Ln '-Ln --stats --exact' '-Ln --rate --exact' '-Ln --thresholds' '-Ln --tun-info' '-L --timeout'; do ipvsadm $how > "/told/$how"; done
@@ -127,10 +127,13 @@ afterAll(async () => {
   await labOk(['down', 'hostile', 'liars']);
 });
 
-/** All that commands have said. */
+/** Collected stdout and stderr of the commands. */
 const said: string[] = [];
 
-/** Runs a command; an answer that comes late is none. What it keeps is beside the secret, too. */
+/**
+ * Runs the CLI and asserts that it finishes in time. Its state goes into the folder that is later scanned for the
+ * secret.
+ */
 async function soon(args: readonly string[]): Promise<Outcome> {
   const began = performance.now();
   const outcome = await lab(args, { env: { XDG_STATE_HOME: join(folder, 'state') } });
@@ -147,7 +150,7 @@ describe('a node that means ill', () => {
       if (node === 'etc') await labOk(['exec', 'hostile', node, '--', 'sh', '-c', LATER]);
       await labOk(['fault', 'hostile', `kill:${node}`]);
       const { code, stderr } = await soon(['heal', 'hostile', `kill:${node}`]);
-      // Either it is back, or it is told which node is not, and why.
+      // Either the node recovers or the error names it.
       if (code !== 0) expect([node, stderr]).toEqual([node, expect.stringMatching(new RegExp(`\\b${node}:`))]);
       expect(readdirSync(outside)).toEqual(['secret']);
     },
@@ -178,7 +181,7 @@ describe('a node that means ill', () => {
     'does not make `lab %s` hang, fail without words, or send its own to the terminal',
     async (_verb, args) => {
       const { stdout, stderr } = await soon(args);
-      // biome-ignore lint/suspicious/noControlCharactersInRegex: these are what is looked for
+      // biome-ignore lint/suspicious/noControlCharactersInRegex: the test searches for control characters
       expect((stdout + stderr).match(/[\x00-\x08\x0b-\x1f\x7f]/g)).toBeNull();
     },
     DEADLINE_MS,

@@ -8,12 +8,12 @@ import { leavesNothing } from './state.ts';
 const NAME = 'intake';
 const folder = leavesNothing(NAME, (name) => name === NAME);
 
-/** Names that a shell would take for something else. */
+/** File names that contain shell metacharacters. */
 const ODD = ["it's.sh", 'p(1).sh', '$(touch pwned).sh', '`touch pwned`.sh', '; touch "pwned" #.sh', '-e two  words.sh'];
 
 const KERNELS = ['host', 'uml'] as const;
 
-/** A lab in which each odd name is a setup script of a node, of either kernel, and a file of it. */
+/** Writes a lab that uses each special name as both a setup script and a copied file, on each kernel. */
 function write(more: Readonly<Record<string, string>> = {}): string {
   const nodes = KERNELS.flatMap((kernel, k) =>
     ODD.map((name, i) => [
@@ -74,7 +74,7 @@ it('a node and a segment called constructor are there as any other, and only the
 }, 300_000);
 
 describe('a file of the user', () => {
-  /** Every byte there is, also in an order that is no UTF-8. */
+  /** All 256 byte values, in an order that is not valid UTF-8. */
   const BYTES = Buffer.from(Array.from({ length: 4096 }, (_, i) => (i * 167) % 256));
   const PLACES = ['/root/bytes', '/run/bytes', '/run/deep/er/bytes', '/var/run/linked', '/tmp/bytes', '/dev/shm/bytes'];
   const SUM = createHash('sha256').update(BYTES).digest('hex');

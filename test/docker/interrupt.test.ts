@@ -10,7 +10,9 @@ afterAll(async () => {
   if (left.length > 0) await labOk(['down', ...new Set(left)]);
 });
 
-/** Runs a command and sends it a signal at the n-th thing that the engine does for the lab. Returns the exit code, and whether it came to that. */
+/**
+ * Runs the CLI and signals it at the lab's nth engine event. Returns the exit code and whether that event was reached.
+ */
 async function interrupt(
   name: string,
   args: readonly string[],
@@ -28,7 +30,7 @@ async function interrupt(
   return { code, reached: seen >= nth };
 }
 
-/** 6 containers are created and started, and one command wires them. */
+/** Six containers are created and started, then one command connects them. */
 const UP_STEPS = Array.from({ length: 14 }, (_, i) => i + 1);
 const DOWN_STEPS = [1, 2, 4, 6, 9, 12, 15, 18];
 

@@ -1,6 +1,6 @@
 /**
- * Labs on a Kubernetes cluster: a real one, of one machine and then two, which this machine runs beside its engine. Its pods take their
- * images from a registry.
+ * Runs labs on a real Kubernetes cluster started on this host, first with one machine and then with two. Pods pull
+ * their images from a local registry.
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -28,7 +28,7 @@ const kubernetes = await fromConda('kubernetes-server', 'kube-apiserver', [
 const programs = 'path' in kubernetes ? dirname(kubernetes.path) : '';
 const missing = 'missing' in kubernetes ? kubernetes.missing : noRegistry;
 
-/** Images that the cluster wants beside those of the project: for each pod, and the engine beside a task. */
+/** Additional images that the cluster needs: the pause container and the Docker-in-Docker sidecar. */
 const OTHERS = {
   'lvslab-test/pause:1': `FROM ${BASE_TAG}\nCMD ["sleep", "infinity"]\n`,
   'library/docker:28-dind': `FROM ${BASE_TAG}
@@ -47,7 +47,7 @@ const stops: (() => Promise<void>)[] = [];
 
 const SCRIPT = 'test/docker/kubernetes-cluster.sh';
 
-/** Runs the cluster's first machine, or has the second one join it; returns what ends it at once, as a power cut would. */
+/** Starts the first machine or joins the second. Returns a function that kills it, like a power failure. */
 function startMachine(which: 'run' | 'join'): () => Promise<void> {
   const child: ChildProcess = spawn('sh', [SCRIPT, which, bed, programs, join(programs, '../lib/cni')], {
     stdio: 'ignore',
@@ -67,7 +67,7 @@ async function startCluster(): Promise<void> {
     await stop();
     execFileSync('sh', [SCRIPT, 'down', bed]);
   });
-  // The cluster is in a network of its own.
+  // The cluster runs in its own network namespace.
   const kubectl = `#!/bin/sh\nKUBECONFIG=${bed}/kubeconfig exec nsenter --net=/run/netns/lvskube ${programs}/kubectl "$@"\n`;
   writeFileSync(join(folder, 'kubectl'), kubectl);
   chmodSync(join(folder, 'kubectl'), 0o755);
@@ -76,7 +76,7 @@ async function startCluster(): Promise<void> {
     throw new Error(`no cluster: ${readFileSync(join(bed, 'machine1/apiserver.log'), 'utf8').slice(-2000)}`);
 }
 
-/** Fills the registry that the cluster asks, by one on the loopback that has the same files. */
+/** Populates the cluster's registry through a second registry on loopback that shares its storage. */
 async function fillRegistry(): Promise<void> {
   const engine = dockerEngine();
   await ensureImages(engine, [NODE, LAB], () => undefined);
@@ -103,7 +103,7 @@ async function fillRegistry(): Promise<void> {
 }
 
 const labs = async () => (await containersOf()).filter((name) => name.includes('-job-'));
-/** Waits until the engine of the node has a lab of a job. */
+/** Waits until a job has created a lab on the Kubernetes node's engine. */
 async function aLab(): Promise<void> {
   const there = async () => ((await labs()).length > 0 ? true : undefined);
   expect(await eventually(there, { within: 120_000, every: 200 }), 'a lab on the node').toBe(true);
@@ -112,7 +112,7 @@ const kubectl = (...words: string[]) =>
   execFileSync(join(folder, 'kubectl'), words, { encoding: 'utf8', stdio: 'pipe' });
 const pods = () => kubectl('get', 'pods,jobs,secrets', '-o', 'name');
 
-/** Waits until what `kubectl` prints matches. */
+/** Waits until the output of `kubectl` matches the pattern. */
 async function shows(pattern: RegExp, ...words: string[]): Promise<void> {
   const there = async () => (pattern.test(kubectl(...words)) ? true : undefined);
   expect(await eventually(there, { within: 120_000, every: 200 }), `${words.join(' ')}: ${pattern}`).toBe(true);
@@ -181,7 +181,7 @@ describe.skipIf(missing !== undefined)(`lab test --on kubernetes${missing ? ` ($
     const { code, stdout, stderr } = await done;
     expect([code, stdout + stderr]).toEqual([0, expect.stringMatching(/(dr|nat)-one-arm is tried again: machine2: /)]);
     expect(stdout).toMatch(/2 of 2 labs passed/);
-    // Of a machine that does not answer the cluster keeps the pods.
+    // Kubernetes retains the pods of an unreachable machine.
     kubectl('delete', 'node', 'machine2');
     kubectl('delete', 'pods', '--all', '--force', '--grace-period=0');
     expect(pods()).toBe('');

@@ -16,7 +16,7 @@ interface Report {
 }
 
 const labs = readdirSync('labs');
-// One that runs is somebody's: it is tested as it runs, and stays.
+// A lab that is already running belongs to the user. It is tested in place and left running.
 const folder = leavesNothing('labs', (lab, runs) => labs.includes(lab) && !runs);
 let reports: Report[] = [];
 let outcome: { code: number | null; stderr: string };
@@ -37,7 +37,7 @@ beforeAll(async () => {
   reports = JSON.parse(stdout || '[]') as Report[];
 }, 2_400_000);
 
-/** Returns why a lab is skipped on this machine, in words of its error; undefined if it is not. */
+/** Returns the error text that explains why a lab is skipped on this machine, or undefined if it can run. */
 function whySkipped(of: Lab): string | undefined {
   return driversOf(of).flatMap((d) => d.missing() ?? [])[0];
 }
@@ -46,7 +46,7 @@ describe('lab test --all', () => {
   it.each(labs)('%s passes, and says what it is', (name) => {
     const report = reports.find((r) => r.lab === name);
     const file = readLab(`labs/${name}/lab.yaml`);
-    // Without the program that a driver needs, its labs are skipped.
+    // Labs are skipped if their driver's program is not available.
     const missing = file.ok ? whySkipped(file.value) : undefined;
     const due = missing === undefined ? 'passed' : 'skipped';
     const wrong = report?.results.filter((r) => r.verdict !== due).map((r) => `${r.id} ${r.subject}: ${r.actual}`);
@@ -54,7 +54,7 @@ describe('lab test --all', () => {
       missing !== undefined,
       [],
     ]);
-    // What a lab tells of is known from its file alone, and so the same in every run.
+    // The list of checks depends only on the lab file, so it is the same in every run.
     const announced = file.ok ? file.value.scenario.flatMap((step) => promisesOf(file.value, step)) : [];
     expect(report?.results.map((r) => `${r.id} ${r.subject}`)).toEqual(announced.map((p) => `${p.id} ${p.subject}`));
     expect(announced.length).toBeGreaterThan(0);

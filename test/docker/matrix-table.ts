@@ -1,10 +1,10 @@
-/** How one combination came out. */
+/** The result of one combination of mode, arm, address family and protocol. */
 export interface Cell {
   readonly mode: string;
   readonly arm: string;
   readonly family: string;
   readonly protocol: string;
-  /** How many checks decided it. */
+  /** Number of checks behind the result. */
   readonly checks: number;
   readonly passed: boolean;
 }

@@ -6,7 +6,7 @@ import { lab, labOk } from '../lab.ts';
 import { type Cell, matrixTable } from './matrix-table.ts';
 import { leavesNothing } from './state.ts';
 
-/** Every mode, arm and family as a lab of its own, made by `lab init`, with TCP and UDP in each. */
+/** One lab from `lab init` for each mode, arm and address family, each with TCP and UDP. */
 const LABS = TEMPLATE_MODES.flatMap((mode) =>
   TEMPLATE_ARMS.flatMap((arm) =>
     TEMPLATE_FAMILIES.map((family) => ({ mode, arm, family, name: `mx-${mode}-${arm}-${family}` })),
@@ -42,7 +42,7 @@ beforeAll(async () => {
   expect(reports.length, stderr).toBe(LABS.length);
 }, 400_000);
 
-/** The protocols of a mode's lab, with the checks that speak of each. */
+/** Returns the protocols that a lab tests, each with a filter for its check results. */
 function cells({
   mode,
 }: (typeof LABS)[number]): readonly { protocol: string; mine: (r: Report['results'][number]) => boolean }[] {

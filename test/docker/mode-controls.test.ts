@@ -10,7 +10,7 @@ import { broken, type Control, itIsCaught, type Result, results, TRIALS_MS } fro
 import { leavesNothing } from './state.ts';
 
 const CONTROLS: readonly Control[] = [
-  // Entries for several ports, modes of single real servers
+  // Multi-port services and per-server forwarding modes
   {
     lab: 'fwmark',
     broken: 'no packet is marked',
@@ -197,7 +197,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     routes: {},
     scenario: [{ contract: 'mh' }],
   },
-  // Outputs of documents
+  // Comparison with documented output
   {
     lab: 'dr-host-route',
     broken: 'the document shows another real server',
@@ -462,12 +462,12 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     setup: 'iptables -A INPUT -p tcp -j DROP',
     scenario: [{ contract: 'out1' }],
   },
-  // every real server
+  // Reachability of every real server
   {
     lab: 'tun-keepalived',
     broken: 'the program of one of two servers of a persistent service is stopped',
     caughtBy: 'service.servers',
-    seen: /from 2 more client addresses: rs2 ×1 of 2|directly: nothing of 3/, // whom the client itself comes to is open
+    seen: /from 2 more client addresses: rs2 ×1 of 2|directly: nothing of 3/, // the client may be assigned to either server
     scenario: [{ run: { on: 'rs1', command: 'svc stop nginx' } }, { contract: 'web' }],
   },
   {
@@ -486,7 +486,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     setup: 'ip addr del 192.168.100.254/32 dev lo',
     scenario: [{ contract: 'grouped' }],
   },
-  // what must not be on a wire
+  // Unexpected packets
   {
     lab: 'nat-one-arm',
     broken: 'the director sends redirects',
@@ -557,7 +557,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
       'nft "add table ip t; add chain ip t in { type filter hook input priority 0; }; add rule ip t in tcp dport 80 reject"',
     scenario: [{ contract: 'out1' }],
   },
-  // what keepalived says itself
+  // keepalived warnings
   {
     lab: 'dr-one-arm',
     broken: 'a script that keepalived should run may not run',
@@ -569,7 +569,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
       'vrrp_script no {\n    script "/etc/hostname"\n    interval 1\n}\nvrrp_instance NO {\n    interface eth0\n    virtual_router_id 9\n    priority 9\n    track_script {\n        no\n    }\n    virtual_ipaddress {\n        192.168.100.9/32\n    }\n}\nvirtual_server ',
     ],
   },
-  // what health checks ask
+  // Health check requests
   {
     lab: 'applications',
     broken: 'the director asks for no virtual host',
@@ -597,7 +597,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     conf: [/PING_CHECK/g, 'TCP_CHECK'],
     scenario: [{ contract: 'zones' }],
   },
-  // all that a table shows
+  // IPVS table contents
   {
     lab: 'dr-one-arm',
     broken: 'the director has a service that the lab does not have',
@@ -693,7 +693,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
       { contract: 'web' },
     ],
   },
-  // devices
+  // Network devices
   {
     lab: 'vlan',
     broken: 'the director speaks another VLAN',
@@ -748,7 +748,7 @@ ip link set dpdk0.100 up`,
     seen: /exit code 0: this/,
     scenario: [{ run: { on: 'pc', command: 'echo this', matches: 'that' } }],
   },
-  // persistence
+  // Persistence
   {
     lab: 'persistence',
     broken: 'the director has no persistence',
@@ -802,7 +802,8 @@ const folder = leavesNothing('mode-controls', (lab) => lab.startsWith(PREFIX));
 describe('a broken lab', () => itIsCaught(folder, PREFIX, CONTROLS));
 
 describe('a wrong scheduler', () => {
-  // One client: sh sends it always to one server, rr to each in turn. Either breaks the promise of the scheduler named.
+  // With a single client, sh always picks the same server and rr rotates. Each replacement violates the behaviour
+  // expected of the original scheduler.
   const instead: Readonly<Record<string, string>> = {
     rr: 'sh',
     wrr: 'sh',
@@ -840,7 +841,7 @@ describe('a wrong scheduler', () => {
 });
 
 describe('a server that does not answer, or should get nothing', () => {
-  // Each keeps one client from some servers: by the client, the destination, or what the servers have already.
+  // These schedulers never send a single client to some servers, because they choose by source, destination or load.
   const keeping = ['sh', 'dh', 'mh', 'fo', 'ovf', 'sed', 'nq', 'lblc', 'lblcr'];
   let seen: readonly Result[] = [];
   beforeAll(async () => {
@@ -887,7 +888,7 @@ describe('lab test --bail', () => {
   );
 });
 
-/** Brings a lab of the catalogue up, runs commands in its nodes, and returns what each of these checks then says. */
+/** Starts a catalogue lab, runs commands in its nodes, tests it and returns the results of the checks in `ids`. */
 async function changed(
   name: string,
   of: string,

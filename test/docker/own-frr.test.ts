@@ -14,7 +14,7 @@ const file = (more: Partial<LabFile> = {}) =>
     scenario: [{ contract: 'web' }],
     ...more,
   });
-/** A library of zebra's own, and a name as long that nothing has. */
+/** A library that zebra needs, and a nonexistent one with a name of the same length. */
 const [THERE, NOWHERE] = ['libfrr.so.0', 'libxxx.so.0'];
 const programs = new Map<string, Buffer>();
 
@@ -29,12 +29,12 @@ beforeAll(async () => {
   await labOk(['down', 'own-frr']);
 });
 afterAll(async () => {
-  // Each build of the user's makes an image, also below one with a kernel.
+  // Every custom build creates an image, even if it only serves as the base of a kernel image.
   const images = await docker.listImages({ filters: { reference: ['lvslab/frr'] } });
   for (const { Id } of images) await docker.getImage(Id).remove({ force: true });
 });
 
-/** Writes a build of the user's, each program changed. */
+/** Writes a custom FRR build, applying `change` to each program. */
 function built(name: string, change: (program: Buffer, name: string) => Buffer): string {
   const at = join(folder, name);
   mkdirSync(join(at, 'sbin'), { recursive: true });

@@ -9,7 +9,7 @@ import { leavesNothing } from './state.ts';
 const folder = leavesNothing('own-keepalived', (name) => name.startsWith('own-keepalived'));
 const file = (name: string) =>
   writeLab(folder, { ...(parse(readFileSync('labs/dr-one-arm/lab.yaml', 'utf8')) as LabFile), lab: name });
-/** A library of keepalived's, and a name as long that nothing has. */
+/** A library that keepalived needs, and a nonexistent one with a name of the same length. */
 const [THERE, NOWHERE] = ['libnl-3.so.200', 'libxx-3.so.200'];
 let program: Buffer;
 let library: Buffer;
@@ -24,7 +24,7 @@ beforeAll(async () => {
   library = read(`/usr/lib/*/${THERE}`);
   await labOk(['down', 'own-keepalived']);
 });
-/** Writes a program of the user's. */
+/** Writes a custom binary and returns its path. */
 function written(name: string, content: Buffer): string {
   const path = join(folder, name);
   writeFileSync(path, content);
@@ -54,7 +54,7 @@ describe('a keepalived of the user', () => {
     const other = Buffer.from(program);
     other.write(NOWHERE, program.indexOf(THERE));
     writeFileSync(join(build, 'keepalived'), other);
-    library.write(NOWHERE, library.indexOf(`${THERE}\0`)); // its own name, by which the loader knows it
+    library.write(NOWHERE, library.indexOf(`${THERE}\0`)); // patch the SONAME, which the loader looks up
     writeFileSync(join(build, 'lib', NOWHERE), library);
     await labOk(['up', file('own-keepalived'), '--keepalived', build]);
     await labOk(['down', 'own-keepalived']);

@@ -34,7 +34,7 @@ it('a kernel of the user, in a folder as it is built, runs in the nodes, and the
   execFileSync('tar', ['-C', own, '-xf', '-'], { input: packed });
   await labOk(['down', NAME]);
   const modules = join(own, 'lib/modules', release);
-  // As `make modules_install` leaves it: a link to the source, which is not there.
+  // `make modules_install` leaves a symlink to the source tree, which may be dangling.
   symlinkSync('/nowhere/linux', join(modules, 'build'));
   writeFileSync(join(modules, 'kernel/net/mine'), 'built a minute ago');
 

@@ -1,6 +1,6 @@
 /**
- * Images that come from a registry, or from a file: Debian's own registry on the loopback, which the engine must reach. The
- * node image is here one with a layer more, so that something is to be pulled: the engine has the other layers.
+ * Tests loading images from a registry or a file. The registry is Debian's docker-registry on loopback, which the
+ * engine must be able to reach. The node image gets an extra layer so that there is something to pull.
  */
 import { randomBytes } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -20,10 +20,10 @@ import { docker, leavesNothing } from './state.ts';
 
 const folder = leavesNothing('registry', (name) => name.startsWith('registry-test'));
 const TAG = imageTag(NODE);
-/** Its name in a registry. */
+/** The node image's tag in a registry. */
 const THERE = `${TAG}-${{ x64: 'amd64' }[process.arch as string] ?? process.arch}`;
 const OTHER = 'lvslab-test/other:1';
-/** The node image's second name: with it, it stays when its tag is taken away. */
+/** A second tag that preserves the node image while its main tag is removed. */
 const KEPT = 'lvslab-test/kept:1';
 const record = join(folder, 'pushed.json');
 const engine = dockerEngine();
@@ -32,7 +32,7 @@ let env: Record<string, string>;
 let own = '';
 let before: readonly string[];
 
-/** Every image of the engine, by its names. */
+/** Lists the tag and ID of every tagged image. */
 async function images(): Promise<readonly string[]> {
   return (await docker.listImages()).flatMap((i) => (i.RepoTags ?? []).map((tag) => `${tag} ${i.Id}`)).sort();
 }
@@ -44,14 +44,14 @@ function tarOf(files: Readonly<Record<string, string | Buffer>>): Readable {
   return tar as unknown as Readable;
 }
 
-/** Makes an image on the base that is called as the user says, with a label or without. */
+/** Builds a trivial image on top of the base image, with the given tag and labels. */
 async function imageCalled(tag: string, labels: Readonly<Record<string, string>> = {}): Promise<void> {
   await engine.store.remove(tag);
   const files = { Dockerfile: `FROM ${BASE_TAG}\nLABEL is=${tag.replaceAll(/\W/g, '-')}\n` };
   await engine.store.build(tarOf(files), { tag, labels, arguments: {} }, () => undefined);
 }
 
-/** Fills the tag in the registry with an image. */
+/** Pushes an image under the node image's registry tag and returns its digest. */
 async function fill(image: string): Promise<string> {
   const there = `${registry.name}/${THERE}`;
   await engine.store.tag(image, there);

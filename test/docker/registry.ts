@@ -4,12 +4,12 @@ import { join, resolve } from 'node:path';
 import { eventually } from '../../src/eventually.ts';
 import { freePort } from '../port.ts';
 
-/** Where Debian's registry is unpacked: installed as a package, it would start a service of its own. */
+/** The Debian package is unpacked here because installing it would start a system service. */
 const FOLDER = resolve('node_modules/.cache/docker-registry');
 const PROGRAM = `${FOLDER}/usr/bin/docker-registry`;
 const UNPACK = 'mkdir -p "$0" && cd "$0" && apt-get download -q docker-registry && dpkg-deb -x docker-registry_*.deb .';
 
-/** Why no registry can be started here; undefined if one can. */
+/** Why a registry cannot be started on this machine, or undefined if it can. */
 export const noRegistry = whyNot();
 
 function whyNot(): string | undefined {
@@ -18,7 +18,7 @@ function whyNot(): string | undefined {
   return status === 0 ? undefined : `Debian's docker-registry cannot be had here: ${error?.message ?? stderr.trim()}`;
 }
 
-/** A network namespace of this machine, by its name, and its address there. */
+/** A network namespace on the host and the address to listen on inside it. */
 interface Place {
   readonly network: string;
   readonly address: string;
@@ -26,8 +26,8 @@ interface Place {
 }
 
 /**
- * Starts a registry with its files below a folder: on a free port of the loopback, or in another network. Two of one folder have
- * the same images.
+ * Starts a registry on a free loopback port or in a network namespace. Images are stored under `folder`, so registries
+ * that share a folder serve the same images.
  */
 export async function startRegistry(
   folder: string,

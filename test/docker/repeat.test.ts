@@ -9,7 +9,7 @@ const NAME = 'again-vrrp';
 const FLAKY = 'again-flaky';
 const folder = leavesNothing('repeat', (name) => [NAME, FLAKY].includes(name));
 
-/** Tests labs/vrrp with another scenario and returns what its fault step told of, and how. */
+/** Runs the given steps and then a fault in labs/vrrp. Returns the ID and subject of each check in the fault step. */
 async function tested(before: readonly unknown[]): Promise<readonly string[]> {
   const file = parse(readFileSync('labs/vrrp/lab.yaml', 'utf8'), { merge: true }) as LabFile;
   const path = writeLab(folder, {
@@ -30,7 +30,7 @@ async function tested(before: readonly unknown[]): Promise<readonly string[]> {
 
 it('a fault takes the same from a director whoever was master before it, also where nobody preempts', async () => {
   const best = await tested([{ check: { master: 'lb1', instance: 'QUICK', for: '1s' } }]);
-  // keepalived begins anew on lb1, and so STAYS is with lb2, and stays there.
+  // Restarting keepalived on lb1 moves the STAYS instance to lb2, where it remains.
   const other = await tested([
     { check: { master: 'lb1', instance: 'QUICK', for: '1s' } },
     { run: { on: 'lb1', command: 'svc stop keepalived' } },
@@ -66,10 +66,10 @@ it('a lab that passes in one run and fails in the next is flaky, and --until-fai
     expect(last).toMatchObject({ run: 2, history: { runs: ['passed', 'failed'], flaky: true } });
     expect(existsSync(join(report, 'run-3'))).toBe(false);
     expect(readFileSync(join(report, 'junit.xml'), 'utf8')).toContain('message="flaky, passed in 1 of 2 runs: ');
-    // What failed before is tested again, and nothing after its first run.
+    // --last-failed reruns the lab, and --fail-fast stops after the first run.
     const again = await lab(['test', '--last-failed', '--repeat', '3', '--fail-fast', '--json'], { env });
     expect([again.code, JSON.parse(again.stdout)]).toEqual([1, [expect.objectContaining({ run: 1 })]]);
-    // In a job of GitHub, the step is marked, and nothing else is a command to the runner.
+    // On GitHub Actions, the failed step is annotated and no other output is treated as a workflow command.
     const summary = join(folder, 'summary.md');
     const job = { ...env, GITHUB_ACTIONS: 'true', GITHUB_STEP_SUMMARY: summary, GITHUB_WORKSPACE: folder };
     const { stdout } = await lab(['test', path], { env: job });

@@ -7,7 +7,7 @@ import { script } from '../../src/shell.ts';
 import { labOk } from '../lab.ts';
 import { docker, execIn, leavesNothing } from './state.ts';
 
-/** Why directors with DPVS are not tested here: the user's own build is missing. */
+/** Set if no DPVS build is available. */
 const missing = drivers.dpvs.missing();
 const LABS = [
   'fnat-ospf',
@@ -16,9 +16,9 @@ const LABS = [
   'nat-masquerade',
   ...(missing === undefined ? ['dpvs-lips'] : []),
 ];
-/** A lab in which containers of a suite take the place of nodes. */
+/** The lab in which a test suite's own containers stand in for nodes. */
 const SUITE = 'dr-one-arm';
-/** IDs of these containers, by the nodes' names. */
+/** IDs of those containers by node name. */
 const guests = new Map<string, string>();
 let suite: Lab | undefined;
 leavesNothing('rights', (lab) => [...LABS, SUITE].map((l) => `rights-${l}`).includes(lab));
@@ -42,10 +42,10 @@ afterAll(async () => {
 });
 
 const WIRES = ['NET_ADMIN', 'NET_RAW'];
-/** Root of a node writes every file of it. */
+/** Root can write to every file in its node. */
 const ROOT = [...WIRES, 'DAC_OVERRIDE'];
 const SERVER = ['CHOWN', ...ROOT, 'NET_BIND_SERVICE', 'SETGID', 'SETUID'];
-/** Where a script or a command of the lab runs. */
+/** For nodes that run a script or command from the lab file. */
 const COMMANDED = [...SERVER, 'FOWNER', 'KILL'];
 
 type Allowed = readonly [
@@ -56,7 +56,7 @@ type Allowed = readonly [
   megabytes: number,
 ];
 
-/** A container of each kind, every capability that it may have, and its memory in MB. */
+/** One container of each kind, with its exact capabilities and its memory limit in MB. */
 const ALLOWED: readonly Allowed[] = [
   ['the fabric', 'fnat-ospf', undefined, WIRES, 1024],
   ['a client', 'fnat-ospf', 'client', ROOT, 512],
@@ -85,7 +85,7 @@ const ALLOWED: readonly Allowed[] = [
   ['a real server in the network of a suite’s container', SUITE, 'rs1', ROOT, 512],
 ];
 
-/** Capabilities by their bits (linux/capability.h), as far as the list goes; what is beyond is told by its number. */
+/** Capability names by bit number (linux/capability.h). Higher bits are reported as numbers. */
 const BITS = [
   ...['CHOWN', 'DAC_OVERRIDE', 'DAC_READ_SEARCH', 'FOWNER', 'FSETID', 'KILL', 'SETGID', 'SETUID', 'SETPCAP'],
   ...['LINUX_IMMUTABLE', 'NET_BIND_SERVICE', 'NET_BROADCAST', 'NET_ADMIN', 'NET_RAW'],
@@ -107,7 +107,7 @@ describe('what a container was really given', () => {
     const status = (await execIn(name, ['cat', '/proc/1/status', '/proc/self/status'])).stdout;
     const all = (field: string) =>
       [...status.matchAll(new RegExp(`^${field}:\\s+(\\S+)$`, 'gm'))].map((m) => m[1] ?? '');
-    // Of the first process, and of whatever is run in it by hand.
+    // Covers both PID 1 and processes started with exec.
     for (const set of ['CapBnd', 'CapPrm', 'CapEff'])
       for (const mask of all(set)) expect([set, capabilities(mask)]).toEqual([set, [...allowed].sort()]);
     expect(all('CapAmb').concat(all('CapInh')).flatMap(capabilities)).toEqual([]);
@@ -123,7 +123,7 @@ describe('what a container was really given', () => {
     expect(given.PidsLimit).toBeGreaterThan(0);
     expect(given.PidsLimit).toBeLessThanOrEqual(1024);
     expect([given.Memory, given.MemorySwap]).toEqual(Array(2).fill(megabytes * 1024 * 1024));
-    // The fabric's socket, which a node cannot write beside, and nothing else of the machine.
+    // The only mount is the volume with the fabric socket, which is read-only for nodes.
     expect(Mounts.map((m) => [m.Type, m.Destination, m.RW])).toEqual([['volume', '/wire', node === undefined]]);
     expect(
       (given.Devices ?? [])
@@ -151,7 +151,7 @@ it('a node begins with the IPv4 settings of Linux, whatever the engine’s machi
   });
   try {
     await node.start();
-    // The last command of the script is the first process's child.
+    // Wait for the script's final command, which runs as a child of PID 1.
     await expect.poll(async () => (await execIn(name, ['pgrep', 'sleep'])).code).toBe(0);
     expect((await execIn(name, ['sysctl', '-n', ...hardened])).stdout).toBe('0\n0\n');
   } finally {

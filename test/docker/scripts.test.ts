@@ -1,4 +1,4 @@
-/** Every program of shell is a file, and shellcheck, Debian's own, has nothing to say of any. */
+/** Runs Debian's shellcheck on every shell script. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pack } from 'tar-stream';
@@ -9,12 +9,12 @@ import { RECORDED } from '../recorded.ts';
 import { docker } from './state.ts';
 
 const TAG = 'lvslab-test/shellcheck';
-/** Whose mirror may lag behind: see images/node/Dockerfile. */
+/** The Debian mirror may be out of date. See images/node/Dockerfile. */
 const DOCKERFILE = `FROM ${BASE_TAG}
 RUN apt-get -o Acquire::Check-Valid-Until=false update -q && apt-get install -yq --no-install-recommends shellcheck
 `;
 
-/** Scripts below folders, by their paths. */
+/** Returns the paths of all shell scripts under the given folders. */
 function below(folders: readonly string[]): readonly string[] {
   return folders
     .flatMap((folder) => readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((file) => join(folder, file)))
@@ -22,7 +22,7 @@ function below(folders: readonly string[]): readonly string[] {
 }
 
 const own = below(['images', 'test/docker', 'test/fuzz', 'scripts', 'bench']);
-/** Labs' setup scripts say no shell: bash runs them. */
+/** Lab setup scripts have no shebang and are run by bash. */
 const ofLabs = below(['labs', RECORDED]);
 
 const engine = dockerEngine();

@@ -13,7 +13,7 @@ afterAll(async () => {
   await lab(['down', ...NAMES]);
 });
 
-/** How many checks a lab's test tells of, as its file has it. */
+/** Returns the number of checks that a lab file's scenario defines. */
 function checksOf(file: string): number {
   const read = readLab(file);
   if (!read.ok) throw new Error(`${file} is wrong`);
@@ -158,7 +158,7 @@ describe('a running lab', () => {
     await new Promise<void>((resolve) => child.stdout?.once('data', () => resolve()));
     child.kill('SIGINT');
     expect(await done).toMatchObject({ code: 42, stdout: 'ready\ncaught\n' });
-    // The signal ends what a shell waits for, too, as Ctrl-C does on a terminal.
+    // Like Ctrl-C in a terminal, the signal also reaches the child that the shell is waiting for.
     const waiting = startLab(['exec', 'slice', node, '--', 'sh', '-c', 'echo ready; sleep 300; true']);
     await new Promise<void>((resolve) => waiting.child.stdout?.once('data', () => resolve()));
     waiting.child.kill('SIGINT');

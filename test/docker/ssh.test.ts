@@ -10,7 +10,7 @@ import { containersOf, docker, leavesNothing } from './state.ts';
 
 const folder = leavesNothing('ssh', (name) => name === 'ssh');
 
-/** A machine with this engine's socket, on which root may log in with a key. */
+/** Starts an SSH server that accepts a key for root. Its container has the local engine's socket mounted. */
 const MACHINE = `mkdir -p /root/.ssh /etc/dropbear
 echo "$1" > /root/.ssh/authorized_keys
 chmod 700 /root /root/.ssh

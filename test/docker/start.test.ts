@@ -13,14 +13,14 @@ afterAll(async () => {
   await lab(['down', 'start']);
 });
 
-/** A lab of the catalogue under the test's name, with more for one of its nodes. */
+/** Writes a renamed copy of a catalogue lab with overrides for one node. */
 function but(name: string, node: string, more: Record<string, unknown>, beside: Record<string, string>): string {
   const file = withoutFiles(parse(readFileSync(`labs/${name}/lab.yaml`, 'utf8')) as LabFile);
   Object.assign(file.nodes[node] as object, more);
   return writeLab(folder, { ...file, lab: 'start' }, beside);
 }
 
-/** The configuration that lab makes for lb1 of fnat-keepalived. */
+/** Returns the generated keepalived.conf for lb1 in fnat-keepalived. */
 function right(): string {
   const made = readLab('labs/fnat-keepalived/lab.yaml');
   if (!made.ok) throw new Error('the lab file is wrong');

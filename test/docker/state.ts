@@ -18,7 +18,7 @@ export async function containersOf(lab?: string): Promise<string[]> {
   return all.map((c) => c.Names[0] ?? '').sort();
 }
 
-/** Runs a command in a container by its name, beside whatever `lab` does there. */
+/** Runs a command in a named container directly through the engine, bypassing the CLI. */
 export async function execIn(name: string, command: string[]): Promise<{ code: number; stdout: string }> {
   const exec = await docker.getContainer(name).exec({ Cmd: command, AttachStdout: true, AttachStderr: true });
   const stream = await exec.start({});
@@ -30,17 +30,18 @@ export async function execIn(name: string, command: string[]): Promise<{ code: n
   return { code: (await exec.inspect()).ExitCode ?? -1, stdout };
 }
 
-/** Tells whether a test has failed, or one of those in a group of tests. */
+/** Returns whether a test, or any test in a suite, has failed. */
 function hasFailed(task: Readonly<RunnerTask>): boolean {
   return task.result?.state === 'fail' || ('tasks' in task && task.tasks.some(hasFailed));
 }
 
 /**
- * A folder for the tests of a file, and the proof that their labs leave nothing: afterwards the folder is removed, and
- * containers of its labs are as before. What an earlier run left that was broken off (a closed terminal, a machine switched
- * off) is taken down first: `isLeft` knows it by a lab's name, and whether anything of it runs. Files run side by side, so
- * each has names of its own for its labs; that the machine is as before is seen after all files (host-state.ts). The folder
- * of a file with a failed test stays: it has the reports and packets (temporary.ts).
+ * Creates a temporary folder for a test file and asserts afterwards that its labs left no containers behind. Labs left
+ * over from an aborted run are removed first.
+ *
+ * `ownsLab` identifies the file's labs. Test files run concurrently, so each must use its own lab names; host-state.ts
+ * checks the host as a whole at the end. If a test fails, the folder is retained with its reports and captures (see
+ * temporary.ts).
  */
 export function leavesNothing(name: string, isLeft: (lab: string, runs: boolean) => boolean): string {
   const folder = mkdtempSync(join(tmpdir(), `lvslab-${name}-`));
@@ -54,7 +55,7 @@ export function leavesNothing(name: string, isLeft: (lab: string, runs: boolean)
     if (left.length > 0) await labOk(['down', ...left]);
     before = await own();
   });
-  // biome-ignore lint/correctness/noEmptyPattern: vitest reads from the text of a hook what it wants, which is nothing here
+  // biome-ignore lint/correctness/noEmptyPattern: vitest parses this pattern to find fixtures, and none are needed
   afterAll(async ({}, file) => {
     if (!hasFailed(file)) rmSync(folder, { recursive: true, force: true });
     expect(await own()).toEqual(before);

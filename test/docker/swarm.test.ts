@@ -1,6 +1,6 @@
 /**
- * Labs on many machines: a swarm of three engines on this one, each with a network, a host name and images of its own. One
- * engine is killed in the middle of a job.
+ * Runs labs on a swarm of three local engines, each with its own network, host name and images. One engine is killed in
+ * the middle of a job.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
@@ -21,14 +21,14 @@ import { leavesNothing } from './state.ts';
 const folder = leavesNothing('swarm', () => false);
 const bed = join(folder, 'bed');
 const COUNT = 3;
-/** Every lab that one machine tests within a quarter of a minute. */
+/** Labs that take less than 15 seconds to test. */
 const QUICK = [
   ...['all-ports', 'arp-problem', 'dr-gateway', 'dr-host-route', 'dr-one-arm', 'dr-two-arm', 'fnat-ipv6'],
   ...['fnat-simple', 'nat-one-arm', 'pmtu', 'snat', 'snat-gre', 'tun-docker', 'tun-one-arm', 'vlan'],
 ];
 const socket = (i: number) => join(bed, String(i), 'run', 'docker.sock');
 const engine = (i: number) => new Docker({ socketPath: socket(i) });
-/** One task on each machine: they share the processors of this one. */
+/** One task per machine, since they all share this host's CPUs. */
 const HOW = ['--on', 'swarm', '-j', String(COUNT), '--retries', '2'];
 const env = { DOCKER_HOST: `unix://${socket(1)}`, LAB_REGISTRY: '', LAB_PUSHED: join(folder, 'pushed.json') };
 let registry: Awaited<ReturnType<typeof startRegistry>> | undefined;
@@ -44,14 +44,14 @@ async function until<T>(what: string, look: () => Promise<T | undefined>, within
   return seen;
 }
 
-/** The containers of an engine that belong to labs, and those of tasks. */
+/** Lists an engine's lab containers, and all of its containers including tasks. */
 async function containersOn(i: number): Promise<{ readonly labs: string[]; readonly all: string[] }> {
   const all = await engine(i).listContainers({ all: true });
   const name = (c: { Names: string[] }) => c.Names[0] ?? '';
   return { labs: all.filter((c) => c.Labels[LABEL.lab] !== undefined).map(name), all: all.map(name) };
 }
 
-/** What jobs could have left on machines that are there: labs, their volumes and networks, tasks, services. */
+/** Lists anything that jobs left on the given machines: labs, volumes, running tasks and services. */
 async function left(machines: readonly number[]) {
   const of = await Promise.all(
     machines.map(async (i) => ({
@@ -77,7 +77,7 @@ describe('lab test --on swarm', () => {
     await finished(loading.resume());
     for (let i = 2; i <= COUNT; i++) bedScript('add', bed, String(i));
     for (let i = 2; i <= COUNT; i++) await ready(i);
-    // Beside the machines, on the wire that connects them.
+    // The registry runs on the network that connects the machines.
     if (!noRegistry) registry = await startRegistry(folder, { network: 'lvst0', address: '10.213.0.254' });
   }, 240_000);
 
@@ -102,7 +102,7 @@ describe('lab test --on swarm', () => {
       code: 3,
       stderr: expect.stringContaining('a worker of its swarm'),
     });
-    // Its second name keeps the image when its tag is taken away, until there is a registry that has it.
+    // A second tag preserves the image until it has been pushed to the registry.
     const node = imageTag(NODE);
     await engine(3).getImage(node).tag({ repo: 'kept', tag: '1' });
     await engine(3).getImage(node).remove();
@@ -121,8 +121,8 @@ describe('lab test --on swarm', () => {
     await engine(3).getImage('kept:1').remove();
   }, 180_000);
 
-  // The image of a task has no build of DPVS, and these engines have none either. The machine that lacks the node's image takes
-  // it from the registry.
+  // Neither the task image nor these engines have a DPVS build. The machine without the node image pulls it from the
+  // registry.
   it('skips a lab that no machine can run, with the reason of each', async () => {
     const { code, stdout, stderr } = await lab(['test', 'dpvs-workers', ...HOW, '--json'], { env });
     const [report] = JSON.parse(stdout || 'null') as Report[];
@@ -135,7 +135,7 @@ describe('lab test --on swarm', () => {
   it('has each verdict once, also when a machine dies in the middle', async () => {
     const report = join(folder, 'report');
     const { done } = startLab(['test', ...QUICK, ...HOW, '--report', report], { env });
-    // Labs run on the engine of the machine that has the task, not on the one that is asked.
+    // Labs run on the engine that was assigned the task, not on the one that the CLI connects to.
     const onThree = async () => ((await containersOn(3)).labs.length > 1 ? true : undefined);
     await until('a lab on engine 3', onThree, 240_000);
     bedScript('kill', bed, '3');

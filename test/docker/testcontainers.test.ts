@@ -5,7 +5,7 @@ import { TestLab } from '../../src/library/testcontainers.ts';
 import { writeLab } from '../lab.ts';
 import { containersOf, docker, leavesNothing } from './state.ts';
 
-// The reaper's image is not in every registry; what it does is done below, by the same labels.
+// The Ryuk reaper image is not available in every registry. A test below simulates it using the same labels.
 process.env['TESTCONTAINERS_RYUK_DISABLED'] = 'true';
 
 const SESSION = 'org.testcontainers.session-id';
@@ -54,7 +54,7 @@ describe('containers of a suite in a lab', () => {
       expect(await mapped()).toBe('mine');
       expect(await routes()).toMatch(/^default via 10\.4\.0\.1 dev lab0/);
 
-      await lab.fault('kill:rs1'); // a power cut of the node; the container itself runs on
+      await lab.fault('kill:rs1'); // takes the node offline, but the container keeps running
       expect(await asked()).toEqual(['', 'I am rs2, asked at 10.4.0.100:80']);
       expect(await mapped()).toBe('mine');
       await lab.heal();

@@ -1,6 +1,6 @@
 /**
- * Real servers that read TOA, behind a director that writes it. Kernel LVS does not, so traffic control does so on lb: it
- * writes the option over TCP's timestamps, on every segment of a client but its SYN, with one port for all of them.
+ * Tests real servers that read TOA. Kernel LVS does not insert the option, so tc emulates it on lb by overwriting the
+ * TCP timestamps in every client segment except the SYN. The client port in the option is fixed.
  */
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -12,7 +12,9 @@ const NAME = 'toa';
 const folder = leavesNothing(NAME, (name) => name === NAME);
 const CLIENT = '10.0.0.48:40000';
 
-/** Kind 254, length 8, port 40000, 10.0.0.48; and four fillers, as the timestamps with theirs have twelve bytes. */
+/**
+ * Kind 254, length 8, port 40000, address 10.0.0.48, and four NOPs to fill the 12 bytes of the padded timestamp option.
+ */
 const TOA = ['0xfe089c40', '0x0a000030', '0x01010101'];
 const WRITES = TOA.map((word, i) => `munge offset ${40 + 4 * i} u32 set ${word}`).join(' ');
 const SETUP = `tc qdisc add dev eth0 clsact
@@ -20,7 +22,7 @@ tc filter add dev eth0 ingress protocol ip flower ip_proto tcp dst_ip 10.0.0.100
 `;
 
 const file = parse(readFileSync('labs/fnat-two-arm/lab.yaml', 'utf8')) as LabFile;
-file.scenario = [{ contract: 'web' }]; // its other steps need files of the lab
+file.scenario = [{ contract: 'web' }]; // the other steps need the lab's supporting files
 const web = { ...file.services['web'], app: 'toa' };
 const path = writeLab(folder, {
   ...file,
@@ -29,7 +31,7 @@ const path = writeLab(folder, {
 });
 
 const asked = async () => (await labOk(['exec', NAME, 'client', '--', 'curl', '-s', 'http://10.0.0.100/'])).stdout;
-/** The client that TOA told each real server, as the servers tell it to checks. */
+/** Returns the client address that each real server read from TOA, as reported to the checks. */
 const told = async () =>
   (await labOk(['exec', NAME, 'client', '--', 'request', '-n', '4', '10.0.0.100', '80'])).stdout
     .trim()

@@ -5,7 +5,7 @@ import { containersOf, docker, leavesNothing } from './state.ts';
 
 const NAME = 'together';
 const folder = leavesNothing('together', (lab) => lab === NAME);
-/** A test that fails spoils no other. */
+/** Prevents a failed test from affecting the next one. */
 afterEach(async () => {
   await lab(['down', NAME]);
 });
@@ -16,10 +16,10 @@ const nodes = (kind: string) => ({
 const FILE = { lab: NAME, segments: { lan: '10.0.0.0/24' }, services: {}, vrrp: {} };
 const REACHES = { on: 'a', command: 'ping -c 1 -W 5 10.0.0.2', title: 'a reaches b' };
 const path = writeLab(folder, { ...FILE, nodes: nodes('host'), scenario: [{ run: REACHES }] } as never);
-// A busy machine may take long; who waits for whom is what is tested.
+// The timeout is generous because these tests are about ordering, not speed.
 const UP = ['up', path, '--timeout', '300s'];
 
-/** Comes up only when somebody helps it: whoever takes it down is not too late. */
+/** A lab that blocks during startup, so that `lab down` always arrives while it is still starting. */
 const never = writeLab(
   `${folder}/never`,
   { ...FILE, nodes: { a: { kind: 'client', lan: '10.0.0.1', setup: './wait.sh' } }, scenario: [] } as never,
@@ -27,13 +27,13 @@ const never = writeLab(
 );
 
 const WHOLE = [`/lvslab.${NAME}`, `/lvslab.${NAME}.a`, `/lvslab.${NAME}.b`];
-/** The lab is there once, and its wires are what they should be. */
+/** Asserts that exactly one copy of the lab exists and that its nodes are connected. */
 async function stands(): Promise<void> {
   expect(await containersOf(NAME)).toEqual(WHOLE);
   await labOk(['exec', NAME, 'a', '--', 'ping', '-c', '1', '-W', '5', '10.0.0.2']);
 }
 
-/** Calls `act` at the n-th thing that the engine does for the lab: 3 containers are created and started, and commands run. */
+/** Calls `callback` at the lab's nth engine event. Three containers are created and started, then commands run. */
 async function atStep(nth: number, act: () => void): Promise<{ seen: () => boolean; close: () => void }> {
   const events = await docker.getEvents({ filters: { type: ['container'], label: [`lvslab.lab=${NAME}`] } });
   let seen = 0;

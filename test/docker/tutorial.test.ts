@@ -6,7 +6,7 @@ import { leavesNothing } from './state.ts';
 
 const folder = leavesNothing('tutorial', (name) => name === 'first');
 
-/** What comes out of the tutorial, in order: who reads it must see the same. */
+/** Output that someone following the tutorial must see, in order. */
 const SEEN = [
   'fnat-keepalived up',
   'VIP 192.168.100.100',
@@ -22,7 +22,7 @@ const SEEN = [
   'first down',
 ];
 
-/** On a busy machine a node may be stalled: `test` then tries again, and `measure` says so. */
+/** Nodes can stall on a busy machine, so `test` retries and `measure` may be inconclusive. */
 const BUSY = `lab() {
   case $1 in
     test) command lab "$@" --retries 2 ;;

@@ -1,4 +1,4 @@
-/** `lab ui` as a person uses it, in a real browser, and `lab watch` beside it. */
+/** Tests `lab ui` in a real browser, with `lab watch` running alongside it. */
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { connect, createServer, type Server, type Socket } from 'node:net';
@@ -13,13 +13,13 @@ import { containersOf, leavesNothing } from './state.ts';
 
 const CHROMIUM = '/usr/bin/chromium';
 const LAB = 'ui-page';
-/** Milliseconds in which something is seen on a busy machine. */
+/** How long to wait for the page to update, allowing for a busy machine. */
 const SOON = 90_000;
-/** Whether the pictures of the README are made anew. */
+/** Whether to regenerate the README screenshots. */
 const PICTURES = process.env['LAB_PICTURES'] !== undefined;
 const folder = leavesNothing('ui', (name) => name === LAB);
 
-/** Stands before the engine, and can be cut off from it: what a restart of the engine is for its clients. */
+/** A proxy for the engine socket. Stopping and starting it looks like an engine restart to clients. */
 class Gate {
   readonly path = join(folder, 'engine.sock');
   #server: Server | undefined;
@@ -78,7 +78,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     await labOk(['down', LAB]);
   }, 300_000);
 
-  /** Opens the page in a browser of its own, at the lab. */
+  /** Opens the lab's page in a new browser context. */
   async function open(colorScheme: 'light' | 'dark' = 'light') {
     const context = await browser.newContext({ colorScheme, viewport: { width: 1240, height: 900 } });
     const page = await context.newPage();
@@ -92,7 +92,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     return { page, console, close: () => context.close() };
   }
 
-  /** Waits for an event in the page's log; a failure shows the log as it is. */
+  /** Waits for an event in the page's log. On timeout, the error includes the current log. */
   const event = async (page: Page, text: string | RegExp) => {
     const shown = page.locator('.log li').filter({ hasText: text }).first().waitFor();
     await shown.catch(async () => {
@@ -119,7 +119,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     const passing = /→ lb1 \(\d+ open, \d+\/s\) → rs\d \(\d+ open, \d+\/s\), rs\d /;
     await one.page.locator('.way-words-now').filter({ hasText: passing }).waitFor();
 
-    // The client asks seldom while nothing happens, and often from the fault on.
+    // The client probes slowly while the lab is idle and speeds up once a fault is injected.
     await one.page.getByText('client asks once a second').waitFor();
     await one.page.getByRole('button', { name: 'kill:lb1' }).click();
     await one.page.getByText('client asks every 200 ms').waitFor();
@@ -129,7 +129,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
       await event(page, /client is answered again: \d+ lost in /);
       await page.locator('.event-fault').first().waitFor({ state: 'attached' });
     }
-    // The gap stands on the strip, and the drawing says who is master.
+    // The probe timeline shows the outage, and the topology shows the new master.
     await one.page.locator('.probe path.lost[d^="M"]').first().waitFor({ state: 'attached' });
     expect(await drawn(one.page, /lb2 is master/).count()).toBe(1);
     if (PICTURES) {
@@ -137,7 +137,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
       await one.page.screenshot({ path: 'docs/ui.png', clip: { x: 272, y: 54, width: 960, height: 780 } });
     }
 
-    // A reload in the middle: everything is there again.
+    // Reloading during the fault restores the page's state.
     await two.page.reload();
     await event(two.page, 'lb2 is master of VI_1');
     await two.page.getByRole('button', { name: 'Heal kill:lb1' }).first().click();
@@ -196,7 +196,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     await page.keyboard.press('Control+c');
     await page.keyboard.type('echo $?; sleep 4321\n');
     await seen.filter({ hasText: '130' }).waitFor();
-    // The button shows the output of that moment, and the engine has a line a moment after it was written.
+    // The button shows a snapshot, and the engine logs lines with a short delay, so poll.
     const logged = async () => {
       await page.getByRole('button', { name: 'Logs of rs1' }).click();
       return page.getByRole('figure', { name: 'Output of rs1' }).textContent();

@@ -20,16 +20,16 @@ import {
 import { containersOf, leavesNothing } from './state.ts';
 
 const folder = leavesNothing('undo', (name) => name.startsWith('undo-'));
-process.env['TMPDIR'] = folder; // for reports of which no folder is named
+process.env['TMPDIR'] = folder; // the default location for reports
 afterAll(async () => {
   const names = new Set((await containersOf()).flatMap((c) => /lvslab\.(undo-[a-z0-9-]+)/.exec(c)?.[1] ?? []));
   if (names.size > 0) await labOk(['down', ...names]);
 });
 
-/** Milliseconds for what ends with a killed process to be gone: a server of commands that it never asked ends after 30 s. */
+/** Time allowed for a killed CLI's commands to exit. A command server that never got a request exits after 30 s. */
 const ENDING_MS = 40_000;
 
-/** Commands that run in a lab's containers beside their own: programs, captures, and what makes a change. */
+/** Lists the commands running through exec in a lab's containers, such as programs, captures and changes. */
 async function commandsIn(name: string): Promise<readonly string[]> {
   const engine = dockerEngine();
   try {
@@ -40,10 +40,7 @@ async function commandsIn(name: string): Promise<readonly string[]> {
   }
 }
 
-/**
- * Runs a command and sends it a signal once it has begun commands in its lab that match these patterns, one after the
- * other.
- */
+/** Runs the CLI and signals it once it has started container commands that match all the patterns, in order. */
 async function interrupt(
   args: readonly string[],
   signal: NodeJS.Signals,
@@ -61,7 +58,7 @@ async function interrupt(
   return outcome;
 }
 
-/** Interrupts a command at its middle; afterwards nothing stands in the lab, and nothing of ours runs there. */
+/** Interrupts the CLI midway, then asserts that the lab has no active faults or leftover commands. */
 async function undone(
   name: string,
   args: readonly string[],
@@ -76,13 +73,13 @@ async function undone(
   if (!(await eventually(none, { within: ENDING_MS, every: 50 }))) expect(await commandsIn(name)).toEqual([]);
 }
 
-/** A change that is being made, by a word of its command. */
+/** Returns a pattern for a command that changes the lab and contains `fragment`. */
 function making(word: string): RegExp {
   return new RegExp(`LAB_CHANGE=1.*${word}`);
 }
 const ASKS = / request /;
 
-/** A lab of the catalogue as a plain value. */
+/** Reads a catalogue lab file as a plain object. */
 function catalogued(name: string): LabFile {
   return parse(readFileSync(`labs/${name}/lab.yaml`, 'utf8')) as LabFile;
 }
@@ -93,7 +90,7 @@ function withService(name: string, more: object, scenario: readonly unknown[]): 
   return { ...file, lab: name, services: { web: { ...web, ...more } }, scenario: [...scenario] };
 }
 
-/** A lab for each kind of step, and where each is interrupted: while it changes something, and while that stands. */
+/** A lab for each kind of step, and when to interrupt it: while it makes a change and while the change is active. */
 const STEPS: readonly (readonly [LabFile, readonly (readonly RegExp[])[]])[] = [
   [
     withService('undo-contract', { scheduler: 'mh' }, [{ contract: 'web' }]),
@@ -178,7 +175,7 @@ describe('a fault', () => {
         ]);
       }
       await labOk(['test', NAME, '--retries', '2']);
-      // Each may leave a server of commands that ends by itself.
+      // Each run may leave a command server behind until it times out.
     },
     FAULTS.length * (10_000 + ENDING_MS),
   );
@@ -193,7 +190,7 @@ describe('a failure while a report is made', () => {
     const report = join(folder, 'gone');
     const { child, done } = startLab(['test', path, '--report', report], { env: TELLS_COMMANDS });
     eachCommand(child, (command) => {
-      // At once: file by file, the command could write others meanwhile.
+      // Rename atomically. Deleting file by file would race with the CLI writing new files.
       if (ASKS.test(command) && existsSync(report)) renameSync(report, `${report}-elsewhere`);
     });
     const { code, stderr } = await done;

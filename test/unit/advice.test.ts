@@ -12,7 +12,7 @@ import { ADVICE, type AdviceId } from '../../src/model/words.ts';
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-advice-'));
 afterAll(() => rmSync(folder, { recursive: true }));
 
-/** The IDs and places of the advice about a lab, with other files of its folder. */
+/** Lints a lab file, with `files` in its folder, and returns the ID and location of each warning. */
 function advised(yaml: string, files: Readonly<Record<string, string>> = {}): readonly string[] {
   for (const [name, text] of Object.entries({ ...files, 'lab.yaml': yaml })) writeFileSync(join(folder, name), text);
   const read = readLabFile(join(folder, 'lab.yaml'));
@@ -37,7 +37,7 @@ services:
 vrrp:
   V: { on: lan, id: 1, priorities: ${priorities}, addresses: [web]${vrrp} }
 ${more}`;
-/** The same with a cable between both directors. */
+/** The same pair with a direct link between the directors. */
 const cabled = (vrrp: string) =>
   pair({ vrrp: `, ${vrrp}`, lb2: ', cable: 10.9.0.2' })
     .replace('segments: { ', 'segments: { cable: 10.9.0.0/24, ')
@@ -55,7 +55,7 @@ const conf = (instance: string, rest = '') => ({
 ${rest}`,
 });
 const own = (instance: string, rest = '') => advised(pair({ lb2: KEEPALIVED }), conf(instance, rest));
-/** A pair over IPv6, one of which has a keepalived.conf with this VIP. */
+/** An IPv6 pair in which one director has a custom keepalived.conf with the given VIP. */
 const six = (vip: string, mode = 'dr'): [string, Record<string, string>] => [
   pair({ lb2: KEEPALIVED, service: ', health: { tcp: 1s, interval: 1s }' })
     .replace('mode: dr', `mode: ${mode}`)
@@ -80,7 +80,7 @@ services:
 ospf:
   O: { on: [link], addresses: [web] }
 `;
-/** Directors that are the real servers, too, one with a keepalived.conf of its own. */
+/** Lints directors that are also the real servers. One has a custom keepalived.conf. */
 const both = (instance: string, more = '') =>
   advised(
     pair({ lb2: KEEPALIVED, service: more }).replace('reals: { rs: 1 }', 'reals: { lb1: 1, lb2: 1 }'),
@@ -107,7 +107,7 @@ const real = (method: string, port: number) =>
 `,
   );
 
-/** A real server with this port beside its address, and a check with these lines. */
+/** Lints a real server with the given port and TCP_CHECK body. */
 const checked = (port: string, lines: string) =>
   own(
     'priority 80',
@@ -122,7 +122,10 @@ ${lines}
 `,
   );
 
-/** A health check in the lab file, and in the director's own configuration: none without an interval. */
+/**
+ * Lints a health check defined in both the lab file and a custom keepalived.conf. An empty interval omits it from the
+ * latter.
+ */
 const checkedAs = (lab: string, interval: string) =>
   advised(
     pair({ lb2: KEEPALIVED, service: `, health: { tcp: 1s, ${lab} }` }),
@@ -171,7 +174,7 @@ const redirects = pair({ service: ', health: { http: { path: /, status: 301 }, i
 /** A service with a sorry server, and with a command for a lost quorum. */
 const excusing = (down: string) =>
   pool('rr', `{ rs1: 1, rs2: 1 }, sorry: rs2, health: { tcp: 1s, interval: 1s }, quorum: { weight: 1, down: ${down} }`);
-/** A pair of which the master is killed, and what is expected of its clients. */
+/** A pair whose master is killed, with the given expectation for its clients. */
 const failover = (expected: string, parts: Parameters<typeof pair>[0] = {}) =>
   pair({ ...parts, more: `scenario:\n  - fault: { inject: kill:lb1, ${expected} }\n` });
 /** A persistent service whose dead real servers stay in the table. */
@@ -183,7 +186,7 @@ const stranding = (director: string) =>
 /** A service over UDP with a health check. */
 const datagrams = (check: string) =>
   pool('rr', `{ rs1: 1, rs2: 1 }, protocol: udp, health: { ${check}, interval: 1s }`);
-/** Two directors between which routers spread connections, and a real server behind the first one. */
+/** Two directors behind an ECMP router. By default, the real server uses the first one as its gateway. */
 const spread = (mode: string, gateway = '172.16.0.1') => `lab: x
 segments: { net: 10.0.0.0/24, l1: 10.1.0.0/30, l2: 10.2.0.0/30, lan: 172.16.0.0/24 }
 nodes:
@@ -199,7 +202,7 @@ bgp:
 vrrp:
   inside: { on: lan, id: 1, priorities: { lb1: 100, lb2: 90 }, addresses: [172.16.0.100] }
 `;
-/** A pair that moves the VIP of NAT, and a gateway that real servers may use. */
+/** A NAT pair with a floating VIP and a floating gateway address for the real servers. */
 const twoArmed = (gateway: string) => `lab: x
 segments: { net: 10.0.0.0/24, lan: 172.16.0.0/24 }
 nodes:
@@ -213,7 +216,7 @@ vrrp:
   V: { on: net, id: 1, priorities: { lb1: 100, lb2: 80 }, addresses: [web] }
   G: { on: lan, id: 2, priorities: { lb1: 100, lb2: 80 }, addresses: [172.16.0.100] }
 `;
-/** FTP in a mode. */
+/** An FTP service in the given forwarding mode. */
 const ftp = (mode: string) =>
   pool('rr', '{ rs1: 1, rs2: 1 }').replace('port: 80, mode: dr', `port: 21, persistence: 300s, mode: ${mode}`);
 /** A tunnel over IPv6 from a segment with this MTU to one of 1500 bytes. */
@@ -246,7 +249,7 @@ services:
   web: { vip: 10.0.0.100, port: 80, mode: dr, reals: { rs: 1 } }
 `;
 
-/** Of each rule: what it speaks of and where, and what is nearly so. */
+/** For each rule: inputs that trigger it, with the expected location, and similar inputs that do not. */
 const CASES: Readonly<
   Record<
     AdviceId,
@@ -286,7 +289,8 @@ const CASES: Readonly<
           own('priority 110\n  track_script {\n    s\n  }', 'vrrp_script s {\n  script "/bin/true"\n  weight 10\n}\n'),
         'k.conf:6 s',
       ],
-      // The master alone gains by it: it falls back to what it was, which is more than the backup's.
+      // Only the master gets the extra weight. On failure it drops to its base priority, which still exceeds the
+      // backup's.
       [
         () =>
           own('priority 110\n  track_script {\n    s\n  }', 'vrrp_script s {\n  script "/bin/true"\n  weight 30\n}\n'),
@@ -325,7 +329,7 @@ const CASES: Readonly<
         'k.conf:5 authentication {',
       ],
       [() => own('priority 80\n  unicast_peer {\n    10.0.0.1\n  }'), 'k.conf:5 unicast_peer {'],
-      // It names itself.
+      // The director lists itself as its peer.
       [
         () =>
           advised(
@@ -339,7 +343,7 @@ const CASES: Readonly<
       () => own('priority 80\n  version 2'),
       // Without a type the password has no effect.
       () => own('priority 80\n  authentication {\n    auth_pass x\n  }'),
-      // An IPv6 instance has the same id, and the IPv4 one another name than the lab's.
+      // An IPv6 instance has the same VRID, and the IPv4 instance is named differently than in the lab file.
       () =>
         advised(pair({ lb2: KEEPALIVED }), {
           'k.conf': [
@@ -437,7 +441,7 @@ const CASES: Readonly<
       () => checkedAs('interval: 6s', 'delay_loop 5'),
       () => checkedAs('interval: 1s, warmup: 12s', 'delay_loop 1\n  warmup 12'),
       () => own('priority 80\n  nopreempt'),
-      // Adverts do not name it, and it moves all the same.
+      // An excluded address is not advertised, but still fails over.
       () =>
         advised(
           pair({ lb2: KEEPALIVED }).replace('[web]', '[web, 10.0.0.101]'),
@@ -474,7 +478,7 @@ const CASES: Readonly<
         'k.conf:8 real_sever 10.0.0.3 80 {',
       ],
       [() => checked(' 80', 'connect_timeout 1\n}\nlb_kind DR\nTCP_CHECK {'), 'k.conf:13 lb_kind DR'],
-      // A configuration that a fault brings.
+      // A configuration loaded by a fault.
       [
         () =>
           advised(
@@ -484,13 +488,13 @@ const CASES: Readonly<
         'k.conf:4 priorty 80',
       ],
     ],
-    // It may be of a version of keepalived that is not known here.
+    // The keyword may belong to an unknown keepalived version.
     silent: [() => checked(' 80', 'brand_new 1')],
   },
   'nat-client-segment': {
     speaks: [
       [() => advised(nat({ rs: 'net: 10.0.0.3, routes: { default: 10.0.0.1 }' })), 'lab.yaml:7 rs'],
-      // Of two directors that are the real servers, too, one is master.
+      // The real server is also a director, and the other director is master.
       [() => advised(pair().replace('mode: dr, reals: { rs: 1 }', 'mode: nat, reals: { lb2: 1 }')), 'lab.yaml:6 lb2'],
     ],
     silent: [
@@ -534,7 +538,7 @@ const CASES: Readonly<
           'priority 80',
           served('quorum 3\n  hysteresis 0', '10.0.0.3').replace('80 {\n  }', '80 {\n  weight 3\n  }'),
         ),
-      // keepalived makes 1 and 0 of these.
+      // keepalived resets these to quorum 1 and hysteresis 0.
       () => own('priority 80', served('quorum 1\n  hysteresis 1', '10.0.0.3')),
       () => own('priority 80', served('quorum 2\n  hysteresis 2', '10.0.0.3')),
     ],
@@ -543,7 +547,7 @@ const CASES: Readonly<
     speaks: [
       [() => advised(failover('flow: survives')), 'lab.yaml:13 flow'],
       [() => advised(failover('sticky: true', { service: ', persistence: 60s' })), 'lab.yaml:13 sticky'],
-      // The other director has never seen these connections begin.
+      // The other director did not see the handshakes of these connections.
       [() => advised(failover('flow: survives', { service: ', scheduler: mh' })), 'lab.yaml:13 flow'],
     ],
     silent: [
@@ -670,7 +674,7 @@ const CASES: Readonly<
     silent: [
       () => advised(...six('fd00::100')),
       () => advised(...six('fd00::100/64 preferred_lft 0')),
-      // Real servers of NAT do not have the VIP.
+      // In NAT mode, real servers do not have the VIP.
       () => advised(...six('fd00::100/64', 'nat')),
     ],
   },
@@ -692,7 +696,7 @@ const CASES: Readonly<
           pair({ lb2: KEEPALIVED, service: ', health: { tcp: 10ms, interval: 1s }, suspend: true' }),
           conf('', suspended('ha_suspend')),
         ),
-      // every port
+      // Port 0 matches all ports.
       () =>
         advised(
           pair({ lb2: KEEPALIVED, service: ', health: { tcp: 10ms, interval: 1s, port: 80 }, suspend: true' }).replace(
@@ -708,7 +712,7 @@ const CASES: Readonly<
       [() => advised(announced()), 'lab.yaml:6 lb'],
       [() => advised(pair().replace('lan: 10.0.0.3', 'lan: 10.0.0.3/32')), 'lab.yaml:7 rs'],
       [() => advised(pair().replace('lan: 10.0.0.9', 'lan: 10.0.0.9/29')), 'lab.yaml:4 c'],
-      // Another client reaches the VIP, and no contract asks from this one.
+      // Another client can reach the VIP, and no contract sends requests from this one.
       [() => advised(pair().replace('  c: {', '  d: { kind: client, lan: 10.0.0.8/32 }\n  c: {')), 'lab.yaml:4 d'],
     ],
     silent: [

@@ -16,16 +16,19 @@ import type { Lab } from '../../src/model/lab.ts';
 import { ok, type Result } from '../../src/result.ts';
 import { altered, shaped } from './lab-arbitrary.ts';
 
-/** What ends a list of mistakes that is too long: it tells of no place. */
+/** The last entry of a truncated error list. It has no location. */
 const MORE = /^\d+ more mistakes?, not shown$/;
 
-/** A lab file's lab or mistakes; whatever files it names are there. */
+/** Parses a lab file as if every file that it references existed. */
 function read(text: string): Result<Lab, readonly Diagnostic[]> {
   const source = readSource('lab.yaml', Buffer.from(text));
   return source.ok ? checkLab(source.value, () => ok({ bytes: Buffer.from('x\n'), mode: 0o644 })) : source;
 }
 
-/** What must be so of any lab file: it is refused with places, or all that is made of it can be made. */
+/**
+ * Asserts that a lab file is either rejected with error locations or can be fully rendered. Returns whether it is
+ * valid.
+ */
 function holds(value: unknown): boolean {
   const text = stringify(value, { aliasDuplicateObjects: false });
   const lab = read(text);
@@ -51,7 +54,7 @@ function holds(value: unknown): boolean {
 
 const catalogue = readdirSync('labs').map((name) => parse(readFileSync(`labs/${name}/lab.yaml`, 'utf8')) as unknown);
 
-/** The same labs in every run; others by LAB_SEED. */
+/** A fixed seed keeps runs reproducible. Set LAB_SEED to generate other labs. */
 const SEED = Number(process.env['LAB_SEED'] ?? 1);
 
 describe('any lab file', () => {

@@ -7,7 +7,7 @@ import type { Lab } from '../../src/model/lab.ts';
 import { nodeOf } from '../../src/model/lookup.ts';
 import { mistakesOf, NO_FILES } from './lab.ts';
 
-/** A lab with these services of one real server. */
+/** A lab file with the given services on one real server. */
 const withServices = (services: readonly string[]) => `lab: x
 segments: { lan: 10.0.0.0/24 }
 nodes:
@@ -17,18 +17,18 @@ nodes:
 services:
 ${services.map((s, i) => `  s${i}: { vip: 10.0.0.${100 + i}, mode: fnat, reals: { rs: 1 }, ${s} }\n`).join('')}`;
 
-/** The apps of its services. */
+/** Returns the app of each service. */
 function appsWith(...services: readonly string[]) {
   return labWith(services).services.map((s) => s.app);
 }
 
-/** The programs of its real server. */
+/** Returns the programs that run on the real server. */
 function programsWith(...services: readonly string[]) {
   const lab = labWith(services);
   return serversOf(lab, nodeOf(lab, 'rs')).programs;
 }
 
-/** The lab, with more for its real server. */
+/** Builds the lab, appending `serve` to the definition of its real server. */
 function labWith(services: readonly string[], serve = ''): Lab {
   const text = withServices(services).replace('lan: 10.0.0.2 }', `lan: 10.0.0.2${serve} }`);
   const source = readSource('lab.yaml', Buffer.from(text));

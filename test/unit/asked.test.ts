@@ -8,7 +8,7 @@ import type { Packet } from '../../src/net/packet.ts';
 import { outageBudget, removing } from '../../src/scenario/budget.ts';
 import { labOf, mistakesOf } from './lab.ts';
 
-/** A database whose health check asks another port than clients, where another program answers. */
+/** A database lab in which a second program listens on a separate health check port. */
 const database = (health: string, more = '') => `lab: x
 segments: { lan: 10.0.0.0/24 }
 nodes:
@@ -50,7 +50,7 @@ it('a dead real server that stays in the table keeps its persistent clients, for
   expect(budget('kill:db1', inhibits)).toBe(2000 + 2 * 1000);
   expect(budget('kill:db1', `${inhibits}, persistence: 60s`)).toBeUndefined();
   expect(budget('stop:db1/mariadbd', `${inhibits}, persistence: 60s`)).toBeUndefined();
-  // Its weight is taken in time, which a fault waits for before it is healed.
+  // Its weight still drops to 0 in bounded time, and the fault is not healed before then.
   expect(budget('kill:db1', `${inhibits}, persistence: 60s`, removing)).toBe(2000 + 2 * 1000);
 });
 

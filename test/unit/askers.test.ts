@@ -18,7 +18,7 @@ scenario:
   - check: ${step}
 `;
 
-/** Looks at a service whose requests these servers answer, in turn; returns what was seen, and the command that asked. */
+/** Observes a service whose requests go to `servers` in turn. Returns the observation and the client command. */
 async function looked(step: string, servers: readonly string[], ops = '', file = yaml(ops, step)) {
   const lab = labOf(file);
   const [first] = lab.scenario;

@@ -20,7 +20,7 @@ function container(node: string | undefined, state: Container['state'] = 'runnin
   };
 }
 
-/** The lab whole, but for what is said. */
+/** An intact running lab with the given overrides. */
 function running(change: Partial<Running> = {}): Running {
   const nodes = new Map(lab.nodes.map((n) => [n.name, container(n.name)]));
   const fabric = container(undefined);
@@ -35,7 +35,7 @@ function running(change: Partial<Running> = {}): Running {
   };
 }
 
-/** Without properties, which absent ones of a running lab are. */
+/** A running lab with the given properties omitted. */
 function without<K extends keyof Running>(...names: readonly K[]): Running {
   return Object.fromEntries(Object.entries(running()).filter(([k]) => !names.includes(k as K))) as unknown as Running;
 }

@@ -34,7 +34,7 @@ afterEach(() => {
   delete process.env['LAB_KEEPALIVED'];
 });
 
-/** Reads a lab with these lines. */
+/** Reads a lab file that contains the given extra lines. */
 function read(lines: string, options = {}) {
   const file = join(folder, 'lab.yaml');
   writeFileSync(

@@ -3,14 +3,14 @@ import { describe, expect, it } from 'vitest';
 import type { Engine, ExecStream } from '../../src/engine/engine.ts';
 import { openWire, type Wire } from '../../src/fabric/capture.ts';
 
-/** Packets with which these captures end. */
+/** The number of packets at which these captures stop. */
 const MOST = 6000;
 
 const HEADER = Buffer.alloc(24);
 HEADER.writeUInt32LE(0xa1b2c3d4, 0);
 HEADER.writeUInt32LE(1, 20);
 
-/** A frame of no protocol that is known, or one of our marks, at a time in microseconds, as pcap has it. */
+/** Builds the pcap record of a frame with an unknown protocol, or of a marker frame. */
 function record(at: number, mark?: number): Buffer {
   const bytes = Buffer.alloc(16 + 18);
   bytes.writeUInt32LE(Math.floor(at / 1e6), 0);
@@ -22,7 +22,7 @@ function record(at: number, mark?: number): Buffer {
   return bytes;
 }
 
-/** So many frames, a microsecond apart, in one piece. */
+/** Builds one buffer of `count` frames, a microsecond apart. */
 function records(from: number, count: number): Buffer {
   const one = record(from);
   const all = Buffer.alloc(count * one.length, one);
@@ -33,7 +33,10 @@ function records(from: number, count: number): Buffer {
   return all;
 }
 
-/** An engine whose captures are streams that a test writes to; `marked` is called when a mark is sent; `last` is what they say as they end. */
+/**
+ * Opens a capture on streams that the test writes to. `onMarker` is called when a marker is sent, and `finalStderr` is
+ * printed on exit.
+ */
 async function wireOf(
   segments: readonly string[],
   marked: (number: number, streams: ReadonlyMap<string, PassThrough>) => number,
@@ -121,7 +124,7 @@ describe('the wires', () => {
     streams.get('lan')?.write(half(1_000_000));
     expect(await wire.catchUp(engine, 'fabric')).toBeUndefined();
     wire.forget(1_000_000 + MOST / 2);
-    expect(wire.since(0)).toHaveLength(2); // the last one, and the mark
+    expect(wire.since(0)).toHaveLength(2); // the last packet and the marker
     streams.get('lan')?.write(half(10_000_000));
     expect(await wire.catchUp(engine, 'fabric')).toBeUndefined();
     expect(wire.since(0)).toHaveLength(MOST / 2 + 4);

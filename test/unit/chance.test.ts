@@ -24,7 +24,7 @@ describe('chance', () => {
       const others = Math.round(MH_CLIENTS * (1 - 1 / servers));
       const most = mostOf(others, MH_MOVES);
       expect(tail(others, MH_MOVES, most)).toBeLessThanOrEqual(CHANCE);
-      // A hash that begins anew moves every other client, or more.
+      // A full rehash moves at least half of the clients.
       expect(1 - tail(others, 0.5, most)).toBeLessThan(1e-3);
     }
   });

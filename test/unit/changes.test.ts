@@ -6,7 +6,7 @@ import { Hand, type HandOptions } from '../../src/plan/hand.ts';
 import { lineOf, noted } from '../../src/plan/journal.ts';
 import type { RunningLab } from '../../src/plan/lab-state.ts';
 
-/** A lab of one node whose journal is kept here, and a record of what was done in it, in order. */
+/** Creates a one-node lab with an in-memory journal and an ordered log of operations. */
 function bench(options: HandOptions = {}) {
   const journal: string[] = [];
   const done: string[] = [];

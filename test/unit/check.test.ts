@@ -5,11 +5,11 @@ import { runCheck } from '../../src/checks/check.ts';
 import type { Observation } from '../../src/checks/observation.ts';
 import { CannotObserve, Outpaced } from '../../src/plan/hand.ts';
 
-/** The number of packets that the captures have shown: some come late, and are read before a check is decided. */
+/** The number of captured packets. Late packets are read before the verdict is decided. */
 let packets = 0;
 const bed = { signal: new AbortController().signal, newestPacket: async () => ++packets } as Partial<Bed> as Bed;
 
-/** Runs a check whose looks take so long each and give these in turn, the last again and again. */
+/** Runs a check whose polls return `outcomes` in order, repeating the last one. */
 async function judged(within: number, takes: number, seen: readonly (boolean | 'nothing' | 'late' | 'final')[]) {
   let looks = 0;
   const look = async (): Promise<Observation> => {

@@ -3,19 +3,19 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { DRIVERS, KERNELS, MODES } from '../../src/model/words.ts';
 
-/** Where a mode, a driver or a kernel has its name: its own files, its registry, and the lists of words. */
+/** Files that may name a mode, driver or kernel: its implementation, its registry and the keyword lists. */
 const HOME = /^src\/(modes\/|drivers\/(\w+\/|index\.ts)|kernels\/|model\/words\.ts)/;
 
-/** Places where such a word means something else, or is part of an example. */
+/** Locations where the name means something else or is part of an example. */
 const OTHERS: readonly RegExp[] = [
-  /^src\/commands\/[\w.-]+: '(dpvs|qemu)'$/, // options of the command line
-  /^src\/lab\/schema-service\.ts: 'dr'$/, // the example of a service
-  /^src\/nodes\/modules\.ts: 'tun'$/, // a module of the kernel
+  /^src\/commands\/[\w.-]+: '(dpvs|qemu)'$/, // command-line options
+  /^src\/lab\/schema-service\.ts: 'dr'$/, // an example service
+  /^src\/nodes\/modules\.ts: 'tun'$/, // a kernel module
 ];
 
-/** A kind of node is called `host`, too. */
+/** `host` is excluded because it is also a node kind. */
 const NAMES = [...MODES, ...DRIVERS, ...KERNELS].filter((name) => name !== 'host').join('|');
-/** A name as a text, one taken from a registry, and an import from the files of one driver or kernel. */
+/** Matches a string literal, a registry lookup, or an import from a specific driver or kernel. */
 const NAMED = new RegExp(
   [
     `'(?:${NAMES})'`,

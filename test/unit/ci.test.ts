@@ -23,7 +23,7 @@ const action = parse(readFileSync('action.yml', 'utf8')) as {
 };
 const recipes = [...readFileSync('docs/ci.md', 'utf8').matchAll(/```yaml\n([\s\S]*?)```/g)].map((m) => m[1] ?? '');
 
-/** Runs a script of a recipe with a `lab` that prints its arguments, one a line. */
+/** Runs a CI script with a stub `lab` that prints its arguments, one per line. */
 function argumentsOf(script: string, env: Readonly<Record<string, string>>): readonly string[] {
   mkdirSync(join(folder, 'bin'), { recursive: true });
   writeFileSync(join(folder, 'bin', 'lab'), '#!/bin/sh\nprintf "%s\\n" "$@"\n', { mode: 0o755 });
@@ -57,7 +57,7 @@ describe('action.yml', () => {
   });
 });
 
-/** What the Kubernetes API requires of an Indexed Job (batch/v1), and no other key than it has. */
+/** Strict schemas for a Kubernetes Indexed Job (batch/v1). */
 const container = z.strictObject({
   name: z.string().regex(/^[a-z0-9-]+$/),
   image: z.string(),

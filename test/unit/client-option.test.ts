@@ -21,7 +21,7 @@ function labNamed(name: string): Lab {
 const V4 = labNamed('fnat-two-arm');
 const V6 = labNamed('fnat-ipv6');
 
-/** The checks of a lab whose directors tell clients in this option. */
+/** Returns the checks of a lab whose directors pass the client address in the given option. */
 function checksWith(lab: Lab, service: Service, option: ClientOption | undefined, traffic?: Traffic) {
   const before = drivers.ipvs.clientOption;
   Object.assign(drivers.ipvs, { clientOption: () => option });
@@ -32,17 +32,17 @@ function checksWith(lab: Lab, service: Service, option: ClientOption | undefined
   }
 }
 
-/** How one connection goes: what is on its packets, and what its answer says. */
+/** The packet options and the response of one connection. */
 interface Going {
-  /** The client in the options of its SYN, the ACK of its handshake, its first data, its later data. */
+  /** The client address in the options of the SYN, the handshake ACK, the first data segment and later segments. */
   readonly on?: Partial<Record<'syn' | 'ack' | 'data' | 'later', ClientAddress>>;
   /** The client that its real server reads, if it reads options. */
   readonly reads?: string;
-  /** Whether the answer names client and server (the default). */
+  /** Whether the response identifies the client and server. Defaults to true. */
   readonly tells?: boolean;
 }
 
-/** Traffic of connections that go in these ways, to rs1 and rs2 in turn; `client` is the address of the client. */
+/** Builds traffic for the given connections, alternating between rs1 and rs2. `client` is the client's address. */
 function traffic(lab: Lab, protocol: 'tcp' | 'udp', goings: readonly Going[], client: string): Traffic {
   const [service] = lab.services as [Service];
   const lb = nodeOf(lab, 'lb');
@@ -57,7 +57,7 @@ function traffic(lab: Lab, protocol: 'tcp' | 'udp', goings: readonly Going[], cl
       dstMac: card?.mac ?? '',
       ...{ src: lip, dst: real.address, srcPort: 1025 + i, dstPort: real.port, ttl: 63, length: 40 },
     };
-    // The first numbers of connections, of which the last one is the greatest there is.
+    // The last connection starts at the highest sequence number, to test wraparound.
     const first = i === goings.length - 1 ? 2 ** 32 - 1 : 1000 * i;
     const flags = { rst: false, fin: false, ack: true, syn: false };
     const at = 1_000_000 * i;
@@ -91,7 +91,7 @@ function traffic(lab: Lab, protocol: 'tcp' | 'udp', goings: readonly Going[], cl
   return {
     requests,
     stretches: [{ words: 'directly', requests }],
-    // Captures of several wires are one after the other.
+    // Captures of several segments are concatenated, so packets may be out of order.
     packets: packets.reverse(),
     directors: [lb],
     client: clientOf(lab, service),
@@ -104,9 +104,9 @@ const CLIENT = addressesOf(clientOf(V4, found(V4.services[0], 'service')))[0] ??
 const CLIENT6 = addressesOf(clientOf(V6, found(V6.services[0], 'service')))[0] ?? '';
 const own = (i: number, address = CLIENT): ClientAddress => ({ address, port: 40_000 + i });
 
-/** Four connections that all go in a way... */
+/** Builds four similar connections. */
 const all = (going: (i: number) => Going) => [0, 1, 2, 3].map(going);
-/** ...but one of them in another. */
+/** Builds four connections and replaces the one at `index`. */
 const but = (at: number, other: Going, going: (i: number) => Going) => all((i) => (i === at ? other : going(i)));
 const onAck = (i: number): Going => ({ on: { ack: own(i) } });
 const onBoth = (i: number): Going => ({ on: { ack: own(i), data: own(i) } });

@@ -13,7 +13,7 @@ function frame(type: string, number: number, payload: string | Buffer = ''): Buf
   return Buffer.concat([head, body]);
 }
 
-/** A server whose process is this test: what it was asked for, and what it says. */
+/** Creates a command server whose remote process is simulated by the test. */
 function served() {
   const [stdin, stdout, stderr] = [new PassThrough(), new PassThrough(), new PassThrough()];
   let end: (code: number | Promise<never>) => void = () => undefined;
@@ -31,7 +31,7 @@ function served() {
   };
 }
 
-/** What a command has printed, and its exit code. */
+/** Returns the stdout, stderr and exit code of a command. */
 async function outcome(run: ReturnType<CommandServer['run']>) {
   return Promise.all([text(run.stdout), text(run.stderr), run.exit]);
 }

@@ -7,7 +7,7 @@ import type { Report } from '../../src/report/report-types.ts';
 const upTo = (n: number, from = 1) => Array.from({ length: n }, (_, i) => from + i);
 
 describe('the rank-sum test', () => {
-  // Counted by hand: 2 of the choices of 5 of 10 are as extreme; then 2 × (1 + 1) for one exchange.
+  // Computed by hand: 2 of the 252 ways to choose 5 of 10 are this extreme, or 2 × (1 + 1) after one swap.
   it.each([
     [upTo(5), upTo(5, 6), 2 / 252],
     [[1, 2, 3, 4, 6], [5, 7, 8, 9, 10], 4 / 252],
@@ -20,7 +20,8 @@ describe('the rank-sum test', () => {
   });
 
   it('gives equal values the mean of their ranks', () => {
-    // ranks 1.5 1.5 3.5 | 3.5 5 6: the sum 6.5 of 10.5; of 20 choices these are as far: {1,2,3}, {1,2,4}, {4,5,6}, {3,5,6}
+    // Ranks 1.5 1.5 3.5 | 3.5 5 6 give a sum of 6.5, against an expected 10.5. Four of the 20 combinations are as
+    // extreme: {1,2,3}, {1,2,4}, {4,5,6}, {3,5,6}.
     expect(rankSum([1, 1, 2], [2, 3, 4])).toBeCloseTo(4 / 20, 12);
   });
 

@@ -30,7 +30,7 @@ describe('what may follow on the command line', () => {
     expect(words(...path, '-')).toEqual([...flags, '--help']);
     for (const flag of flags) {
       const { option, completes } = Object.values(verb.flags).find((f) => f.option.long === flag) ?? expect.fail();
-      // A flag with a value says what it is, or has words of its own, or takes anything.
+      // The value of a flag has a declared kind, has fixed choices, or is free-form.
       if (option.argChoices) expect(words(...path, flag ?? '', '')).toEqual(option.argChoices);
       else if (option.required) expect(wanted(...path, flag ?? '', '')).toMatchObject({ thing: completes });
       else expect(words(...path, flag ?? '', '-')).not.toContain(flag);
@@ -69,7 +69,7 @@ describe('what a lab offers', () => {
       expect(each.length, kind).toBeGreaterThan(0);
       for (const text of each) expect(parseFault(text, lab)).toMatchObject({ ok: true });
     }
-    // No lab announces its VIPs here.
+    // This lab does not announce its VIPs.
     expect(Object.keys(faults).filter((kind) => !kinds.includes(`${kind}:`))).toEqual(['withdraw']);
     expect(faultsOf(lab, 'ki').map((c) => c.word)).toEqual(['kill:']);
     expect(faultsOf(lab, 'kill:').map((c) => c.word)).toContain('kill:lb1/keepalived');

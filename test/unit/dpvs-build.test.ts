@@ -160,7 +160,7 @@ describe('a build of DPVS in an image', () => {
   });
 });
 
-/** An engine that answers trials, notes which image each was tried in, and creates nothing. */
+/** Creates an engine that responds to capability probes and records their images, but cannot create containers. */
 function engineWith(works: (image: string, command: string) => boolean): { engine: Engine; tried: string[] } {
   const tried: string[] = [];
   const engine = {
@@ -210,7 +210,7 @@ describe('a lab without a build of DPVS', () => {
 
   it('is skipped, every check of it, with the reason, and nothing is tried or created', async () => {
     const lab = labOf('fnat-keepalived');
-    // Anything else that is asked of this engine is a mistake of the test's subject: it has no such function.
+    // The fake engine has no other methods, so any unexpected call throws.
     const { engine, tried } = engineWith(() => true);
     const events: Event[] = [];
     const run = {

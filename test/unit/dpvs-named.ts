@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll } from 'vitest';
 import { PROGRAMS } from '../../src/drivers/dpvs/build.ts';
 
-/** For the tests of a block, LAB_DPVS names a folder with the names of a build's programs, and the cache is empty. */
+/** Points LAB_DPVS at a folder of stub programs and uses an empty cache for the enclosing test suite. */
 export function namesBuild(): void {
   const folder = mkdtempSync(join(tmpdir(), 'lvslab-dpvs-'));
   const before = { LAB_DPVS: process.env['LAB_DPVS'], XDG_CACHE_HOME: process.env['XDG_CACHE_HOME'] };

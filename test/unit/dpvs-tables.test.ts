@@ -9,8 +9,9 @@ import {
 } from '../../src/drivers/dpvs/tables.ts';
 import { joinTable, parseReals, parseTable, readCounters, readLimits } from '../../src/drivers/ipvsadm.ts';
 
-// Outputs are recorded from DPVS 1.10.2; a test that needs another word puts it in. Two lines are not recorded: an IPv6
-// connection has the endpoints of the table, and the IPv6 default route is that of `DPVS fullnat mode management`.
+// These outputs were recorded from DPVS 1.10.2, and tests substitute values as needed. Two lines were not recorded: the
+// IPv6 connection uses the endpoints from the table, and the IPv6 default route comes from `DPVS fullnat mode
+// management`.
 
 const HEAD = `IP Virtual Server version 1.10.2 (size=0)
 Prot LocalAddress:Port Scheduler Flags

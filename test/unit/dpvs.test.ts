@@ -20,10 +20,10 @@ function right(result: Result<Lab, readonly Diagnostic[]>): Lab {
   return result.value;
 }
 
-/** A lab of the project, as `--driver dpvs` makes it. */
+/** Loads a catalogue lab as `--driver dpvs` would. */
 const labOf = (name: string) => right(readLab(`labs/${name}/lab.yaml`, { driver: 'dpvs' }));
 
-/** A lab with one director, lb, whose cards are on lan and wan. */
+/** Builds a lab with one director, lb, attached to lan and wan. */
 function written(more: string, lb = 'lan: [192.168.100.1, "2407::fe"], wan: [10.0.0.1, "2001::2"]'): Lab {
   const source = readSource('lab.yaml', Buffer.from(text(more, lb)));
   return right(source.ok ? checkLab(source.value, NO_FILES) : source);
@@ -43,7 +43,7 @@ ${more}
 `;
 }
 
-/** What the lines of dpvs.commands say. */
+/** Returns the lines of dpvs.commands. */
 const commandsOf = (lab: Lab, node = 'lb') => setupCommands(lab, nodeOf(lab, node)).map((words) => words.join(' '));
 const partOf = (lab: Lab, node = 'lb'): NodePart => dpvs.director(lab, nodeOf(lab, node));
 const fileOf = (lab: Lab, node: string, path: string) => String(partOf(lab, node).files[path]);
@@ -236,7 +236,7 @@ describe('the commands of a director', () => {
       ],
     ],
     [
-      // Both of its rules are for one network: each protocol is one service.
+      // Both rules cover the same network, so there is one service per protocol.
       'snat',
       [
         'dpip addr add 123.1.2.3/24 dev dpdk0 sapool',

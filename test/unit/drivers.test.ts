@@ -15,7 +15,7 @@ services:
   web: { vip: 10.0.0.100, port: 80, mode: fnat, scheduler: wrr, reals: { rs: 1 } }
 `;
 
-/** Mistakes of a lab file where the standard driver has other abilities. */
+/** Returns the errors of a lab file with the default driver's capabilities overridden. */
 function mistakesWith(abilities: Partial<Driver>, text = LAB): string {
   const standard = drivers[DRIVERS[0]];
   const before = { ...standard };

@@ -23,7 +23,7 @@ const SAVED = `*filter
 COMMIT
 `;
 
-/** Asks the nodes of a lab, of which `fw` has a setup script and `lb` is strict. */
+/** Queries a lab in which `fw` has a setup script and `lb` uses strict reverse path filtering. */
 async function asked(
   saved: string,
   { way = '10.0.0.48 dev eth0 src 10.0.0.2 uid 0', saver = 'iptables-save', made = { setup: {} } as object } = {},
@@ -64,7 +64,7 @@ it('a client without a route is told', async () => {
   const traffic = { requests, stretches: [{ requests }], client: { name: 'pc' }, sources: ['0.0.0.0'], evidence: [] };
   const service = { name: 'api', vip: '10.20.0.100', port: 80, protocol: 'tcp', app: 'http', reals: [] };
   const check = answersCheck(service as unknown as Service, async () => traffic as unknown as Traffic);
-  // What is for 0.0.0.0 every node takes for its own.
+  // Every node treats 0.0.0.0 as local.
   const bed = {
     lab: { nodes: [{ name: 'fw', setup: {} }], scenario: [] },
     tryRun: async (_node: string, [program]: readonly string[]) => ({

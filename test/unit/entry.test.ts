@@ -183,7 +183,7 @@ describe('the entry that takes connections', () => {
   const own = new Set(['tcp 10.0.0.100:80']);
   it.each([
     [4, 'tcp 10.0.0.100:80'],
-    // nobody answered, and the client gave up
+    // The client got no response and gave up.
     [3, 'tcp 10.0.0.100:80'],
     [1, undefined],
   ])('is known by %i of 4', (n, entry) => expect(takerAmong(own, new Map([['tcp 10.0.0.100:80', n]]))).toBe(entry));

@@ -37,7 +37,7 @@ function read(text: string): Lab {
   return lab.value;
 }
 
-/** What a fault moves, in words: from, to which directors, and whether it returns. */
+/** Describes the failovers that a fault causes: the old master, its possible successors, and whether it returns. */
 function moves(lab: Lab, text: string): readonly string[] {
   const fault = parseFault(text, lab);
   if (!fault.ok) throw new Error(fault.error);
@@ -61,7 +61,7 @@ describe('a sync group', () => {
     );
   it.each([
     ['{ lb1: 150, lb2: 120 }', ['lb1 to lb2, and back', 'lb1 to lb2, and back'], /lb1 is the only director/],
-    // keepalived takes over in all instances or in none: lb2 keeps them once it has them
+    // keepalived takes over all instances or none, so lb2 stays master once it has them.
     [
       '{ lb1: 150, lb2: 150 }',
       ['lb1 to lb2', 'lb1 to lb2'],
@@ -222,7 +222,7 @@ describe('equal priorities', () => {
 
 type Sent = readonly [by: string, ms: number];
 
-/** A bed whose wire has these adverts, up to a time. */
+/** Creates a testbed whose capture contains the given adverts and ends at `untilMs`. */
 function bedOf(lab: Lab, upTo: number, adverts: readonly Sent[]): Bed {
   const vrrp = found(lab.vrrp[0], 'VI');
   const packets = adverts.map(([name, ms]) => {

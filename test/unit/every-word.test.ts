@@ -10,7 +10,7 @@ import { ADVICE } from '../../src/model/words.ts';
 import { ok } from '../../src/result.ts';
 import { optionalKeys } from './optional-keys.ts';
 
-/** More for the parts of a lab in which every word has its place. */
+/** YAML fragments to insert into a base lab that has every section. */
 interface Parts {
   readonly lab?: string;
   readonly lan?: string;
@@ -22,13 +22,13 @@ interface Parts {
   readonly ospf?: string;
   readonly bgp?: string;
   readonly steps?: string;
-  /** A whole lab, in place of the one with everything. */
+  /** A complete lab file that replaces the base lab. */
   readonly whole?: string;
 }
 
 /**
- * With the driver `dpvs` beside keepalived and OSPF, services are Full-NAT and there is no SNAT; the same lab is compared
- * with itself under another driver.
+ * Builds the lab file. With keepalived and OSPF, DPVS requires Full-NAT and no SNAT, so both sides of a driver
+ * comparison are adjusted that way.
  */
 function text(p: Parts): string {
   if (p.whole !== undefined) return p.whole;
@@ -71,7 +71,7 @@ ${p.steps === undefined ? '' : `scenario: [${p.steps}]\n`}${p.lab ?? ''}`.replac
   );
 }
 
-/** Labs by their texts: most words are compared with the same one. */
+/** Parsed labs by source text. Most cases share the same baseline. */
 const labs = new Map<string, Lab>();
 
 function read(source: string): Lab {
@@ -86,7 +86,7 @@ function read(source: string): Lab {
   return lab.value;
 }
 
-/** All that is made of a lab: wires, and every node's files. */
+/** Returns everything generated from a lab: its segments and each node's files. */
 function generated(lab: Lab): unknown {
   const nodes = lab.nodes.map((n) => [n.name, n.interfaces, nodeFiles(lab, n, kernels.uml)]);
   return [lab.segments, nodes];
@@ -106,14 +106,14 @@ const service = (wanted: string, without = 'reals: { rs: 1, rs2: 1 }'): Pair => 
 ];
 const QUORATE = 'reals: { rs: 1, rs2: 1 }, health: { interval: 1s, tcp: 1s }';
 
-/** A lab in which one of two directors has a configuration of its own. */
+/** A lab in which one of two directors has a custom configuration. */
 const withOwnChecks = (check: string) =>
   everything({
     lb: `${LIPS}, keepalived: ./x.conf`,
     service: `reals: { rs: 1, rs2: 1 }, health: { interval: 1s, ${check} }`,
   });
 
-/** A lab in which keepalived sets up SNAT: it cannot stand beside VRRP. */
+/** A lab in which keepalived sets up SNAT, which cannot be combined with VRRP. */
 const kept = (rule: string) => `lab: x
 driver: dpvs
 segments: { lan: 10.0.0.0/24, wan: 172.16.0.0/24 }
@@ -131,7 +131,7 @@ const checking = (wanted: string): Pair => [
   kept(CHECKED),
   kept(CHECKED.replace('interval: 1s', `interval: 1s, ${wanted}`)),
 ];
-/** A lab of a Full-NAT service, of a director with two LIPs, all of which another service uses, too. */
+/** A lab with two Full-NAT services and two LIPs. The first service uses both LIPs. */
 const withLips = (more: string) => `lab: x
 segments: { lan: 10.0.0.0/24 }
 nodes:
@@ -143,7 +143,7 @@ services:
   own: { vip: 10.0.0.100, port: 81, mode: fnat, reals: { rs: 1 }${more} }
 `;
 
-/** Of every optional key that shows in what is made: what to say without it, and with it. */
+/** For each optional key that affects generated output: the YAML without and with it. */
 const MADE: Readonly<Record<string, Pair>> = {
   driver: ['lab', 'driver: ipvs\n', 'driver: dpvs\n'],
   'nodes.*.interfaces': ['rs', '', ', interfaces: [{ on: lan }]'],
@@ -339,7 +339,7 @@ const fault = (more: string): Pair => [
   `{ fault: { inject: kill:lb, ${more} } }`,
 ];
 
-/** A lab of two directors that balance nothing, one of whose addresses is asked. */
+/** A lab with two VRRP directors and no services, in which one VIP is probed. */
 const heldOnly = (vip: string) => `lab: x
 segments: { wan: 172.16.0.0/24 }
 nodes:
@@ -352,7 +352,7 @@ scenario:
   - fault: { inject: kill:lb, vip: ${vip} }
 `;
 
-/** Of what must hold: without and with, as it stands inside the braces of an expectation. */
+/** For each expectation key: the body of the expectation without and with it. */
 const EXPECTED: Readonly<Record<string, readonly [without: string, wanted: string]>> = {
   master: ['responds: web', 'master: lb'],
   instance: ['master: lb', 'master: lb, instance: V'],
@@ -369,7 +369,7 @@ const EXPECTED: Readonly<Record<string, readonly [without: string, wanted: strin
   interval: ['responds: web', 'responds: web, interval: 1s'],
   for: ['responds: web', 'responds: web, for: 1s'],
 };
-/** The same of a command that is run. */
+/** The optional keys of a `run` command. */
 const RUN: Readonly<Record<string, string>> = {
   title: 'title: T',
   exit_code: 'exit_code: 1',
@@ -377,7 +377,7 @@ const RUN: Readonly<Record<string, string>> = {
   within: 'within: 1s',
 };
 
-/** The same of what a document shows; the content of every file is `content of NAME`. */
+/** The optional keys of a `shows` expectation. Every file contains `content of NAME`. */
 const SHOWS: Readonly<Record<string, string>> = {
   rename: 'rename: { content: text }',
   missing_lines: 'missing_lines: content of y',
@@ -385,7 +385,7 @@ const SHOWS: Readonly<Record<string, string>> = {
   driver: 'driver: dpvs',
 };
 
-/** Of every optional key that is a promise: it shows in the lab that is tested. */
+/** Optional keys that affect what is tested, and therefore the resolved model. */
 const PROMISED: Readonly<Record<string, Pair>> = {
   source: ['lab', '', 'source: here\n'],
   kernel: ['lab', '', 'kernel: host\n'],
@@ -474,7 +474,7 @@ const PROMISED: Readonly<Record<string, Pair>> = {
   ),
 };
 
-/** The lab of a pair: with the part as it says, or without the whole section. */
+/** Builds a lab with the given fragment, or without that section if the fragment is undefined. */
 function labOf(part: keyof Parts, more: string | undefined): Lab {
   const SECTIONS: Readonly<Record<string, RegExp>> = {
     service: /services:\n( {2}.*\n)+/,

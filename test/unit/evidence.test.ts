@@ -1,4 +1,4 @@
-/** What the evidence of a contract says in words: keepalived's own, and those of health checks on the wire. */
+/** Tests the evidence for a contract: keepalived log messages and captured health checks. */
 import { describe, expect, it } from 'vitest';
 import { Bed } from '../../src/checks/bed.ts';
 import { healthTrafficChecks, returning, settleBudget } from '../../src/checks/health.ts';
@@ -22,7 +22,7 @@ import { lostWords } from '../../src/nodes/frr-words.ts';
 import { firstCheck } from '../../src/scenario/budget.ts';
 import { oneServerLab } from './lab.ts';
 
-/** A log as keepalived 2.3.3 writes it, beside other programs of its node. */
+/** Builds a keepalived 2.3.3 log, interleaved with output from another program. */
 const log = (...lines: readonly string[]) =>
   lines.map((line) => `keepalived: Sun Nov 29 17:53:36 2026: ${line}\r\n`).join('nginx: started\r\n');
 
@@ -47,7 +47,7 @@ describe('what keepalived said when it started', () => {
           '(./keepalived.conf: Line 30) persistence_timeout invalid',
           'WARNING - fwmark virtual server FWM 1, real server [10.0.0.2]:none:443 has port specified - clearing',
           '(VI) cannot use IPv6 with VRRP version 2; setting version 3',
-          // keepalived 2.0, which never tells the end of its start, may say this at any time.
+          // keepalived 2.0 never logs the end of startup and may log this at any time.
           'Track script chk is already running, expect idle - skipping run',
           'Activating healthchecker for service [10.20.0.2]:tcp:80 for VS [10.20.0.100]:tcp:80',
           'Startup complete',
@@ -125,7 +125,7 @@ describe('what a log says of a disturbance', () => {
     );
     const version = '(VI) wrong VRRP version from 10.20.0.12. Received 2 and expect 3';
     expect(refusedAdvert(log(start, version))).toBe(version);
-    // keepalived 2.3.3 takes these all the same.
+    // keepalived 2.3.3 accepts these adverts anyway.
     const taken = [
       '(VI) expected 2 VIPs but received 1',
       '(VI) ip address associated with VRID 51 not present in advert from 10.20.0.12: 10.20.0.100',
@@ -236,7 +236,7 @@ describe('a health check on the wire', () => {
   const syn = tcp({ syn: true, ack: false });
   const request = (path: string, host: string) =>
     tcp({ payload: Buffer.from(`GET ${path} HTTP/1.0\r\nUser-Agent: KeepAliveClient\r\nHost: ${host}\r\n\r\n`) });
-  /** A query of www.lab, type AAAA, as keepalived sends it. */
+  /** An AAAA query for www.lab, as keepalived sends it. */
   const query = Buffer.from('00010100000100000000000003777777036c616200001c0001', 'hex');
 
   it('of a script is not known', () =>

@@ -16,7 +16,7 @@ describe('an outage that is too long', () => {
   it('that is not over is excused by stalls as long as what it was given beyond its time only', () => {
     const wanted = { from: 90_000_000 - whole, least: OVERTIME_MS };
     expect(excusable({ over: false, recoveredAt: undefined }, budget, 90_000_000)).toEqual(wanted);
-    // a single answer is no recovery
+    // A single response is not a recovery.
     expect(excusable({ over: false, recoveredAt: 50_000_000 }, budget, 90_000_000)).toEqual(wanted);
   });
 });

@@ -122,7 +122,7 @@ describe('what a fault takes from a director', () => {
       withdrawalsOf({ ...of, services: [{ ...six, quorum } as Service, four as Service] }, fault('cut:lb1@lan', of))
         .length;
     expect([mute(six?.quorum), mute({ weight: 1, down: 'logger lost' }), mute(undefined)]).toEqual([2, 1, 1]);
-    // One service takes the VIP off for another one at it.
+    // Removing the VIP of one service also removes it for another service that shares it.
     const twin = { ...six, name: 'twin', quorum: undefined } as unknown as Service;
     const ospf = of.ospf.map((d) => (d.family === 6 ? { ...d, services: [...d.services, 'twin'] } : d));
     expect(withdrawalsOf({ ...of, ospf, services: [...of.services, twin] }, fault('cut:lb1@lan', of)).length).toBe(2);

@@ -47,7 +47,7 @@ describe('a service in the tables of a director', () => {
 });
 
 describe('the watch over a table', () => {
-  /** A watch at second 0, and what its program prints at later ones. */
+  /** Starts a watcher at time 0, feeds it the timed output and returns its state at `endSeconds`. */
   async function watched(printed: readonly (readonly [second: number, text: string])[], until: number) {
     const clock = vi.spyOn(performance, 'now').mockReturnValue(0);
     const [stdout, stderr, stdin] = [new PassThrough(), new PassThrough(), new PassThrough()];

@@ -44,7 +44,7 @@ function report(lab: string, seen = ''): Report {
   return { ...rest, results: [passed], counts: countResults([passed]) };
 }
 
-/** The lines of one try of a task. */
+/** Returns the output lines of one attempt at a task. */
 function lines(task: number, tried: string, messages: readonly Message[], job = JOB.id): readonly string[] {
   const all: string[] = [];
   const say = lineWriter({ job, task, try: tried }, (line) => all.push(line));
@@ -208,7 +208,7 @@ describe('a capture on its way', () => {
 });
 
 describe('a swarm', () => {
-  /** A swarm of two machines, whose tasks print this. */
+  /** Creates a fake two-machine swarm whose tasks print the given messages. */
   const swarmOf = (...said: [string, Message][]) =>
     ({
       nodes: async () => ['a', 'b'].map((name) => ({ id: name, name, ready: true, down: false })),
@@ -246,7 +246,7 @@ describe('a swarm', () => {
 describe('captures of a swarm’s tasks', () => {
   const room = { cpus: 1, memoryMb: 1 };
 
-  /** A swarm that keeps what it is given; `create` may refuse a service. */
+  /** Creates a fake swarm that records services and secrets, or optionally rejects every service. */
   function swarmWith({ refuses = false } = {}) {
     const services: JobSpec[] = [];
     const secrets = new Map<string, string>();
@@ -269,7 +269,7 @@ describe('captures of a swarm’s tasks', () => {
     return { swarm, services, secrets };
   }
 
-  /** Gives tasks, and gives one again in another process. */
+  /** Submits a task, then attaches as another process would and submits it again. */
   async function giveTwice(swarm: Swarm, captures: ReturnType<typeof capturesOn>): Promise<SwarmRun> {
     await new SwarmRun(swarm, JOB, () => undefined, captures).start(1, room);
     const attached = await SwarmRun.attach(swarm, JOB.id, () => undefined);
@@ -318,7 +318,10 @@ describe('captures of a swarm’s tasks', () => {
 });
 
 describe('a lab that a machine cannot run', () => {
-  /** A swarm of machines a and b that gives each task to the first machine that may have it, where `runs` says what comes of it. */
+  /**
+   * Creates a fake swarm of machines a and b. Each task goes to the first eligible one; `simulateTask` supplies the
+   * result.
+   */
   const swarmWhere = (runs: (machine: string, task: number) => Message) => {
     const services: { machine: string; tasks: readonly number[]; env: JobSpec['env']; labels: JobSpec['labels'] }[] =
       [];
@@ -359,7 +362,7 @@ describe('a lab that a machine cannot run', () => {
         ? { type: 'end', report: { ...report(NAMES[task] ?? ''), error }, cannot: true }
         : { type: 'end', report: report(NAMES[task] ?? '') };
     });
-    // An engine that does not answer once ends no job.
+    // A transient engine error must not abort the job.
     const nodes = vi.spyOn(swarm, 'nodes').mockRejectedValueOnce(new Error('the engine restarts'));
     const run = new SwarmRun(swarm, JOB, (text) => told.push(text));
     await run.start(3, { cpus: 1, memoryMb: 1 });

@@ -4,7 +4,7 @@ import { faultInjectors } from '../../src/faults/injectors/index.ts';
 import type { Fault } from '../../src/model/fault.ts';
 import { CannotObserve, type Hand } from '../../src/plan/hand.ts';
 
-/** A hand whose engine answers with a status and these words when it is to pause or slow a container. */
+/** Creates an executor whose engine fails to pause or throttle containers, with the given HTTP status and message. */
 function handOf(status: number, said: string): Hand {
   const refuses = async () => {
     throw refusal(status, `(HTTP code ${status}) server error - ${said}`, { node: 'c2', lab: 'mine' });

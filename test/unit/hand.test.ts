@@ -5,7 +5,7 @@ import type { Engine } from '../../src/engine/engine.ts';
 import { Hand } from '../../src/plan/hand.ts';
 import type { RunningLab } from '../../src/plan/lab-state.ts';
 
-/** An engine that takes its time until it starts a command, which it runs here. */
+/** Creates a fake engine that runs commands locally after a delay. */
 function slowEngine(ms: number): Engine {
   const exec = async (_container: string, command: readonly string[]) => {
     await delay(ms);

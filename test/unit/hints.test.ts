@@ -13,7 +13,7 @@ it.each([
   ['services: { web: { health: { tcp: 1s }, mode: ', ['services', 'web', 'mode'], 'value', 'dr'],
   ['nodes:\n  rs1: &rs { kind: ', ['nodes', 'rs1', 'kind'], 'value', 'realserver'],
   ['nodes:\n  "rs1":\n    needs: [netfilter, ', ['nodes', 'rs1', 'needs', '-'], 'value', 'sctp'],
-  // a list as far in as its key, and further in
+  // Lists with and without indentation relative to their key.
   ['scenario:\n- contract: web\n- fa', ['scenario', '-'], 'key', 'fault'],
   ['scenario:\n  - fault:\n      inject: kill:lb1\n      ser', ['scenario', '-', 'fault'], 'key', 'service'],
   ['scenario:\n  - contract: web\n\nvr', [], 'key', 'vrrp'],

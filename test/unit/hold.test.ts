@@ -4,7 +4,7 @@ import { fateOf, whoWeAre } from '../../src/plan/hold.ts';
 
 it('a process that brings a lab up is known to run, if it does and is on this machine', () => {
   expect(fateOf(whoWeAre())).toBe('runs');
-  // Linux gives no process a number above 2^22.
+  // Linux PIDs never exceed 2^22.
   expect(fateOf(`process 99999999 on ${hostname()}, since 2026-01-01T00:00:00Z`)).toBe('ended');
   expect(fateOf(`process ${process.pid} on elsewhere, since 2026-01-01T00:00:00Z`)).toBe('unknown');
   expect(fateOf('somebody')).toBe('unknown');

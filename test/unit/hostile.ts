@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 
-// The same values in every run, and in a run that fails: FUZZ_SEED and FUZZ_RUNS choose others, and more.
+// A fixed seed makes failures reproducible. Set FUZZ_SEED and FUZZ_RUNS to try different or more values.
 fc.configureGlobal({ seed: Number(process.env['FUZZ_SEED'] ?? 1), numRuns: Number(process.env['FUZZ_RUNS'] ?? 500) });
 
-/** Text as somebody might write who wants to break what reads it: anything, and what has a meaning somewhere. */
+/** Generates adversarial text: random characters mixed with sequences that are special in some syntax. */
 export const hostile: fc.Arbitrary<string> = fc
   .array(
     fc.oneof(

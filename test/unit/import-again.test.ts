@@ -9,7 +9,7 @@ import type { Service } from '../../src/model/service.ts';
 import { endpoint } from '../../src/net/cidr.ts';
 import { imported, type Made, made } from './imported.ts';
 
-/** What is left of a health check: a page's digest becomes a comment, and so does a check by a script that is not there. */
+/** Returns the part of a health check that survives an import, which comments out page digests and missing scripts. */
 function healthSaid({ health }: Service): unknown {
   if (health?.probe.kind === 'misc') return undefined;
   if (health?.probe.kind !== 'http') return health && { ...health, port: undefined };
@@ -19,7 +19,7 @@ function healthSaid({ health }: Service): unknown {
   return { ...health, port: undefined, probe: { ...health.probe, pages } };
 }
 
-/** What keepalived.conf says of a service: Full-NAT is NAT there. */
+/** Returns the service settings that keepalived.conf expresses. Full-NAT appears there as NAT. */
 function serviceSaid(s: Service): unknown {
   const { mode, scheduler, persistence, hashesPort, tunnel, quorum, sorry } = s;
   const reals = s.reals.map((r) => [r.address, r.port, r.weight, r.mode]);
@@ -30,8 +30,8 @@ function serviceSaid(s: Service): unknown {
 }
 
 /**
- * What keepalived.conf says of each VRRP instance. One sync daemon serves all instances of its card; a tracked script that
- * is not there is left out, with what it adds to priorities.
+ * Returns the VRRP settings that keepalived.conf expresses. One sync daemon serves all instances on its interface.
+ * Missing tracked scripts are omitted, along with their effect on priorities.
  */
 function instancesSaid({ vrrp }: Lab) {
   return vrrp.map(
@@ -46,7 +46,7 @@ function instancesSaid({ vrrp }: Lab) {
 
 const nameOf = (s: Service) => `${s.protocol} ${endpoint(s.vip, s.port)}`;
 
-/** The labs of the catalogue whose directors have a keepalived.conf that the lab alone makes. */
+/** The bundled labs whose keepalived.conf is generated entirely from the lab file. */
 const labs = readdirSync('labs').flatMap((name) => {
   const read = readLab(`labs/${name}/lab.yaml`);
   if (!read.ok) throw new Error(`labs/${name} is wrong`);

@@ -1,4 +1,4 @@
-// biome-ignore-all lint/suspicious/noTemplateCurlyInString: parameters of keepalived.conf are written so
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: this is keepalived.conf parameter syntax
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { IMPORT_LIMITS } from '../../src/import/limits.ts';
@@ -10,7 +10,7 @@ import { tokensOf, withoutComment } from '../../src/import/words.ts';
 import { formatDiagnostic } from '../../src/lab/diagnostic.ts';
 import { folderOf } from './imported.ts';
 
-/** Reads files of a new folder, the first one as the main one; returns blocks as text and what was told. */
+/** Parses files from a temporary folder, starting with the first. Returns the syntax tree and diagnostics as text. */
 function read(files: Readonly<Record<string, string | Buffer>>, host?: string) {
   const folder = folderOf(files);
   const notes = new Notes();

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { made } from './imported.ts';
 
-/** The configuration of a router of OpenStack Neutron, which moves this address on another card than the one of its adverts. */
+/** Builds an OpenStack Neutron router configuration with `address` on a different interface than the adverts. */
 const neutron = (address: string) => `vrrp_instance VR_1 {
   interface ha-1
   virtual_router_id 1
@@ -86,9 +86,9 @@ virtual_server 10.0.0.37 53 {
       ['lb1', [80]],
       ['lb2', [80]],
     ]);
-    // The first address decides the family, and keepalived ignores others.
+    // The first address determines the family; keepalived ignores addresses of the other family.
     expect(of().lost.join()).toMatch(/a\.conf:9 .*keepalived ignores this address, as the first one is of IPv6/);
-    // whoever drops packets to the address answers nobody
+    // With no_accept the director drops packets to the VIP, so it cannot respond.
     expect(of('no_accept').lab.scenario.map((s) => s.kind)).toEqual(['check']);
   });
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { imported, made } from './imported.ts';
 
-/** A pair of directors on two cards, with a gateway that moves, as the configuration of one of them. */
+/** Builds the configuration for one of a pair of two-arm directors with a floating gateway. */
 const pair = (state: string, priority: number, more = '') => `
 global_defs { router_id ${state}
     vrrp_startup_delay 10 }
@@ -1057,5 +1057,5 @@ it('300 services take no more than two seconds of work', () => {
   const { lab } = made({ 'k.conf': services.join('') });
   expect(lab.services).toHaveLength(300);
   const { user, system } = process.cpuUsage(before);
-  expect((user + system) / 1e6).toBeLessThan(4); // read, made, and checked twice
+  expect((user + system) / 1e6).toBeLessThan(4); // Covers parsing, generating and validating twice.
 });

@@ -15,7 +15,7 @@ afterEach(() => {
   for (const folder of folders.splice(0)) rmSync(folder, { recursive: true, force: true });
 });
 
-/** Writes files to a new folder, which is gone after the test; returns the folder. */
+/** Writes files to a temporary folder and returns its path. The folder is removed after the test. */
 export function folderOf(files: Readonly<Record<string, string | Buffer>>): string {
   const folder = mkdtempSync(join(tmpdir(), 'lvslab-import-'));
   folders.push(folder);
@@ -33,13 +33,13 @@ function checked(yaml: string): readonly Diagnostic[] | Lab {
   return lab.ok ? lab.value : lab.error;
 }
 
-/** An import that worked: the lab, as text and resolved, and what was told with places relative to the folder. */
+/** A successful import: the lab as YAML and resolved, and the warnings with paths relative to the folder. */
 export interface Made extends Omit<Imported, 'lost'> {
   readonly lab: Lab;
   readonly lost: readonly string[];
 }
 
-/** Imports files of a new folder: `confs` of them, or all. Returns what was made, or the mistakes as text. */
+/** Writes the files and imports `confs` (default: all of them). Returns the result, or the errors as text. */
 export function imported(
   files: Readonly<Record<string, string | Buffer>>,
   { confs = Object.keys(files), facts = false }: { readonly confs?: readonly string[]; readonly facts?: boolean } = {},
@@ -65,7 +65,7 @@ export function imported(
   return { ...made.value, lab, lost };
 }
 
-/** Imports what must work. */
+/** Like `tryImportFixture`, but throws if the import fails. */
 export function made(
   files: Readonly<Record<string, string | Buffer>>,
   options?: { readonly confs?: readonly string[]; readonly facts?: boolean },

@@ -111,7 +111,7 @@ describe('a director without a service and without VRRP', () => {
 segments: { lan: 10.0.0.0/24 }
 nodes: { lb: { kind: director, lan: 10.0.0.1 } }
 `);
-    // An engine that is asked to try a kernel has no function for it.
+    // The fake engine cannot run probes, so probing a kernel would fail the test.
     const engine = { hasImage: async () => true } as unknown as Engine;
     expect(Object.fromEntries(await chooseKernels(engine, bare))).toEqual({ lb: 'host' });
   });

@@ -8,7 +8,7 @@ import { KERNELS, type KernelName } from '../../src/model/words.ts';
 import { needOf } from '../../src/plan/pool.ts';
 import { fnatLab, mistakesOf } from './lab.ts';
 
-/** Another kernel than those that there are: a file and a line of the registry. */
+/** An extra kernel. Adding one should take only a definition and a registry entry. */
 const stranger: Kernel = {
   ...kernels.host,
   name: 'stranger' as KernelName,

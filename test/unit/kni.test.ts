@@ -20,7 +20,7 @@ function labOf(name: string): Lab {
   return lab.value;
 }
 
-/** A director with these keys, and what else the lab has. */
+/** Returns the errors for a lab with the given director keys and extra YAML. */
 function mistakesWith(lb: string, more = '', driver = 'dpvs'): string {
   return mistakesOf(`lab: x
 driver: ${driver}
@@ -32,7 +32,7 @@ nodes:
 ${more}`).join('\n');
 }
 
-/** The lab kni, with packet sockets. */
+/** Loads the kni lab with packet sockets instead of virtio ports. */
 function onSockets(): Lab {
   const source = readSource(
     'lab.yaml',
@@ -101,7 +101,7 @@ describe('KNI addresses that cannot be', () => {
 describe('a lab with KNI on packet sockets', () => {
   namesBuild();
 
-  /** An engine on which DPVS starts, and which has these devices. */
+  /** Creates a fake engine that can start DPVS and has the given devices. */
   function engineWith(devices: readonly string[]): { engine: Engine; tried: string[] } {
     const tried: string[] = [];
     const engine = {

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import type { z } from 'zod';
 
-/** What of a zod schema's definition is needed to make values of it. */
+/** The parts of a zod definition needed to generate values. */
 interface Def {
   readonly type: string;
   readonly shape?: Readonly<Record<string, z.ZodType>>;
@@ -15,7 +15,7 @@ interface Def {
   readonly catchall?: z.ZodType;
 }
 
-/** Texts that lab files are made of, right ones and wrong ones, so that what is made of a schema comes to mean something. */
+/** Valid and invalid strings typical of lab files, so that generated values are often meaningful. */
 const TEXTS = [
   ...['lan', 'wan', 'bare', 'c', 'lb', 'lb2', 'rs', 'rs2', 'web', 'V', 'o', 'eth0', 'bond1', 'all', 'none', 'default'],
   ...['10.0.0.0/24', '172.16.0.0/24', 'fd00::/64', '10.0.0.1', '10.0.0.2', '10.0.0.2/24', '10.0.0.100', '172.16.0.9'],
@@ -52,7 +52,7 @@ const TEXTS = [
 ];
 
 const someText = fc.oneof({ weight: 9, arbitrary: fc.constantFrom(...TEXTS) }, { weight: 1, arbitrary: fc.string() });
-/** A value of any shape, as somebody may write who has not read the reference. */
+/** A value of any type, regardless of the schema. */
 const anything = fc.oneof(
   someText,
   fc.integer(),
@@ -61,7 +61,7 @@ const anything = fc.oneof(
   fc.array(someText, { maxLength: 2 }),
 );
 
-/** Values of a schema's shape, most of them; what its leaves say of their texts is not kept. */
+/** Generates values that mostly have the shape of the schema. String constraints are ignored. */
 export function shaped(schema: z.ZodType): fc.Arbitrary<unknown> {
   return fc.oneof({ weight: 60, arbitrary: right(schema) }, { weight: 1, arbitrary: anything });
 }
@@ -91,7 +91,7 @@ function right(schema: z.ZodType): fc.Arbitrary<unknown> {
       return fc.oneof(fc.integer({ min: 0, max: 200 }), fc.integer(), fc.double());
     case 'string':
       return someText;
-    case 'never': // a key that a shape does not have
+    case 'never': // A key that the object does not allow.
       return anything;
     default:
       throw new Error(`no values of a ${def.type}`);
@@ -113,7 +113,7 @@ function object({ shape = {}, catchall }: Def): fc.Arbitrary<unknown> {
   return fc.tuple(known, more).map(([a, b]) => ({ ...(a as object), ...b }));
 }
 
-/** The schemas that a value may have at a path: several, where there is a choice of shapes. */
+/** Returns the schemas that apply at a path. Unions yield several. */
 function schemasAt(schemas: readonly z.ZodType[], path: readonly (string | number)[]): readonly z.ZodType[] {
   const open = (s: z.ZodType): readonly z.ZodType[] => {
     const def = s.def as unknown as Def;
@@ -130,14 +130,14 @@ function schemasAt(schemas: readonly z.ZodType[], path: readonly (string | numbe
   return schemasAt(below, rest);
 }
 
-/** Every path into a value. */
+/** Lists every path in a value. */
 function pathsOf(value: unknown, at: readonly (string | number)[] = []): readonly (readonly (string | number)[])[] {
   if (value === null || typeof value !== 'object') return [at];
   const entries = Array.isArray(value) ? value.map((v, i) => [i, v] as const) : Object.entries(value);
   return [at, ...entries.flatMap(([key, v]) => pathsOf(v, [...at, key]))];
 }
 
-/** The value with another one at a path, or without what stands there. */
+/** Returns a copy with the value at a path replaced, or removed if `leaf` is empty. */
 function put(value: unknown, [key, ...rest]: readonly (string | number)[], leaf: { readonly with?: unknown }): unknown {
   if (key === undefined) return leaf.with;
   if (Array.isArray(value)) {
@@ -149,7 +149,7 @@ function put(value: unknown, [key, ...rest]: readonly (string | number)[], leaf:
   return Object.fromEntries(entries.map(([k, v]) => [k, k === key ? put(v, rest, leaf) : v]));
 }
 
-/** Values like those given, with one to three places that hold something else of their shape, or nothing any more. */
+/** Mutates values by replacing or removing one to three of their entries. */
 export function altered(values: fc.Arbitrary<unknown>, schema: z.ZodType): fc.Arbitrary<unknown> {
   const once = (value: unknown): fc.Arbitrary<unknown> =>
     fc.constantFrom(...pathsOf(value).filter((p) => p.length > 0)).chain((path) => {

@@ -4,13 +4,13 @@ import { reference } from '../../src/lab/reference.ts';
 import { jsonSchema } from '../../src/lab/schema.ts';
 import { mistakesOf as mistakes } from './lab.ts';
 
-/** A lab without the outputs of its document, which are files beside it. */
+/** A valid lab, minus the steps that depend on expected-output files next to it. */
 const GOOD = readFileSync('labs/fnat-keepalived/lab.yaml', 'utf8').replace(
   / {2}# With DPVS:[\s\S]*?(?= {2}- health)/,
   '',
 );
 
-/** The good file with one text replaced, which must be there. */
+/** Returns the valid lab with one substring replaced. Throws if it is not found. */
 function but(from: string, to: string): string {
   if (!GOOD.includes(from)) throw new Error(`the lab file does not hold ${from}`);
   return GOOD.replace(from, to);

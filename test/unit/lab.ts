@@ -6,24 +6,24 @@ import { readSource } from '../../src/lab/source.ts';
 import type { Lab } from '../../src/model/lab.ts';
 import { fail } from '../../src/result.ts';
 
-/** A folder without files. */
+/** A file reader for an empty lab folder. */
 export const NO_FILES: ReadBeside = () => fail('is not there');
 
-/** The lab of the first slice, as the commands see it. */
+/** Loads the bundled fnat-keepalived lab. */
 export function fnatLab(): Lab {
   const result = readLab('labs/fnat-keepalived/lab.yaml');
   if (!result.ok) throw new Error('the lab file is wrong');
   return result.value;
 }
 
-/** Every mistake of a lab file that takes no files, as it is told. */
+/** Returns the formatted errors of a lab file that references no other files. */
 export function mistakesOf(text: string | Buffer): string[] {
   const source = readSource('lab.yaml', Buffer.from(text));
   const lab = source.ok ? checkLab(source.value, NO_FILES) : source;
   return lab.ok ? [] : lab.error.map(formatDiagnostic);
 }
 
-/** A lab with one director, one real server, and a service that has these words, too. */
+/** Builds a lab with one director, one real server and a service with the given extra keys. */
 export function oneServerLab(service: string): Lab {
   return labOf(`lab: x
 segments: { lan: 10.0.0.0/24 }
@@ -36,7 +36,7 @@ services:
 `);
 }
 
-/** The lab of a file that takes no files. */
+/** Resolves a lab file that references no other files. Throws if it is invalid. */
 export function labOf(text: string): Lab {
   const source = readSource('lab.yaml', Buffer.from(text));
   const lab = source.ok ? checkLab(source.value, NO_FILES) : source;

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { labOf } from './lab.ts';
 
-/** How long an outage may last by which a fault takes real servers of a service. */
+/** Returns the outage allowed for a fault step. */
 function allowed(fault: string, { reals = '{ rs1: 1, rs2: 0 }', more = '' } = {}): unknown {
   const lab = labOf(`lab: x
 segments: { lan: 10.0.0.0/24 }

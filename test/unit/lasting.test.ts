@@ -8,11 +8,11 @@ import { StepContext } from '../../src/scenario/context.ts';
 
 const WITHIN = 30;
 
-/** Judges a check in a step with a time limit in which a node was stalled for so many milliseconds. */
+/** Runs a check in a timed step during which a node stalled. */
 async function judged(given: {
   stalled: number;
   lasting?: boolean;
-  /** Whether it holds as soon as its first failure is known. */
+  /** Whether the check passes once its first failure has been evaluated. */
   holdsLater?: boolean;
   final?: boolean;
   excusable?: StallsAsked;
@@ -94,14 +94,14 @@ describe('a check script that took too long', () => {
   } as unknown as Service;
   const TIMED_OUT =
     'keepalived: Thu Dec 24 00:36:25 2026: Misc check for [[10.0.0.2]:tcp:80 VS [10.0.0.100]:tcp:80] by [/check] timed out with retry disabled.';
-  /** Returns what excuses a failure after some seconds of a step, in whose last second no node was stalled. */
+  /** Returns the explanation for a failure `seconds` into a step, with no stall in the last second. */
   const excuse = (stalledMs: number, seconds = 20) => {
     const wire = { newest: 0, forget: () => undefined };
     const bed = {
       lab: { vrrp: [], nodes: [{ name: 'lb', kind: 'director' }] },
       wire,
       linesSince: async () => [TIMED_OUT],
-      // its processor is idle
+      // The CPU is idle.
       tryRun: async () => ({ code: 0, stdout: 'some avg10=0.00 avg60=0.00 avg300=0.00 total=0', stderr: '' }),
       stalls: {
         since: async (at: number, { least = 0 }: StallsAsked = {}) =>

@@ -8,7 +8,10 @@ const made = readLab('labs/fnat-keepalived/lab.yaml');
 if (!made.ok) throw new Error('labs/fnat-keepalived is wrong');
 const lab = made.value;
 
-/** A bed whose lb2 was late by its own log, and whose kernel prints this of the processor; undefined: the node is gone. */
+/**
+ * Creates a testbed in which lb2 logs late timers and reports the given CPU pressure. `undefined` means the node is
+ * gone.
+ */
 function bedOf(pressure: string | undefined): Bed {
   const lines = [3.308539, 7.62148].map(
     (s) => `keepalived: Thu Dec 24 08:59:45 2026: A thread timer expired ${s} seconds ago`,

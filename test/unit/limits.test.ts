@@ -5,10 +5,10 @@ import { checkLab } from '../../src/lab/resolve.ts';
 import { readSource } from '../../src/lab/source.ts';
 import { NO_FILES } from './lab.ts';
 
-/** Milliseconds in which there is an answer, on a machine that does other things too; a quadratic path takes minutes. */
+/** Generous enough for a busy machine. Quadratic behaviour would take minutes. */
 const SOON = 10_000;
 
-/** All mistakes in a text, which must be there soon. */
+/** Returns all errors in a lab file and asserts that validation finishes in time. */
 function mistakes(text: string): readonly string[] {
   const began = performance.now();
   const source = readSource('lab.yaml', Buffer.from(text));
@@ -20,7 +20,7 @@ function mistakes(text: string): readonly string[] {
 const list = (n: number, line: (i: number) => string, between = '\n') =>
   Array.from({ length: n }, (_, i) => line(i)).join(between);
 
-/** A lab of these sections beside a segment and two nodes. */
+/** Builds a lab with one segment and two nodes, plus extra sections and nodes. */
 const lab = (more: string, nodes = '') => `lab: x
 segments: { lan: 10.0.0.0/8 }
 nodes:

@@ -13,7 +13,7 @@ import { mistakesOf, NO_FILES } from './lab.ts';
 
 const FNAT = 'port: 80, mode: fnat, health: { tcp: 3s, interval: 3s }';
 
-/** A pair of directors, each with LIPs on two segments, before these services. */
+/** Builds a lab with the given services and two directors, each with LIPs on two segments. */
 function text(services: string, driver = 'dpvs'): string {
   return `lab: x
 driver: ${driver}
@@ -40,7 +40,7 @@ function written(services: string, driver?: string): Lab {
   return lab.value;
 }
 
-/** The groups of LIPs of a director's keepalived.conf, and which group each service names. */
+/** Returns the LIP groups in a director's keepalived.conf and the group that each service uses. */
 function groupsOf(lab: Lab, node: string): string {
   const conf = String(dpvs.director(lab, nodeOf(lab, node)).files[KEEPALIVED_CONF]);
   const groups = conf.match(/^local_address_group [^}]*}\n/gm)?.join('') ?? '';

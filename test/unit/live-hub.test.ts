@@ -16,7 +16,7 @@ it('a lab that another process starts is in the list as the engine tells of it, 
   const engine = { list, follow } as unknown as Engine;
   const hub = new Hub({ engine, files: { names: [] }, probe: true } as unknown as HubOptions);
   hub.join({ tell: (message) => told.push(message) });
-  const within = { timeout: 5000, interval: 10 }; // half the time between two looks
+  const within = { timeout: 5000, interval: 10 }; // Half the polling interval.
   await vi.waitFor(() => expect(told).toMatchObject([{ type: 'labs', labs: [] }]), within);
   names.push('mine');
   event({ id: 'x', what: 'other' });

@@ -9,7 +9,7 @@ let hand: Hand;
 let probe: LiveProbe;
 const heard = vi.fn();
 const late = vi.fn();
-/** The pauses between connections of the programs that run, in milliseconds, and how many connections each holds. */
+/** Returns the interval in milliseconds and the number of long-lived connections of each running probe process. */
 const paces = () => runs.filter((r) => !r.ended).map(({ command }) => [command[4], command[6]]);
 const answer = (run = runs[0]) =>
   run?.stdout.write('{"kind":"new","n":1,"at":1,"end":2,"lag":0,"ok":true,"server":"rs1"}\n');

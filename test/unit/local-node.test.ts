@@ -24,7 +24,7 @@ const web = serviceOf(lab, 'web');
 const [client, lb1, lb2] = [clientOf(lab, serviceOf(lab, 'web')), nodeOf(lab, 'lb1'), nodeOf(lab, 'lb2')];
 const ADDRESS = '10.20.0.48';
 
-/** A packet of the connection from a client's port: an opening one, or with `back` a reply. */
+/** Builds the SYN, or with `isReply` the SYN-ACK, of the connection from a client port. */
 function packet(from: typeof lb1, to: typeof lb1, port: number, back = false): Packet {
   const ends = { srcMac: macsOf(from)[0], dstMac: macsOf(to)[0], segment: 'lan', at: port };
   const asked = { src: ADDRESS, srcPort: port, dst: web.vip, dstPort: 80 };
@@ -76,7 +76,7 @@ describe('a director that is a real server', () => {
 
 describe('directors that masquerade, and are real servers', () => {
   const masked = { ...web, mode: 'nat', masquerades: true } as const;
-  // lb2 sees lb1 in place of the client.
+  // lb2 sees lb1 as the source instead of the client.
   const given = { ...packet(lb1, lb2, 2), src: '10.20.0.11', srcPort: 61_000, dst: '10.20.0.12' } as Packet;
   const t = trafficOf([packet(client, lb1, 1), packet(client, lb1, 2), given]);
 

@@ -14,7 +14,7 @@ function labOf(file: object): Lab {
   return made.value;
 }
 
-/** The MAC addresses of all cards, bonds and bridges: a VLAN has its card's, a tunnel none. */
+/** Returns the MAC addresses of all interfaces, bonds and bridges. VLANs inherit theirs and tunnels have none. */
 function macs(lab: Lab): readonly string[] {
   return lab.nodes.flatMap((n) => [
     ...n.interfaces.map((i) => i.mac),
@@ -22,7 +22,7 @@ function macs(lab: Lab): readonly string[] {
   ]);
 }
 
-/** Numbers that look random and are the same in every run (mulberry32). */
+/** Creates a deterministic pseudorandom number generator (mulberry32). */
 function numbers(seed: number): (below: number) => number {
   let state = seed;
   return (below) => {
@@ -33,7 +33,7 @@ function numbers(seed: number): (below: number) => number {
   };
 }
 
-/** A lab in which addresses end alike as often as they can: few last bytes in many subnets of both families. */
+/** Generates a lab in which many IPv4 and IPv6 addresses share their last bytes. */
 function alike(seed: number): object {
   const below = numbers(seed);
   const segments = Object.fromEntries(

@@ -5,7 +5,7 @@ import { labOf, mistakesOf } from './lab.ts';
 const REALS = 'lb_kind DR\nreal_server 10.0.0.2 { }\nreal_server 10.0.0.3 0 { }\n';
 const CONF = `virtual_server fwmark 7 {\npersistence_timeout 60\n${REALS}}\n`;
 
-/** Returns the services that become of a configuration, with rules of a firewall. */
+/** Returns the services imported from a configuration and firewall rules. */
 function servicesOf(rules: string, conf = CONF): readonly string[] {
   const { lab } = made({ 'k.conf': conf, 'facts/lb1-iptables.txt': rules }, { confs: ['k.conf'], facts: true });
   return lab.services.map((s) => `${s.protocol} ${s.vip}:${s.port} ${JSON.stringify(s.entry)}`);

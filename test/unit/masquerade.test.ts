@@ -16,7 +16,7 @@ function labNamed(name: string): Lab {
 const LAB = labNamed('nat-masquerade');
 const [SERVICE] = LAB.services as [Service];
 
-/** A connection of the client that reaches a real server from an address, and its reply to that address. */
+/** Builds the packets of a connection that reaches a real server from `sourceAddress`, including the reply. */
 function connection(n: number, seenFrom: string, options: { checked?: true } = {}): Segment[] {
   const real = SERVICE.reals[n % 2] as Service['reals'][number];
   const mac = (node: string, segment: string) =>
@@ -37,7 +37,7 @@ function connection(n: number, seenFrom: string, options: { checked?: true } = {
   ];
 }
 
-/** Returns which checks of the wire pass, and what they see. */
+/** Returns whether each packet check passes, by check ID. */
 async function judge(packets: readonly Segment[]) {
   const traffic: Traffic = {
     requests: [],

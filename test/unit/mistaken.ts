@@ -1,7 +1,7 @@
 import { expect } from 'vitest';
 import { mistakesOf } from './lab.ts';
 
-/** A lab that is right, and has something of everything that can be wrong. */
+/** A valid lab that tests edit to provoke errors. */
 export const LAB = `lab: x
 segments: { bare: none, lan: [10.0.0.0/24, "fd00::/64"], wan: [172.16.0.0/24, "fd01::/64"] }
 nodes:
@@ -14,14 +14,14 @@ services:
   old: { vip: 10.0.0.99, port: 81, mode: nat, reals: { rs: 1 } }
 `;
 
-/** The lab with one text replaced by another, and the line that it stands on. */
+/** Replaces a substring of the valid lab. Returns the new text and the edited line number. */
 export function change(from: string, to: string): { text: string; line: number } {
   const at = LAB.indexOf(from);
   if (at < 0) throw new Error(`the lab does not hold ${from}`);
   return { text: LAB.replace(from, to), line: LAB.slice(0, at).split('\n').length };
 }
 
-/** Every mistake that the change brings: at least one, told with its place on the changed line. */
+/** Returns the errors caused by an edit. Asserts that there is at least one and that all point to the edited line. */
 export function mistakesAfter(from: string, to: string): string {
   const { text, line } = change(from, to);
   const found = mistakesOf(text);

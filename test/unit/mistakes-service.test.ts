@@ -9,7 +9,7 @@ import { mistakesOf, NO_FILES } from './lab.ts';
 import { change, LAB, mistakesAfter } from './mistaken.ts';
 
 const SERVICE = 'mode: nat, reals: { rs: 1 } }';
-/** The mistakes of the nat service with more in it. */
+/** Returns the errors after adding keys to the NAT service. */
 const service = (more: string) => mistakesAfter(SERVICE, SERVICE.replace(' }', '').replace(' }', ` }, ${more} }`));
 const fine = (more: string) => mistakesOf(change(SERVICE, `mode: nat, reals: { rs: 1 }, ${more} }`).text);
 
@@ -20,7 +20,7 @@ function read(text: string): Lab {
   return lab.value;
 }
 
-/** A key in every place that has a time, as it stands in a lab; `T` is the time. */
+/** Each duration key with its YAML and limits. `T` is the placeholder for the duration. */
 const TIMES: readonly (readonly [where: string, text: string, least: string, most: string])[] = [
   ['health.tcp', 'health: { tcp: T, interval: 1s }', '10ms', '60m'],
   ['health.udp', 'health: { udp: T, interval: 1s }', '10ms', '60m'],

@@ -8,7 +8,7 @@ import { mistakesOf, NO_FILES } from './lab.ts';
 import { change, LAB, mistakesAfter } from './mistaken.ts';
 
 const NODE = '  rs: { kind: realserver, lan: [10.0.0.2, "fd00::2"], bare: none }';
-/** The real server with more in it. */
+/** Returns the YAML of the real server with extra keys. */
 const rs = (more: string) => NODE.replace(', bare: none }', `, bare: none, ${more} }`);
 
 it('is right without a change', () => expect(mistakesOf(LAB)).toEqual([]));
@@ -166,7 +166,7 @@ describe('a device', () => {
     const lab = source.ok ? checkLab(source.value, NO_FILES) : source;
     const node = lab.ok ? lab.value.nodes.find((n) => n.name === 'rs') : undefined;
     if (!node) throw new Error('the lab is wrong');
-    // The script that boots it numbers what it makes of each card.
+    // The boot script creates numbered devices for each interface.
     const boot = readFileSync('images/node/lib/boot.sh', 'utf8')
       .split('\n')
       .flatMap((line) => node.interfaces.map((_, i) => line.replaceAll('$n', String(i + 1))));

@@ -101,7 +101,7 @@ describe('a capture', () => {
       addresses: ['192.168.100.254'],
       interval: 1000,
     });
-    // Version 3 says hundredths of a second, in twelve bits.
+    // Version 3 encodes the interval as 12 bits of centiseconds.
     const third = Buffer.from(vrrp);
     third.writeUInt8(0x31, 34);
     third.writeUInt16BE(0x0032, 38);
@@ -191,7 +191,7 @@ describe('a capture', () => {
     expect(parsePacket({ at: 1, bytes: behind }, 'lan')).toMatchObject({ kind: 'udp', dstPort: 53, src: '2407::1' });
   });
   describe('of a director that tells real servers the client’s address', () => {
-    // The handshake's ACK and the start of the first data of a connection through DPVS, as captured.
+    // Captured from DPVS: the handshake ACK and the start of the first data segment.
     const plain = hex(
       '2247c58a1a1f a2376e29ab1a 0800 4500 0030 308d 4000 4006 c01f c0a864c8 c0a86402 0401 0050 f4d1fb66 cc3359be 7010 003f 8fc8 0000 fe08 92f4 0a000030',
     );
@@ -241,7 +241,7 @@ describe('a capture', () => {
     it('shows it behind other options', () => {
       const client = [{ address: '10.0.0.48', port: 37_620 }, 'GET'];
       expect(toa(tcp4('0101 080a 00000001 00000002 fe08 92f4 0a000030'))).toEqual(client);
-      // another use of the number that is for experiments
+      // An unrelated option that uses the same experimental kind.
       expect(toa(tcp4('0101 fe06 e2d4 c3d9 fe08 92f4 0a000030'))).toEqual(client);
     });
     it.each([

@@ -1,4 +1,4 @@
-/** What becomes of a job's tasks on a Kubernetes cluster, which is made up here; test/docker/kubernetes.test.ts has a real one. */
+/** Tests fleet jobs against a fake Kubernetes cluster. The Docker test suite covers a real one. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -25,13 +25,13 @@ const JOB: Job = {
 const image = { arch: 'amd64', image: 'registry.example.org/lvslab/lab@sha256:0' };
 const FIRST = indexedJob(JOB, { image, engine: 'sidecar', room: { cpus: 1, memoryMb: 1 }, atOnce: 2 });
 
-/** What comes of a pod: what its task says, and what the cluster says of it. */
+/** The message that a pod's task prints, and the pod status that the cluster reports. */
 interface Course {
   readonly says?: Message;
   readonly status?: Partial<Pod['status']>;
 }
 
-/** A cluster of machines a and b that gives each index to the first machine that may have it, and tries it twice. */
+/** Creates a fake cluster of machines a and b. Each index runs on the first eligible one, with up to two attempts. */
 function clusterWhere(comes: (machine: string, task: number, tried: number) => Course, seesMachines = true) {
   const jobs: IndexedJob[] = [];
   const pods = new Map<string, { readonly pod: Pod; readonly lines: readonly string[] }>();

@@ -1,6 +1,6 @@
 import type { z } from 'zod';
 
-/** What of a zod schema's definition the walk looks at. */
+/** The parts of a zod definition needed to traverse it. */
 interface Def {
   readonly type: string;
   readonly shape?: Readonly<Record<string, z.ZodType>>;
@@ -10,7 +10,7 @@ interface Def {
   readonly options?: readonly z.ZodType[];
 }
 
-/** Every optional key of a schema by its path: `services.*.health.retry`; `*` is any name, `[]` any place in a list. */
+/** Lists the path of every optional key, such as `services.*.health.retry`. `*` is any name and `[]` any list item. */
 export function optionalKeys(schema: z.ZodType, path = ''): readonly string[] {
   const def = schema.def as unknown as Def;
   const found: string[] = [];

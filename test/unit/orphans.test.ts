@@ -1,4 +1,4 @@
-/** Which labs of a machine were left by jobs of many machines that are over. */
+/** Tests the detection of labs left behind by finished fleet jobs. */
 import { expect, it } from 'vitest';
 import { isOrphan, LOOK_MS } from '../../src/fleet/job.ts';
 

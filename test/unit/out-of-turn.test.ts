@@ -7,7 +7,7 @@ import { readLab } from '../../src/lab/read.ts';
 it.each([
   ['aaaa', 1, 0],
   ['abababab', 2, 0],
-  ['abaabab', 2, 1], // another client's connection went to b
+  ['abaabab', 2, 1], // Another client's connection went to b.
   ['aabbab', 2, 2],
   ['abcabcabc', 3, 0],
   ['abcacabc', 3, 1],
@@ -23,7 +23,7 @@ it('servers of a director with several workers get equally many, but for the unf
   if (!file.ok) throw new Error('the lab file is wrong');
   const [service] = file.value.services;
   if (!service) throw new Error('no service');
-  /** Whether this order of answers passes, with so many workers. */
+  /** Returns whether a response sequence passes with the given number of workers. */
   const passes = async (order: string, workers: number) => {
     const lab = { ...file.value, nodes: file.value.nodes.map((n) => (n.kind === 'director' ? { ...n, workers } : n)) };
     const requests = [...order].map((c) => ({ server: c === 'a' ? 'rs1' : 'rs2', status: 200 }));

@@ -5,7 +5,7 @@ import type { Report } from '../../src/report/report-types.ts';
 import { endsIn, measure, parseSample, type Sample } from '../../src/scenario/outage.ts';
 import { fnatLab } from './lab.ts';
 
-/** Attempts every 25 ms from 0; those in the spans (milliseconds) are lost. */
+/** Builds one connection attempt every 25 ms from time 0. Attempts in the given ranges are lost. */
 function samples(...lost: readonly [number, number][]): Sample[] {
   return Array.from({ length: 400 }, (_, i) => {
     const at = i * 25;
@@ -42,7 +42,7 @@ describe('an outage', () => {
     const every = samples().map((s) => (s.n % 2 === 0 ? { ...s, ok: false, end: s.at + 800_000 } : s));
     const reported = every.filter((s) => s.end <= 9_000_000);
     expect(measure(reported, 0)).toMatchObject({ over: false, lost: 164 });
-    // Every second one is lost until 4.25 s, and those of the last 0.8 s before are not reported yet: they count as lost.
+    // Every other attempt is lost until 4.25 s. Those of the last 0.8 s are not reported yet and count as lost.
     const half = every.map((s) => (s.at < 4_250_000 ? s : { ...s, ok: true, end: s.at + 2000 }));
     expect(
       measure(
@@ -81,8 +81,8 @@ describe('an outage', () => {
       ...[0, 1, 2, 3].map((n) => held(n, 900_000, true)),
       held(0, 5_000_000, true),
       held(1, 2_000_000, false),
-      held(2, 2_000_000, true), // within the outage, and never again
-      held(3, 950_000, false), // before the fault: not the fault's
+      held(2, 2_000_000, true), // Responds during the outage, then never again.
+      held(3, 950_000, false), // Broke before the fault, so it does not count.
     ];
     expect(measure([...samples([1000, 4250]), ...flows], 990_000).flows).toMatchObject({
       open: 3,
@@ -97,7 +97,7 @@ describe('an outage', () => {
     });
     const again: Sample = { kind: 'again', n: 3, at: 50_000, end: 51_000, lag: 0, ok: true };
     expect(measure([...stream, again], 0).stream).toEqual({ sent: 40, lost: 4, again: 1, gap: 125 });
-    // One that ends within the silence has it all the same.
+    // A stream that ends during the gap still reports it.
     expect(measure(stream.slice(0, 14), 0).stream).toMatchObject({ sent: 14, lost: 4, gap: 100 });
   });
   it('is read from whole lines only', () => expect(parseSample('{"kind":"new","at":1')).toBeUndefined());

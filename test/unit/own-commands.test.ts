@@ -12,7 +12,7 @@ import { promisesOf } from '../../src/scenario/run.ts';
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-commands-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-/** A lab that gets its second service by a command, between the two contracts. */
+/** Builds a lab in which a command adds the second service between two contract steps. */
 function lab(command: string): Lab {
   writeFileSync(join(folder, 'k.conf'), 'global_defs { router_id lb }\n');
   writeFileSync(

@@ -16,7 +16,7 @@ afterEach(() => {
 });
 
 const ELF = '\x7fELF and more';
-/** Names a build with these files as the user's; returns its folder. */
+/** Writes a fake FRR build, points LAB_FRR at it and returns its folder. */
 function build(name: string, files: Readonly<Record<string, string>>): string {
   for (const [file, content] of Object.entries(files)) {
     mkdirSync(dirname(join(folder, name, file)), { recursive: true });

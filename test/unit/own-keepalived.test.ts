@@ -11,7 +11,7 @@ afterEach(() => {
   delete process.env['LAB_KEEPALIVED'];
 });
 const { ipvs } = drivers;
-/** How a program begins (elf(5)). */
+/** The magic number of an executable; see elf(5). */
 const ELF = '\x7fELF';
 
 describe('a keepalived of the user', () => {

@@ -1,4 +1,4 @@
-/** What the page of a report shows, from a report that was recorded: one lab that passed, one that was broken. */
+/** Tests the report page against a recorded report with one passing lab and one broken lab. */
 import { randomBytes } from 'node:crypto';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -85,7 +85,7 @@ describe('the page of a report', () => {
       undefined,
       'passed in 1 of 2 runs (failed, passed); vip.arp web: failed, passed',
     ]);
-    // Of several runs the last one tells it.
+    // With several runs, only the latest is marked as flaky.
     cpSync(join(folder, 'fnat-keepalived'), join(folder, 'again', 'fnat-keepalived'), { recursive: true });
     const later = { ...JSON.parse(readFileSync(file, 'utf8')), started: '2099-01-01T00:00:00.000Z' };
     writeFileSync(file, JSON.stringify(later));

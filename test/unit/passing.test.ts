@@ -17,7 +17,7 @@ const macOf = (node: string, segment: string) => {
   return macsOf(nodeOf(lab, node))[at];
 };
 const CLIENT = '222.33.180.100';
-/** The packet by which a director gives a connection from this port to a real server. */
+/** The SYN that a director forwards to a real server for the given client port. */
 const given = (director: string, [real, dst]: readonly [string, string], srcPort: number) => ({
   ...{ kind: 'tcp', segment: 'lan', srcMac: macOf(director, 'lan'), dstMac: macOf(real, 'lan') },
   ...{ src: CLIENT, srcPort, dst, dstPort: 80, syn: true, ack: false },

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { differenceOf, printedLines, renamed } from '../../src/checks/printed.ts';
 
-/** Section 1.2 of "DPVS fullnat mode management", and what DPVS 1.10.2 prints for the same. */
+/** Output from section 1.2 of "DPVS fullnat mode management". ACTUAL_OUTPUT is the equivalent from DPVS 1.10.2. */
 const DOCUMENT = `IP Virtual Server version 0.0.0 (size=0)
 Prot LocalAddress:Port Scheduler Flags
   -> RemoteAddress:Port           Forward Weight ActiveConn InActConn

@@ -88,7 +88,7 @@ describe('a part of a step', () => {
   const promise = (id: string): Promised => ({ id, subject: 'web', expected: `${id} holds` });
   const both = [promise('first'), promise('second')];
 
-  /** Runs a part that tells of these, and then ends as it may. */
+  /** Runs a part that reports the given checks and then calls `finish`, which may throw. */
   async function part(tells: readonly string[], ends: () => void = () => undefined): Promise<readonly CheckResult[]> {
     const wire = { newest: 0, forget: () => undefined };
     const bed = { lab: { vrrp: [] }, wire, running: { name: 'lab' } } as unknown as Bed;

@@ -6,7 +6,7 @@ import { readLab } from '../../src/lab/read.ts';
 import { nameOfMac } from '../../src/model/lookup.ts';
 import { packetsOf, RECORDED } from '../recorded.ts';
 
-/** A contract in which the director sent redirects. */
+/** A recorded contract in which the director sent ICMP redirects. */
 const folder = join(RECORDED, 'nat-the-director-sends-redirects');
 
 it.each([

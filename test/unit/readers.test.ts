@@ -1,4 +1,4 @@
-/** What reads text and bytes that others wrote takes anything: it gives a value that is what it says, or refuses as it says. */
+/** Parsers of untrusted text and bytes must handle any input: they return a valid value or fail as documented. */
 
 import { isIP } from 'node:net';
 import { gzipSync } from 'node:zlib';
@@ -29,7 +29,7 @@ import { fnatLab } from './lab.ts';
 
 const bytes = (maxLength: number) => fc.uint8Array({ maxLength }).map((b) => Buffer.from(b));
 
-/** Text made of words that a reader knows, and of others. */
+/** Generates text that mixes known tokens with arbitrary ones. */
 function mixed(words: readonly string[], between: string): fc.Arbitrary<string> {
   return fc
     .array(fc.oneof({ weight: 4, arbitrary: fc.constantFrom(...words) }, fc.nat().map(String), hostile), {
@@ -38,7 +38,7 @@ function mixed(words: readonly string[], between: string): fc.Arbitrary<string> 
     .map((parts) => parts.join(between));
 }
 
-/** An example with some of its bytes changed, and cut off somewhere. */
+/** Generates copies of an example with some bytes changed, possibly truncated. */
 function altered(example: Buffer): fc.Arbitrary<Buffer> {
   return fc
     .record({
@@ -68,7 +68,7 @@ const FRAMES = [
   `${ETH} 88b5 00000007 0000`,
 ].map(hex);
 
-/** What every packet promises, whatever the frame was. */
+/** Asserts the invariants that hold for every parsed packet. */
 function isSound(p: Packet): void {
   const addresses = [
     ...('src' in p ? [p.src, p.dst] : []),
@@ -231,7 +231,7 @@ describe('what a client is said to tell', () => {
     unsent: 0,
     answer: '{"server":"rs1"}',
   };
-  /** An object with values of other kinds, or without some. */
+  /** Generates objects with missing or wrongly typed fields. */
   const wrong = (right: object) =>
     fc
       .record(Object.fromEntries(Object.entries(right).map(([k, v]) => [k, fc.oneof(fc.constant(v), fc.jsonValue())])))

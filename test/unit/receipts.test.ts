@@ -11,7 +11,7 @@ const lab = made.value;
 const logs = serviceOf(lab, 'logs');
 const mac = (node: string) => macsOf(nodeOf(lab, node))[0] ?? '';
 
-/** A line on the wire, at a time in milliseconds. */
+/** A captured syslog datagram. */
 function line(at: number, from: string, to: string, words: string): Packet {
   const ends = { src: '10.20.0.48', srcPort: 4000 + at, dst: logs.vip, dstPort: logs.port };
   const payload = Buffer.from(`<134>1 - - lvslab 7 - - ${words}`);
@@ -19,13 +19,13 @@ function line(at: number, from: string, to: string, words: string): Packet {
   return { kind: 'udp', at: at * 1000, ...ends, ...frame } as unknown as Packet;
 }
 
-/** The frame by which a real server confirms a line. */
+/** The frame with which a real server acknowledges a datagram. */
 function receipt(at: number, from: string, words: string): Packet {
   const frame = { segment: 'lan', srcMac: mac(from), dstMac: '02:6c:76:73:6c:62' };
   return { kind: 'receipt', at: at * 1000, ...frame, payload: Buffer.from(`<134>1 - - lvslab 7 - - ${words}`) };
 }
 
-/** Reads the wires twice: up to a time, and to the end. */
+/** Polls the capture at `firstPollMs` and again at the end. */
 function read(packets: readonly Packet[], halfway: number) {
   const wire = {
     newest: 0,

@@ -105,7 +105,7 @@ describe('what the engine refuses', () => {
   });
 });
 
-/** An engine that lists one node and refuses all else. */
+/** Uses a fake engine that lists one node and rejects every other request. */
 describe('an engine that refuses', () => {
   let answer: readonly [number, string] = [404, ''];
   let engine: Engine;

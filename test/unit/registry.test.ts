@@ -1,4 +1,4 @@
-/** Where a missing image comes from, told of an engine and a registry that only write down what is asked of them. */
+/** Tests whether a missing image is pulled or built, using a fake engine and registry that record their calls. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -30,7 +30,10 @@ afterEach(() => {
 const records = (digest: string) =>
   writeFileSync(join(folder, 'pushed.json'), JSON.stringify({ [`${TAG}-amd64`]: digest }));
 
-/** An engine that has the base only, and a registry that holds the node image with a digest, label and processor. */
+/**
+ * Fakes an engine with only the base image, and a registry whose node image has the given digest, label and
+ * architecture.
+ */
 function engineWith(given: { held?: string; label?: string; arch?: string } = {}): { engine: Engine; done: string[] } {
   const there = new Set([BASE_TAG]);
   const done: string[] = [];

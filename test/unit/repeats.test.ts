@@ -41,7 +41,7 @@ describe('shards', () => {
       ['c', 3],
       ['d', 1],
     ]);
-    // e counts 4.
+    // Lab e gets the median duration, 4.
     expect(divide(labs, 2, durations)).toEqual([
       ['a', 'd'],
       ['b', 'e', 'c'],

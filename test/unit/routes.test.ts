@@ -12,7 +12,7 @@ const domain = domainsIn(lab).find((d) => d.family === 6) ?? expect.unreachable(
 
 const TIMERS = { 'receive-interval': 300, 'remote-transmit-interval': 300, 'remote-detect-multiplier': 3 };
 
-/** What the switch says while its BFD sessions with these addresses are up. */
+/** Fakes a switch whose BFD sessions with the given peers are up. */
 function routerWith(up: readonly string[]): Bed {
   const hops = ['2001:db8:2::2', '2001:db8:4::2'].map((gateway) => ({ gateway }));
   const said = (command: readonly string[]) =>
@@ -22,7 +22,7 @@ function routerWith(up: readonly string[]): Bed {
   return { lab, run: async (_: string, command: readonly string[]) => JSON.stringify(said(command)) } as unknown as Bed;
 }
 
-/** The address from which a director speaks OSPFv3 with the switch. */
+/** Returns the source address of a director's OSPFv3 packets to the switch. */
 function linkLocal(director: string, segment: string): string {
   return linkLocalOf(nodeOf(lab, director).interfaces.find((l) => l.segment === segment)?.mac ?? '');
 }

@@ -15,7 +15,7 @@ it('crun is taken where the engine offers it beside runc', () => {
   expect(quickRuntime({}, LOCAL)).toBeUndefined(); // podman
 });
 
-/** /proc/cgroups of a machine whose v2 has no controller, or hugetlb. */
+/** Returns the lines of /proc/cgroups. Hierarchy 0 puts hugetlb on cgroup v2. */
 const cgroups = (hugetlb: number) => [
   '#subsys_name\thierarchy\tnum_cgroups\tenabled',
   'cpu\t1\t2\t1',
@@ -27,6 +27,6 @@ const cgroups = (hugetlb: number) => [
 it('with cgroup v1 crun is taken only where v2 has no controller beside it', () => {
   expect(quickRuntime(offers('1'), LOCAL, () => cgroups(7).join('\n'))).toBe('crun');
   expect(quickRuntime(offers('1'), LOCAL, () => cgroups(0).join('\n'))).toBeUndefined();
-  expect(quickRuntime(offers('1'), LOCAL, () => '')).toBeUndefined(); // a machine that does not say
-  expect(quickRuntime(offers('1'), 'tcp://10.0.0.1:2376', () => cgroups(7).join('\n'))).toBeUndefined(); // another machine
+  expect(quickRuntime(offers('1'), LOCAL, () => '')).toBeUndefined(); // /proc/cgroups is empty
+  expect(quickRuntime(offers('1'), 'tcp://10.0.0.1:2376', () => cgroups(7).join('\n'))).toBeUndefined(); // remote engine
 });

@@ -18,7 +18,7 @@ const [lb1, lb2] = [nodeOf(lab, 'lb1'), nodeOf(lab, 'lb2')];
 const [virtual = '', virtual6 = ''] = virtualMacs(vrrp);
 const ends = { segment: vrrp.segment, dstMac: '01:00:5e:00:00:12' };
 
-/** An advert under the virtual MAC address, from a director's own address, or another source. */
+/** Builds an advert with the virtual source MAC. `from` is a director name or a source IP address. */
 function advert(from: 'lb1' | 'lb2' | string, ms: number, mac = virtual): VrrpPacket {
   const src = lab.nodes.find((n) => n.name === from)?.interfaces[0]?.addresses[0]?.address ?? from;
   return { kind: 'vrrp', at: ms * 1000, ...ends, srcMac: mac, src, id: vrrp.id, priority: 100 } as never;

@@ -1,4 +1,4 @@
-/** Which nodes have the image of a server's own program, and what that is built on. */
+/** Tests which nodes use an application server image, and what that image is based on. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -24,7 +24,7 @@ function labOf(name: string): Lab {
   return read.value;
 }
 
-/** Returns the names of an image and of those below it, the uppermost first. */
+/** Returns the name of an image followed by the names of its base images. */
 const names = ({ name, on }: Image): readonly string[] => [name, ...(on ? names(on) : [])];
 const tags = (images: readonly Image[]) => images.map(imageTag);
 

@@ -10,7 +10,7 @@ beforeEach(() => {
   return () => vi.restoreAllMocks();
 });
 
-/** A bed on which a look, or reading a table, takes 100 ms. */
+/** Creates a testbed in which every observation and table read takes 100 ms. */
 function bedOf() {
   let read = 0;
   const evidence = { write: () => undefined };

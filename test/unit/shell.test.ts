@@ -12,7 +12,7 @@ import type { Lab } from '../../src/model/lab.ts';
 import { ok } from '../../src/result.ts';
 import { asWritten, shell } from '../../src/shell.ts';
 
-/** A file of which every word is the user's. */
+/** A lab file with placeholders for every user-controlled string. */
 const FILE = `lab: NAME
 segments: { NAMEseg: [10.0.0.0/24, "fd00::/64"], NAMEwire: none }
 nodes:
@@ -51,10 +51,10 @@ function labOf(words: Words): Lab {
   return made.value;
 }
 
-/** Files of which the image's scripts take words to be commands and their arguments (images/node/lib). */
+/** Files whose contents the scripts in images/node/lib treat as commands and arguments. */
 const WORDS = ['/lab/modules', '/lab/offload', '/lab/checks', '/lab/guest'];
 
-/** What of a lab a shell reads as words of ours: its own command lines lie in a folder below, each a file. */
+/** Returns the generated files that a shell interprets. User commands are separate files in a subfolder. */
 function words(made: Lab): readonly (readonly [string, string])[] {
   return made.nodes.flatMap((node) =>
     Object.values(kernels).flatMap((kernel) =>
@@ -101,11 +101,11 @@ describe('a shell program', () => {
     const called = sources.flatMap((f) =>
       [...readFileSync(join('src', f), 'utf8').matchAll(/\bscript\(\s*'([^']+)'/g)].map(([, name]) => name ?? ''),
     );
-    // boot.sh becomes the kernel that /lab/kernel names
+    // boot.sh executes the script for the kernel named in /lab/kernel.
     const booted = Object.values(kernels)
       .filter((k) => k.own)
       .map((k) => k.name);
-    // The node's first process runs two, and scripts run others.
+    // The node's init process runs two scripts, and scripts call other scripts.
     const scripts = ['images/node/lib', 'images/dpvs-runtime/lib', 'images/qemu/lib', 'images/frr/lib'].flatMap(
       (folder) => readdirSync(folder).map((f) => `${folder}/${f}`),
     );

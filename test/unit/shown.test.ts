@@ -16,7 +16,7 @@ const FILES: Readonly<Record<string, Buffer>> = {
 
 const HEAD = readFileSync('labs/fnat-two-arm/lab.yaml', 'utf8').replace(/\nscenario:[\s\S]*/, '\n');
 
-/** The lab fnat-two-arm with one expectation: its scenario, or its mistakes. */
+/** Adds one output check to the fnat-two-arm lab and returns the scenario or the diagnostics. */
 function read(shows: string, driver?: DriverName) {
   const source = readSource('lab.yaml', Buffer.from(`${HEAD}scenario: [{ check: { output: { ${shows} } } }]\n`));
   if (!source.ok) throw new Error('the lab cannot be read');

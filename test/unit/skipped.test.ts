@@ -20,7 +20,7 @@ afterAll(() => {
   rmSync(folder, { recursive: true });
 });
 
-/** An engine on which no kernel can do what a driver tries. */
+/** A fake engine on which every kernel fails the driver's capability probe. */
 const engine = {
   info: async () => ({ id: 'none', kernel: '1.0', version: '1', apiVersion: '1', address: 'nowhere' }),
   hasImage: async () => true,

@@ -4,7 +4,7 @@ import { nodeOf } from '../../src/model/lookup.ts';
 import { snatOn } from '../../src/model/snat.ts';
 import { labOf, mistakesOf } from './lab.ts';
 
-/** A pair of firewalls, whose outside address moves; the card towards the outside has a name of its own on each. */
+/** A firewall pair with a floating external address. The external interface is named differently on each. */
 const text = (more: string, driver = 'ipvs') => `lab: x
 driver: ${driver}
 segments: { wan: 203.0.113.0/24, lan: 10.0.0.0/24 }

@@ -12,7 +12,7 @@ import { fnatLab } from './lab.ts';
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-stalls-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-/** Nodes whose pulses a test writes; lb2 is not there. */
+/** Heartbeat streams by node, which the tests write to. lb2 is not running. */
 let pulses: Map<string, PassThrough>;
 let hand: Hand;
 let stalls: Stalls;
@@ -52,7 +52,7 @@ describe('stalls', () => {
     expect(await stalls.since(0, { least: 550 })).toContain('lb1 was stalled for 600 ms');
     expect(await stalls.since(0, { atOnce: 450 })).toContain('rs1 was stalled for 500 ms');
     expect(await stalls.since(0, { atOnce: 550 })).toBeUndefined();
-    // lb1 stood still from 2.6 s to 3 s, and rs1 from 2.5 s
+    // lb1 stalled from 2.6 s to 3 s, and rs1 from 2.5 s to 3 s.
     const during = (from: number, to: number) => Math.round(stalls.during(from * 1e6, to * 1e6));
     expect([during(2.1, 2.4), during(2.1, 2.55), during(2.9, 3.5), during(3, 3.5)]).toEqual([0, 50_000, 200_000, 0]);
     expect(readFileSync(join(folder, 'stalls.ndjson'), 'utf8').split('\n')[0]).toBe(

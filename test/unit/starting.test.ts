@@ -22,7 +22,7 @@ describe('the start of keepalived', () => {
 });
 
 describe('waiting for directors that start', () => {
-  /** A hand in a lab whose directors have these logs, one after the other; the last one stays. */
+  /** Fakes an executor that returns each director's log snapshots in turn and then repeats the last one. */
   const handOf = (logs: Record<string, string[][]>) =>
     ({
       running: { nodes: new Map(Object.keys(logs).map((name) => [name, { id: name }])) },

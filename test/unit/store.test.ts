@@ -1,4 +1,4 @@
-/** Whole captures on their way to an S3-compatible store: its address, its refusals, and a real one. */
+/** Tests uploading full captures to an S3-compatible store: URLs, error handling and a real server. */
 import { spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type RequestListener } from 'node:http';
@@ -21,7 +21,7 @@ const SECRETS = /somebody|a-secret/;
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-store-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-/** A report’s folder with two captures, one of which is empty. */
+/** A report folder with two captures, one of them empty. */
 const report = join(folder, 'report');
 mkdirSync(report);
 const capture = Buffer.alloc(3_000_000, 'packets ');
@@ -29,7 +29,7 @@ writeFileSync(join(report, 'lan.pcap'), capture);
 writeFileSync(join(report, 'wan.pcap'), '');
 writeFileSync(join(report, 'results.json'), '{}');
 
-/** Keeps the captures where these variables say. */
+/** Saves the captures to the destination that the environment specifies. */
 async function keep(env: Readonly<Record<string, string>>, within?: number, signal = new AbortController().signal) {
   const place = placeIn(env, 'node7');
   if (!place) throw new Error('no place');
@@ -89,7 +89,7 @@ describe('the address of a store', () => {
 });
 
 describe('a store that does not take captures', () => {
-  /** Keeps captures in a store that answers like this. */
+  /** Saves the captures to a fake store with the given request handler. */
   async function keepAt(answer: RequestListener, within?: number, signal?: AbortSignal) {
     const server = createServer(answer);
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));

@@ -34,7 +34,7 @@ const web = serviceOf(lab, 'web');
 const entry = { protocol: 'tcp', address: '10.0.0.100', port: 80, scheduler: 'rr', flags: [] };
 const reals = [{ address: '10.0.0.3', port: 80, forward: 'Route', weight: 1, activeConnections: 0 }];
 
-/** Frames of a director's health check and its answer, at a time in milliseconds. */
+/** Returns the SYN and SYN-ACK of a director's health check. */
 function checked(name: string, ms: number) {
   const node = nodeOf(lab, name);
   const [mac, src] = [macsOf(node)[0], node.interfaces[0]?.addresses[0]?.address];
@@ -45,7 +45,7 @@ function checked(name: string, ms: number) {
   ];
 }
 
-/** A run in which lb1 was the master for five seconds, with these packets beside its adverts. */
+/** Fakes a capture with five seconds of adverts from lb1, plus the given packets. */
 function bedOf(...others: readonly object[]): Bed {
   const adverts = [0, 1, 2, 3, 4, 5].map((s) => ({
     kind: 'vrrp',
@@ -67,7 +67,7 @@ function bedOf(...others: readonly object[]): Bed {
   } as unknown as Bed;
 }
 
-/** Judges the health checks of that time. */
+/** Evaluates the health check traffic in those five seconds. */
 async function judged(...checks: ReturnType<typeof checked>[]) {
   return healthTrafficChecks(lab, web)[0]?.look(bedOf(...checks.flat()));
 }
@@ -118,7 +118,7 @@ describe('suspended checks', () => {
 
   it('are the master’s alone', async () => {
     expect(await judged(checked('lb1', 4500))).toMatchObject({ ok: true });
-    // It was master before.
+    // lb2 may have been master earlier.
     expect(await judged(checked('lb1', 4500), checked('lb2', 100))).toMatchObject({ ok: true });
     expect(await judged(checked('lb1', 4500), checked('lb2', 4600))).toMatchObject({
       ok: false,

@@ -10,7 +10,7 @@ import { matches } from '../../src/matches.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-text-'));
 
-/** A lab that takes `./text` in one place. */
+/** Builds a lab file that references `./text` once. */
 const lab = (director: string, more = '') => `lab: x
 segments: { lan: 10.0.0.0/24 }
 nodes:
@@ -37,7 +37,7 @@ describe('a long text that a lab takes is read soon', () => {
       kernelNeeds(read.value.lab, node);
       partOf(read.value.lab, node);
     }
-    // Microseconds of the processor; a path that is quadratic in the text's size takes minutes.
+    // CPU time in microseconds. A quadratic algorithm would take minutes.
     expect(process.cpuUsage().user - before).toBeLessThan(5_000_000);
   });
 });

@@ -11,7 +11,7 @@ const [lb1, lb2] = [nodeOf(lab, 'lb1'), nodeOf(lab, 'lb2')];
 
 type Announced = readonly [by: 'lb1' | 'lb2', ms: number, priority?: number];
 
-/** Gratuitous ARP of the VIP, by director and milliseconds. */
+/** Builds gratuitous ARP packets for the VIP from [director, time in ms] pairs. */
 function announced(all: readonly Announced[]): readonly Packet[] {
   const vip = vrrp?.addresses[0]?.address ?? '';
   return all.map(([name, ms]) => {
@@ -38,8 +38,8 @@ describe('announcements cross', () => {
 
 describe('a takeover', () => {
   /**
-   * What a check sees of adverts, by director and milliseconds, up to a time; a fault at 0 took until `done` to have
-   * effect, and silences the other director if it `silences` it.
+   * Runs the takeover check on the adverts captured up to `untilMs`. The fault is injected at time 0 and takes effect
+   * by `faultDelayMs`. `silences` says whether it stops the old master's adverts.
    */
   async function slow(done: number, silences: boolean, upTo: number, ...adverts: readonly Announced[]) {
     const packets = adverts.map(([name, ms, priority = 100]) => {

@@ -84,7 +84,7 @@ describe('a wrapped packet', () => {
     ['11', '9999 17c0 0034 0000 0004 0000', within({ kind: 'gue', length: 72 })],
     ['11', '9999 17c0 0034 1234 0004 0000', within({ kind: 'gue', checksum: true, length: 72 })],
     ['11', '9999 17c0 0038 0000 0104 0000 00000000', within({ kind: 'gue', length: 76 })],
-    // a control message, a later version, another port
+    // Not GUE data: a control message, a newer version, a different port.
     ['11', '9999 17c0 0034 0000 2004 0000', ['udp']],
     ['11', '9999 17c0 0034 0000 4004 0000', ['udp']],
     ['11', '9999 17c1 0034 0000 0004 0000', ['udp']],

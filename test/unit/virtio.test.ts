@@ -15,7 +15,7 @@ import { preemption, takeover } from '../../src/scenario/budget.ts';
 import { namesBuild } from './dpvs-named.ts';
 import { mistakesOf } from './lab.ts';
 
-/** A lab of the project, as `--driver dpvs --dpvs-ports virtio` makes it. */
+/** Loads a bundled lab as if with `--driver dpvs --dpvs-ports virtio`. */
 function labOf(name: string): Lab {
   const lab = readLab(`labs/${name}/lab.yaml`, { driver: 'dpvs', dpvsPorts: 'virtio' });
   if (!lab.ok) throw new Error(lab.error.map(formatDiagnostic).join('\n'));
@@ -113,7 +113,7 @@ describe('what keepalived notices of DPVS', () => {
   });
 });
 
-/** What is said of a lab whose director has these keys. */
+/** Returns the diagnostics for a lab whose director has the given keys. */
 function mistakesWith(lb: string, more = ''): string {
   return mistakesOf(`lab: x
 segments: { lan: [10.0.0.0/24, "fd00::/64"], wan: 10.9.0.0/24 }
@@ -150,7 +150,7 @@ describe('virtio ports that cannot be', () => {
 describe('the kernel of such a director', () => {
   namesBuild();
 
-  /** An engine on which everything works, or a trial with huge pages does not. */
+  /** Fakes an engine on which every probe succeeds, except possibly the one with huge pages. */
   const engineOn = (works: boolean) =>
     ({
       info: async () => ({ id: String(works), kernel: '1.0', version: '1', apiVersion: '1', address: 'nowhere' }),

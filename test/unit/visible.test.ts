@@ -18,7 +18,9 @@ import { fnatLab } from './lab.ts';
 
 const range = (from: number, to: number) =>
   String.fromCodePoint(...Array.from({ length: to - from + 1 }, (_, i) => from + i));
-/** Everything that a terminal obeys or hides, and what is often made of it: colours, a title, a link, a cleared screen. */
+/**
+ * Characters that a terminal interprets or hides, plus common escape sequences: color, title, link and clear screen.
+ */
 const HOSTILE = [
   'begin',
   range(0, 0x1f),
@@ -31,14 +33,14 @@ const HOSTILE = [
   'a\n  pass everything\rover\n\tend',
 ].join(' ');
 const CONTROL = /[\p{Cc}\p{Cs}\u061c\u200b\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff\u{e0000}-\u{e007f}]/u;
-/** What is left of a text once newlines, tabs and our own colours and moves are taken out: no control character. */
+/** Newlines, tabs, and the color and cursor sequences that lvslab itself emits. */
 const OURS = new RegExp(
   `[\\n\\t]|${String.fromCharCode(0x1b)}\\[(?:\\d+A|2K|G|\\?2026[hl]|(?:1|2|22|31|32|33|39)m)`,
   'g',
 );
 const clean = (text: string) => expect(text.replaceAll(OURS, '')).not.toMatch(CONTROL);
 
-/** A stream that remembers. */
+/** Creates a stream that records what is written to it. */
 function screen(isTTY: boolean): { stream: NodeJS.WriteStream; text: () => string } {
   let text = '';
   const write = (chunk: string) => {
@@ -78,7 +80,7 @@ const EVENTS: readonly Event[] = [
     interrupted: false,
   },
 ];
-/** All strings of a value made hostile, but for the words by which programs tell things apart. */
+/** Appends hostile text to every string in a value, except union tags. */
 const hostile = <T>(value: T): T =>
   mapStrings(value, (text) =>
     [...EVENTS.map((e) => e.type), 'failed', 'booting', 'up', 'client', 'director'].includes(text)
@@ -113,7 +115,7 @@ describe('text that is shown', () => {
     clean(text());
     expect(text()).toContain('begin');
     if (!isTTY) expect(text()).not.toContain('\u001b');
-    // A line that only looks like a verdict stands below the word that it belongs to, or is a note's.
+    // A forged verdict line is indented under its field. Only a note prints it as is.
     const forged = text()
       .split('\n')
       .filter((l) => l.startsWith('  pass everything'));
@@ -131,7 +133,7 @@ describe('text that is shown', () => {
     expect(lines).toHaveLength(3);
     const at = lines[2]?.indexOf('z') ?? 0;
     expect(lines[0]?.indexOf('x', at)).toBe(at);
-    expect(lines[1]?.indexOf('y')).toBe(at - 2); // two characters of two columns each
+    expect(lines[1]?.indexOf('y')).toBe(at - 2); // two double-width characters
   });
 
   it('of reports, pictures and mistakes has none', () => {
@@ -208,7 +210,7 @@ describe('text that is shown', () => {
 });
 
 describe('the source', () => {
-  // exec.ts hands streams through, which is what it is for.
+  // exec.ts passes raw streams through by design.
   const MAY = ['src/output/', 'src/commands/exec.ts'];
   const files = readdirSync('src', { recursive: true, encoding: 'utf8' })
     .filter((f) => f.endsWith('.ts'))

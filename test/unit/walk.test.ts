@@ -22,10 +22,10 @@ function walksIn(of: Lab): readonly Walk[] {
 }
 
 const ALL = labNames().map((name) => ({ name, walks: walksIn(lab(findLabFile(name))) }));
-/** Labs whose documents set routes by scripts of their own. */
+/** Labs that set up routes with custom scripts from their source documents. */
 const BY_SCRIPT = ['dr-host-route'];
 
-/** A walk on one line: nodes and segments, with what is different on each leg. */
+/** Summarizes a trace with one line per leg: its nodes, segments, encapsulation and checks. */
 function short({ title: head, legs, similarNodes: alike }: Walk): string {
   const way = legs.map(({ name, hops, checks: proved }) => {
     const each = hops.map(
@@ -52,12 +52,12 @@ describe('how packets travel in the labs', () => {
         if (!BY_SCRIPT.includes(name)) expect(leg.open, what).toBeUndefined();
         for (const { from, to, segment } of leg.hops)
           expect([from, to].flatMap((e) => [e.node, e.link, e.mac]).concat(segment), what).not.toContain('');
-        // Each hop goes on from where the one before it has led.
+        // Each hop starts where the previous one ended.
         for (const [i, hop] of leg.hops.entries())
           if (i > 0) expect(hop.from.node, what).toBe(leg.hops[i - 1]?.to.node);
       }
       const hops = legs.flatMap((leg) => leg.hops);
-      // It ends where it began, unless nobody answers.
+      // The trace ends where it began, unless the protocol is one-way.
       const answered = legs.some((leg) => leg.direction === 'back');
       expect(answered, head).toBe(!head.startsWith('logs: '));
       if (answered && !BY_SCRIPT.includes(name)) expect(hops.at(-1)?.to.node, head).toBe(hops[0]?.from.node);

@@ -17,7 +17,7 @@ function labOf(text: string): Lab {
   return lab.value;
 }
 
-/** A lab between two segments: `lan` has the real servers, with these routes, and a router at 10.30.0.254. */
+/** Builds a two-segment lab. `lan` has a real server with the given routes, and a router at 10.30.0.254. */
 function between(routes: string, vrrp = '', more = ''): Lab {
   return labOf(`lab: way
 segments: { dmz: 10.20.0.0/24, lan: 10.30.0.0/24 }
@@ -58,7 +58,7 @@ describe('the way of a real server’s replies', () => {
     const hop = (to: string) => `  hop: { kind: host, lan: 10.30.0.200, routes: { default: ${to} } }\n`;
     expect(gateways(between(inner, '', hop('10.30.0.11')))).toEqual(['lb']);
     expect(gateways(between(inner, '', hop('10.30.0.254')))).toEqual([]);
-    // in a circle
+    // A routing loop.
     expect(gateways(between(inner, '', hop('10.30.0.2')))).toEqual([]);
   });
 

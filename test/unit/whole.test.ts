@@ -3,17 +3,17 @@ import { overtaken } from '../../src/checks/whole.ts';
 import type { TcpPacket } from '../../src/net/packet.ts';
 
 const PORT = 10079;
-/** Microseconds from a client's first packet to the answer. */
+/** Time from the client's first packet to the response. */
 const ROUND_TRIP = 270;
 
-/** Packets of an answer by their times in microseconds and the numbers of their first bytes. */
+/** Builds response packets from [time in microseconds, sequence number] pairs. */
 function answer(...packets: readonly (readonly [at: number, seq: number])[]): TcpPacket[] {
   return packets.map(([at, seq]) => ({ kind: 'tcp', dstPort: PORT, at, seq }) as TcpPacket);
 }
 
 describe('packets that arrive out of turn', () => {
   it('are overtaken if the one that was missing comes at once', () => {
-    // As captured: the last packet of an answer was sent by another processor than those before it.
+    // From a real capture: the last packet of the response was sent from a different CPU.
     const arrived = answer([0, 47306], [1, 60158], [8, 48734], [12, 50162], [16, 51590], [46, 58730]);
     expect(overtaken(arrived, PORT, ROUND_TRIP)).toBe(true);
     expect(overtaken(answer([0, -1428 >>> 0], [1, 1428], [8, 0]), PORT, ROUND_TRIP)).toBe(true);

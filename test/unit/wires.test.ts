@@ -9,7 +9,7 @@ const made = readLab('labs/dr-keepalived/lab.yaml');
 if (!made.ok) throw new Error('labs/dr-keepalived is wrong');
 const lab = made.value;
 
-/** A hand whose commands in the fabric begin at one second, and whose plugs of one node move at these seconds. */
+/** Fakes an executor whose fabric commands start at 1 s and whose guest-side plugs change state at the given times. */
 function handOf(kernel: 'uml' | 'host', flags: string, plugs: Readonly<Record<string, number>>): Hand {
   const nodes = new Map(lab.nodes.map((n) => [n.name, { running: true, labels: { [LABEL.kernel]: kernel } }]));
   return {

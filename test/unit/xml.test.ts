@@ -15,7 +15,10 @@ interface Parsed {
   text: string;
 }
 
-/** Reads XML with a parser that is not the writer's; throws where it is not well-formed. */
+/**
+ * Parses XML with an independent parser.
+ * @throws Error if the XML is not well-formed.
+ */
 function parse(xml: string): Parsed {
   const top: Parsed = { name: '', attributes: {}, children: [], text: '' };
   const open = [top];
@@ -40,14 +43,14 @@ function all(parsed: Parsed, name: string): Parsed[] {
   return [...(parsed.name === name ? [parsed] : []), ...parsed.children.flatMap((c) => all(c, name))];
 }
 
-/** What a reader must see of an attribute: no characters that XML 1.0 does not allow (§2.2). */
+/** Returns the expected attribute value, with characters that XML 1.0 forbids replaced (§2.2). */
 function seen(text: string): string {
   return Array.from(text, (c) =>
     /^[\t\n\r\u0020-\ud7ff\ue000-\ufffd\u{10000}-\u{10ffff}]$/u.test(c) ? c : '\ufffd',
   ).join('');
 }
 
-/** And of text in an element, whose lines end as XML has it (§2.11). */
+/** Returns the expected element text, which also has normalized line endings (XML 1.0 §2.11). */
 function seenAsText(text: string): string {
   return seen(text).replace(/\r\n?/g, '\n');
 }

@@ -1,4 +1,7 @@
-/** The page of a report in a real browser: its policy holds, nothing is fetched, and axe finds nothing, colours included. */
+/**
+ * Tests the report page in a real browser: Content Security Policy, no network requests, and accessibility including
+ * contrast.
+ */
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
@@ -30,7 +33,7 @@ describe.skipIf(browserPath === undefined)(`in a browser (needs ${NAMES.join(' o
     rmSync(folder, { recursive: true });
   });
 
-  /** Opens the page, and returns it with what it complained of and what it fetched. */
+  /** Opens the page and records its console messages, errors and requests. */
   async function open(fragment: string, colorScheme: 'light' | 'dark' = 'light', width = 1300) {
     const context = await browser.newContext({ colorScheme, viewport: { width, height: 900 } });
     const page = await context.newPage();

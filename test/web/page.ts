@@ -4,23 +4,23 @@ import type { PageData } from '../../src/page/data.ts';
 import { pageHtml } from '../../src/page/html.ts';
 
 const shell = await pageShell();
-/** Milliseconds in which a page shows its first things. */
+/** How long to wait for the first render. */
 const SHOWS_MS = 10_000;
 
-/** A page in a browser without a screen. */
+/** A report page loaded in jsdom. */
 export interface Page {
   readonly window: JSDOM['window'];
   readonly document: Document;
-  /** Goes to a fragment, and returns when the page has followed. */
+  /** Navigates to a URL fragment and waits for the page to update. */
   readonly go: (fragment: string) => Promise<void>;
-  /** Returns when the page has drawn what has changed. */
+  /** Waits until pending changes are rendered. */
   readonly settled: () => Promise<void>;
-  /** What has gone wrong in the page's script. */
+  /** Errors raised by the page's script. */
   readonly errors: readonly string[];
   readonly html: string;
 }
 
-/** Opens the page of a report, as the build makes it, with its own script running. */
+/** Loads the built report page and runs its script. */
 export async function open(data: PageData, fragment = ''): Promise<Page> {
   const html = pageHtml(data, shell);
   const virtualConsole = new VirtualConsole();
@@ -31,7 +31,7 @@ export async function open(data: PageData, fragment = ''): Promise<Page> {
     url: `file:///report.html${fragment}`,
     runScripts: 'dangerously',
     pretendToBeVisual: true,
-    // What every browser has and jsdom lacks.
+    // Browser APIs that jsdom is missing.
     beforeParse: (w) => {
       Object.assign(w, { DecompressionStream, Response, Blob, Uint8Array });
       w.scrollTo = () => undefined;
@@ -39,7 +39,7 @@ export async function open(data: PageData, fragment = ''): Promise<Page> {
     },
   });
   const { document } = window;
-  // What has changed is drawn with the next frame.
+  // Changes are rendered on the next animation frame.
   const frame = () => new Promise<void>((done) => window.requestAnimationFrame(() => done()));
   const settled = async () => {
     await frame();

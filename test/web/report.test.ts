@@ -1,4 +1,4 @@
-/** The page of a report as its reader has it, in jsdom: what it shows, that no text becomes markup, and axe's rules. */
+/** Tests the report page in jsdom: content, escaping and accessibility. */
 import axe from 'axe-core';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { PageData } from '../../src/page/data.ts';
@@ -15,14 +15,14 @@ const textOf = (page: Page, selector: string) =>
 const pages: Page[] = [];
 afterEach(() => expect(pages.splice(0).flatMap((page) => page.errors)).toEqual([]));
 
-/** Opens a page whose script must do nothing wrong. */
+/** Opens a page and checks it for script errors after the test. */
 async function open(...args: Parameters<typeof opened>): Promise<Page> {
   const page = await opened(...args);
   pages.push(page);
   return page;
 }
 
-/** Opens everything that is folded. */
+/** Expands every <details> element. */
 function unfold({ document }: Page): void {
   for (const details of document.querySelectorAll('details')) details.open = true;
 }
@@ -132,7 +132,7 @@ describe('the page of one lab', () => {
 
 describe('hostile text', () => {
   const HOSTILE = '</script></style><img src=x onerror=alert(1)><svg onload=alert(2)>"\'`&lt;\u202e\u2028';
-  /** Words that code made and the page knows. */
+  /** Fixed values that the page branches on. */
   const KNOWN = new Set(['passed', 'failed', 'inconclusive', 'skipped', 'fault', 'heal', 'wait']);
   const spoiled = mapStrings(data, (text) => (KNOWN.has(text) ? text : `${text}${HOSTILE}`));
 
@@ -156,7 +156,7 @@ describe('hostile text', () => {
         }
       expect(page.document.body.textContent).not.toContain('\u202e');
     }
-    // A page of one lab has the rest.
+    // The single-lab view renders the remaining fields.
     const [lab] = spoiled.labs;
     if (!lab) throw new Error('no lab');
     const single = await open({ ...spoiled, labs: [lab] });

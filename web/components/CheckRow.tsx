@@ -5,14 +5,14 @@ import { VerdictMark } from './VerdictMark.tsx';
 
 export interface CheckRowProps {
   readonly check: CheckPage;
-  /** Its ID in the page, which is its deep link without the #; absent if the page has no such links. */
+  /** Element ID for deep links. Omit on pages that have none. */
   readonly anchor?: string;
   readonly open: boolean;
   /** Whether the page was opened at this check. */
   readonly current: boolean;
 }
 
-/** A check: its verdict in a line, and unfolded what was promised, what was seen, and by which evidence. */
+/** A one-line check result that expands to show the expected and actual values and the evidence. */
 export function CheckRow({ check, anchor, open, current }: CheckRowProps) {
   const name = `${check.id} ${check.subject}`;
   return (
@@ -64,10 +64,10 @@ export function CheckRow({ check, anchor, open, current }: CheckRowProps) {
   );
 }
 
-/** The figures that are no time: counts. */
+/** Metrics that are counts. All others are durations. */
 const COUNTS = new Set(['lost', 'attempts', 'flaps', 'flows', 'flowsBroken', 'streamLost', 'streamDuplicates']);
 
-/** Words a figure's name: `firstLossAfter` is `first loss after`. */
+/** Converts `firstLossAfter` to `first loss after`. */
 function worded(name: string): string {
   return name.replace(/Ms$/, '').replace(/[A-Z]/g, (c) => ` ${c.toLowerCase()}`);
 }

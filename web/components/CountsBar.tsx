@@ -1,7 +1,7 @@
 import type { Counts } from '../../src/events.ts';
 import { VERDICTS } from './format.ts';
 
-/** Counts of verdicts as one bar, each part as wide as its share. */
+/** A stacked bar of verdict counts. */
 export function CountsBar({ counts }: { counts: Counts }) {
   const parts = VERDICTS.filter((v) => counts[v] > 0).map((v) => `${counts[v]} ${v}`);
   return (

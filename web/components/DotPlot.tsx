@@ -18,14 +18,14 @@ const RIGHT = WIDTH - 120;
 const ROW = 34;
 const TOP = 12;
 
-/** Outages as dots on one scale, a row for each fault, with the line of its budget. */
+/** Plots outages on a shared scale, with one row and budget line per fault. */
 export function DotPlot({ rows }: { rows: readonly DotRow[] }) {
   const most = Math.max(100, ...rows.flatMap((r) => [...r.dots.map((d) => d.value), (r.budget ?? 0) + r.margin]));
   const x = linear(0, most, LEFT, RIGHT);
   const bottom = TOP + rows.length * ROW;
   return (
     <Scroll label="Outages against their budgets">
-      {/* biome-ignore lint/a11y/noSvgWithoutTitle: each row is a link with words of its own */}
+      {/* biome-ignore lint/a11y/noSvgWithoutTitle: each row is a labelled link */}
       <svg class="dots" viewBox={`0 0 ${WIDTH} ${bottom + 28}`}>
         {ticks(0, most, 8).map((t) => (
           <g class="axis">
@@ -79,7 +79,7 @@ export function DotPlot({ rows }: { rows: readonly DotRow[] }) {
   );
 }
 
-/** Spreads dots of one row, so that equal ones are seen. */
+/** Offsets dots vertically so that equal values do not hide each other. */
 function jitter(k: number, of: number): number {
   return of === 1 ? 0 : ((k * 7) % 11) - 5;
 }

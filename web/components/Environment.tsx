@@ -3,7 +3,7 @@ export interface Fact {
   readonly values: readonly string[];
 }
 
-/** What the results were produced on: engine, kernels, load balancers, programs. */
+/** The test environment: engine, kernels, load balancers and software versions. */
 export function Environment({ facts, software }: { facts: readonly Fact[]; software: readonly string[] }) {
   return (
     <section aria-labelledby="environment">

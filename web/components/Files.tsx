@@ -2,7 +2,7 @@ import type { FilePage } from '../../src/page/data.ts';
 import { formatBytes } from './format.ts';
 import { Scroll } from './Scroll.tsx';
 
-/** The raw files of a report: links, and the text of small ones to unfold. */
+/** Lists a report's raw files. Small text files expand inline. */
 export function Files({ files }: { files: readonly FilePage[] }) {
   return (
     <ul class="files">
@@ -22,7 +22,7 @@ export function Files({ files }: { files: readonly FilePage[] }) {
                 <span class="muted">{formatBytes(file.bytes)}</span>
               </summary>
               <p>
-                {/* Also where the page is without the report's folder. */}
+                {/* A data URL still works if the page is shared without the report folder. */}
                 <a href={`data:text/plain;charset=utf-8,${encodeURIComponent(file.text)}`} download={file.name}>
                   Download {file.name}
                 </a>

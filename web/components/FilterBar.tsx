@@ -3,7 +3,7 @@ import { VERDICTS } from './format.ts';
 import { VerdictMark } from './VerdictMark.tsx';
 
 export interface Filter {
-  /** The verdict that is shown; all if undefined. */
+  /** Undefined shows all verdicts. */
   readonly verdict: Verdict | undefined;
   readonly text: string;
 }
@@ -14,7 +14,7 @@ export interface FilterBarProps {
   readonly onChange: (filter: Filter) => void;
 }
 
-/** Chooses the verdict that is shown, and searches in names and words. */
+/** Filters checks by verdict and search text. */
 export function FilterBar({ filter, counts, onChange }: FilterBarProps) {
   const all = VERDICTS.reduce((sum, v) => sum + counts[v], 0);
   const chip = (verdict: Verdict | undefined, label: string, n: number) => (

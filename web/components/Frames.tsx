@@ -4,13 +4,13 @@ import { VerdictMark } from './VerdictMark.tsx';
 
 export interface FramesProps {
   readonly frames: readonly FramePage[];
-  /** What they belong to. */
+  /** Name of the check or lab that the frames belong to. */
   readonly name: string;
-  /** What they are, and of which segment, if not those that decided a check: the segment has no column then. */
+  /** Replaces the default caption and hides the segment column, so it should name the segment. */
   readonly caption?: string;
 }
 
-/** Frames as a packet table, such as those that decided a check; those that are not as promised are marked. */
+/** A packet table that highlights unexpected frames. */
 export function Frames({ frames, name, caption }: FramesProps) {
   if (frames.length === 0) return null;
   const wrong = frames.filter((f) => f.wrong).length;

@@ -14,7 +14,7 @@ export interface LabRow {
   readonly ms: number;
 }
 
-/** Every lab of a report, each with its verdict, in a line. */
+/** A table of the labs in a report and their verdicts. */
 export function LabList({ labs }: { labs: readonly LabRow[] }) {
   return (
     <Scroll label="Labs">

@@ -1,4 +1,4 @@
-/** The sign of lvslab: a way in, and several ways out. */
+/** The lvslab logo: one path fanning out into three. */
 export function Logo() {
   return (
     <svg class="logo" viewBox="0 0 24 24" aria-hidden="true">

@@ -9,7 +9,7 @@ export interface OutageBarProps {
   readonly right: number;
 }
 
-/** An outage as a bar, with the line of its budget and the margin behind that. */
+/** Draws an outage as a bar, with its budget line and margin. */
 export function OutageBar({ outage: o, x, top, right }: OutageBarProps) {
   const from = o.from ?? 0;
   const limit = o.budget === undefined ? undefined : from + o.budget;

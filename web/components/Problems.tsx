@@ -3,7 +3,6 @@ import { VerdictMark } from './VerdictMark.tsx';
 
 export interface Problem {
   readonly verdict: Verdict;
-  /** Where it is: lab and check. */
   readonly lab: string;
   readonly name: string;
   readonly why: string;
@@ -16,11 +15,10 @@ export interface ProblemsProps {
   readonly id: string;
   readonly title: string;
   readonly problems: readonly Problem[];
-  /** Whether they are of several labs, so that each names its own. */
   readonly several: boolean;
 }
 
-/** Checks with what was seen, one sentence each, and a link to each. */
+/** Lists checks with their actual results and links to the details. */
 export function Problems({ id, title, problems, several }: ProblemsProps) {
   if (problems.length === 0) return null;
   return (

@@ -1,6 +1,6 @@
 import type { ComponentChildren } from 'preact';
 
-/** A part that scrolls sideways where it does not fit. It takes the focus, so that the keyboard can scroll it too. */
+/** A horizontal scroll container. It is focusable so that it can be scrolled with the keyboard. */
 export function Scroll({ label, children }: { label: string; children: ComponentChildren }) {
   return (
     // biome-ignore lint/a11y/useSemanticElements: a fieldset is for a form

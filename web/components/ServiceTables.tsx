@@ -1,7 +1,7 @@
 import type { ComponentChildren } from 'preact';
 import { Scroll } from './Scroll.tsx';
 
-/** A service table of a director: of each server its address, how it is reached, its weight, and what else is known. */
+/** A director's service table. Each server row holds the address, forwarding method, weight and any extra columns. */
 export interface DirectorTable {
   readonly node: string;
   readonly services: readonly {
@@ -13,13 +13,13 @@ export interface DirectorTable {
 
 export interface ServiceTablesProps {
   readonly tables: readonly DirectorTable[];
-  /** The heads of columns after the weight; numbers. */
+  /** Headings of numeric columns after the weight. */
   readonly more?: readonly string[];
-  /** Returns what stands in place of a server's weight, such as a field that changes it. */
+  /** Custom renderer for the weight cell, such as an input field. */
   readonly weigh?: (table: string, service: string, server: string, weight: string) => ComponentChildren;
 }
 
-/** The service tables of directors: as a report last read them, or live. */
+/** The directors' service tables, used by both the report and the live page. */
 export function ServiceTables({ tables, more = [], weigh }: ServiceTablesProps) {
   return (
     <div class="tables">

@@ -23,7 +23,7 @@ export interface SummaryProps {
   readonly ms: number;
 }
 
-/** The first thing that a reader sees: the verdict, the counts, when it was and how long it took. */
+/** The report header: overall verdict, counts, start time and duration. */
 export function Summary({ verdict, flaky, counts, labs, called, labsGood, started, ms }: SummaryProps) {
   return (
     <section class={`summary summary-${verdict}`} aria-labelledby="verdict">

@@ -10,8 +10,8 @@ export interface TimelineLaneProps {
 }
 
 /**
- * What a director sent for a VRRP instance: when it was master, its adverts, and its announcements of addresses; or when a real
- * server was in the table.
+ * Draws a director's master intervals, adverts and address announcements, or the intervals when a real server was in
+ * the service table.
  */
 export function TimelineLane({ lane, x, top, right }: TimelineLaneProps) {
   const middle = top + 15;

@@ -9,7 +9,7 @@ export interface TimelineProbeProps {
   readonly right: number;
 }
 
-/** What a client got: a bar for each new connection, and below them its held connection. */
+/** Draws a bar for each new connection of a client, with its held connections underneath. */
 export function TimelineProbe({ probe, x, top, right }: TimelineProbeProps) {
   const fresh = attempts(probe.fresh);
   const held = attempts(probe.held);

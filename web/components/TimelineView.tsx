@@ -15,10 +15,10 @@ const TOP = 46;
 const PROBE = 76;
 const OUTAGE = 40;
 const LANE = 30;
-/** Milliseconds around a connection in which the pointer finds it: a live client may ask once a second. */
+/** Maximum distance from the pointer to a connection. A live client may send only one request per second. */
 const NEAR_MS = 500;
 
-/** A fault and its end on one clock: what clients got, what directors sent, and the outage against its budget. */
+/** The timeline of a fault: client requests, director activity, and the outage compared with its budget. */
 export function TimelineView({ timeline, name }: { timeline: Timeline; name: string }) {
   const [hover, setHover] = useState<number>();
   const { probes, lanes, outages, marks } = timeline;
@@ -88,7 +88,7 @@ export function TimelineView({ timeline, name }: { timeline: Timeline; name: str
   );
 }
 
-/** An outage against its budget, with the budget's arithmetic. */
+/** Shows an outage, its budget, and how the budget is calculated. */
 function OutageWords({ outage: o }: { outage: OutagePage }) {
   const head = o.check.split(':')[0] ?? '';
   return (
@@ -140,7 +140,7 @@ function seconds(ms: number): string {
   return `${ms < 0 ? '−' : '+'}${Math.abs(ms / 1000).toFixed(3)} s`;
 }
 
-/** Returns the time under the pointer, in milliseconds; undefined beside the time axis. */
+/** Returns undefined if the pointer is outside the time axis. */
 function timeAt(event: PointerEvent & { currentTarget: SVGSVGElement }, { from, to }: Timeline): number | undefined {
   const box = event.currentTarget.getBoundingClientRect();
   if (box.width === 0) return undefined;
@@ -148,7 +148,7 @@ function timeAt(event: PointerEvent & { currentTarget: SVGSVGElement }, { from, 
   return at < LEFT || at > RIGHT ? undefined : from + ((at - LEFT) / (RIGHT - LEFT)) * (to - from);
 }
 
-/** Tells of the connection that was started nearest to a time. */
+/** Describes the connection that started closest to the given time. */
 function nearest({ probes }: Timeline, at: number): string | undefined {
   const all = probes.flatMap((p) => attempts(p.fresh));
   const [first] = [...all].sort((a, b) => Math.abs(a.at - at) - Math.abs(b.at - at));
@@ -156,7 +156,7 @@ function nearest({ probes }: Timeline, at: number): string | undefined {
   return first.ok ? `answered in ${formatMs(first.took)}` : `lost after ${formatMs(first.took)}`;
 }
 
-/** Returns a timeline in words, for those who do not see it. */
+/** Builds the text alternative for screen readers. */
 function summaryOf({ title, marks, lanes, outages }: Timeline): string {
   const events = marks.filter((m) => m.kind !== 'wait').map((m) => `${seconds(m.at)} ${m.text}`);
   const masters = lanes.flatMap((l) =>

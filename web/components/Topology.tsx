@@ -8,15 +8,15 @@ type Line = PictureWay['requests'][number];
 export interface TopologyProps {
   readonly picture: Picture;
   readonly name: string;
-  /** The signs of nodes, by their names. */
+  /** Status badges by node name. */
   readonly signs?: Readonly<Record<string, Sign>>;
-  /** What passes on the ways of each service now, by its name. */
+  /** Descriptions of current traffic by service name. */
   readonly flows?: Readonly<Record<string, readonly string[]>>;
-  /** The way that is chosen at first. */
+  /** Index of the initially selected path. */
   readonly chosen?: number | undefined;
 }
 
-/** A lab as a drawing: segments, nodes and addresses; the way of a service's packets is shown while it is chosen. */
+/** Draws a lab's segments, nodes and addresses, and highlights the packet path of the selected service. */
 export function Topology({ picture, name, signs = {}, flows = {}, chosen }: TopologyProps) {
   const [hovered, setHovered] = useState<number>();
   const [pinned, setPinned] = useState(chosen);
@@ -122,7 +122,7 @@ function Label({ label, x, y }: { label: PictureLabel; x: number; y: number }) {
   );
 }
 
-/** Returns a line through points, moved aside so that there and back do not cover each other. */
+/** The offset keeps request and reply paths from overlapping. */
 function pathOf(line: Line, aside: number): string {
   return line.map(([x, y], i) => `${i === 0 ? 'M' : 'L'}${px(x + aside)} ${px(y + aside)}`).join('');
 }

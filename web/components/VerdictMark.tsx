@@ -7,7 +7,7 @@ const SHAPES: Readonly<Record<Verdict, string>> = {
   skipped: 'M4.5 8h7',
 };
 
-/** The sign of a verdict: its colour and its shape. `label`: whether a screen reader is told it too. */
+/** A verdict icon. Set `label` to false to omit the screen reader text. */
 export function VerdictMark({ verdict, label = true }: { verdict: Verdict; label?: boolean }) {
   return (
     <>

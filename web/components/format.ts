@@ -13,7 +13,7 @@ export function formatBytes(bytes: number): string {
   return bytes < 1e6 ? `${(bytes / 1000).toFixed(1)} kB` : `${(bytes / 1e6).toFixed(1)} MB`;
 }
 
-/** Formats a time in ISO form for a reader: `30 Nov 2026, 14:15 UTC`. */
+/** Formats an ISO 8601 timestamp: `30 Nov 2026, 14:15 UTC`. */
 export function formatDate(iso: string): string {
   const date = new Date(iso);
   if (Number.isNaN(date.getTime())) return iso;
@@ -33,10 +33,10 @@ export function counted(n: number, noun: string): string {
   return `${n.toLocaleString('en')} ${noun}${n === 1 ? '' : 's'}`;
 }
 
-/** The verdicts, the worst first. */
+/** All verdicts, most severe first. */
 export const VERDICTS: readonly Verdict[] = ['failed', 'inconclusive', 'skipped', 'passed'];
 
-/** Returns the verdict of several checks: the worst that matters; skipped only if nothing was judged. */
+/** Returns the most severe verdict, except that `skipped` only applies if every check was skipped. */
 export function verdictOf(counts: Counts, ended = false): Verdict {
   if (counts.failed > 0) return 'failed';
   if (counts.inconclusive > 0 || ended) return 'inconclusive';

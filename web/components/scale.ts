@@ -7,7 +7,7 @@ export function linear(from: number, to: number, left: number, right: number): S
   return (value) => left + (value - from) * factor;
 }
 
-/** Returns round values in a range, about as many as `wanted`. */
+/** Returns about `targetCount` round values in a range. */
 export function ticks(from: number, to: number, wanted: number): readonly number[] {
   const raw = Math.max((to - from) / wanted, 1e-9);
   const power = 10 ** Math.floor(Math.log10(raw));

@@ -1,14 +1,13 @@
 import type { Samples } from '../../src/page/data.ts';
 import { px, type Scale } from './scale.ts';
 
-/** One attempt of a probe, in milliseconds on the timeline's clock. */
+/** One probe request on a timeline. */
 export interface Attempt {
   readonly at: number;
   readonly took: number;
   readonly ok: boolean;
 }
 
-/** Unpacks the samples of a probe. */
 export function attempts({ at, took, lost }: Samples): readonly Attempt[] {
   const failed = new Set(lost);
   let now = 0;
@@ -18,10 +17,10 @@ export function attempts({ at, took, lost }: Samples): readonly Attempt[] {
   });
 }
 
-/** Longest latency that a bar shows, in milliseconds. */
+/** The latency at which a bar reaches full height. */
 const SLOWEST = 1000;
 
-/** Returns bars from a base line upwards, as high as the logarithm of each latency. */
+/** Returns an SVG path of latency bars on a logarithmic scale. */
 export function latencyBars(all: readonly Attempt[], x: Scale, base: number, height: number): string {
   return all
     .map(({ at, took }) => {
@@ -31,7 +30,7 @@ export function latencyBars(all: readonly Attempt[], x: Scale, base: number, hei
     .join('');
 }
 
-/** Returns upright lines at times. */
+/** Returns an SVG path with a vertical line at each time. */
 export function strokes(times: readonly number[], x: Scale, top: number, bottom: number): string {
   return times.map((at) => `M${px(x(at))} ${top}V${bottom}`).join('');
 }

@@ -10,13 +10,13 @@ import { LiveLab } from './LiveLab.tsx';
 import type { Page } from './page-props.ts';
 import { type OpenShell, Terminals } from './shells.ts';
 
-/** Returns the token and the lab that the address names: `#TOKEN/LAB`. */
+/** Parses the URL fragment `#TOKEN/LAB`. */
 function addressed(): { readonly token: string; readonly lab: string | undefined } {
   const [token = '', lab] = location.hash.slice(1).split('/');
   return { token, lab: lab === undefined || lab === '' ? undefined : decodeURIComponent(lab) };
 }
 
-/** The live page: the labs that run, and one of them as it is now. */
+/** The live page: a list of running labs and the current state of the selected one. */
 export function App() {
   const [{ token, lab }, setAddressed] = useState(addressed);
   const [known, tell] = useReducer(learn, {});

@@ -7,12 +7,12 @@ export interface CaptureProps {
   readonly lab: string;
   readonly segments: readonly string[];
   readonly packets: KnownLab['packets'];
-  /** Whether the lab can be listened to now. */
+  /** Whether a capture can be started. */
   readonly can: boolean;
   readonly page: Page;
 }
 
-/** Packets of a segment as they come, decoded, the newest last. */
+/** Shows a segment's packets as they arrive, newest last. */
 export function Capture({ lab, segments, packets, can, page }: CaptureProps) {
   const { ask, download } = page;
   const [segment, setSegment] = useState<string>();

@@ -10,7 +10,7 @@ export interface DockProps {
   readonly close: (shell: number) => void;
 }
 
-/** The open shells at the lower edge of the page, one of them seen; they stay while other labs are looked at. */
+/** Shell tabs docked at the bottom of the page. They stay open when the user switches labs. */
 export function Dock({ shells, terminals, ask, close }: DockProps) {
   const newest = shells.at(-1)?.shell;
   const [chosen, choose] = useState(newest);

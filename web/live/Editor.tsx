@@ -13,18 +13,17 @@ import { suggestions } from './suggest.ts';
 export interface EditorProps {
   readonly lab: string;
   readonly file: FileView;
-  /** What is wrong in the text that was sent last under this number. */
+  /** The latest validation result and the ID of the request that produced it. */
   readonly checked: { readonly text: number; readonly remarks: readonly Remark[] } | undefined;
-  /** Whether the lab can be started: it does not run. */
+  /** True if the lab is not running. */
   readonly idle: boolean;
   readonly ask: Connection['ask'];
   readonly close: () => void;
 }
 
-/** Milliseconds without a key after which the text is checked. */
 const PAUSE_MS = 250;
 
-/** A lab file to be edited, checked as it is typed, with each mistake at its place and in a list. */
+/** A lab file editor that validates as you type and shows diagnostics both inline and in a list. */
 export function Editor({ lab, file, checked, idle, ask, close }: EditorProps) {
   const place = useRef<HTMLDivElement>(null);
   const view = useRef<EditorView>(undefined);
@@ -52,7 +51,7 @@ export function Editor({ lab, file, checked, idle, ask, close }: EditorProps) {
           if (!update.docChanged) return;
           const now = update.state.sliceDoc();
           setText(now);
-          sent.current = undefined; // what is still under way is of an older text
+          sent.current = undefined; // any pending result is now stale
           clearTimeout(timer);
           timer = setTimeout(check, PAUSE_MS, now);
         }),
@@ -63,7 +62,7 @@ export function Editor({ lab, file, checked, idle, ask, close }: EditorProps) {
       clearTimeout(timer);
       editor.destroy();
     };
-  }, [lab, file.path]); // a saved file has another version, and the text that is here
+  }, [lab, file.path]); // saving changes the version, but must not recreate the editor
   useEffect(() => {
     if (checked !== undefined && checked.text === sent.current) setRemarks(checked.remarks);
   }, [checked]);

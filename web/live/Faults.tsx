@@ -3,13 +3,13 @@ import type { Connection } from './connection.ts';
 
 export interface FaultsProps {
   readonly lab: string;
-  /** Every fault that the lab can have. */
+  /** All faults that can be injected into the lab. */
   readonly faults: readonly string[];
   readonly active: readonly string[];
   readonly ask: Connection['ask'];
 }
 
-/** What is active, each with its heal, and a field that injects any fault of the lab. */
+/** Lists active faults, with controls to heal them or inject another. */
 export function Faults({ lab, faults, active, ask }: FaultsProps) {
   const [text, setText] = useState('');
   return (

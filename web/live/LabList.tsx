@@ -10,7 +10,7 @@ export interface LabListProps {
   readonly ask: Connection['ask'];
 }
 
-/** The labs that run, and a form that starts another, or shows it with its file. */
+/** Lists running labs, with a form to start or view another one. */
 export function LabList({ labs, known, current, token, ask }: LabListProps) {
   const idle = known.filter((name) => !labs.some((l) => l.name === name));
   const [chosen, setChosen] = useState('');

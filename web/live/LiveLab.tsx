@@ -13,12 +13,12 @@ import { TestPanel } from './TestPanel.tsx';
 
 export interface LiveLabProps {
   readonly lab: KnownLab;
-  /** Whether it has a file that can be edited and started here. */
+  /** Whether the lab's file can be edited and started from this page. */
   readonly known: boolean;
   readonly page: Page;
 }
 
-/** One lab as it is now: its drawing, what a client gets, tables, faults, events, a test of it, and its file. */
+/** The live view of a lab: topology, client traffic, service tables, faults, events, tests and the file editor. */
 export function LiveLab({ lab, known, page }: LiveLabProps) {
   const { name, facts, state, strip, log, test, output, packets, file, checked } = lab;
   const { ask } = page;

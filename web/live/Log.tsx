@@ -1,6 +1,6 @@
 import type { LogEntry } from '../../src/live/data.ts';
 
-/** What happened, the newest first. */
+/** The event log, newest first. */
 export function Log({ log }: { log: readonly LogEntry[] }) {
   return (
     <section aria-labelledby="log-title">

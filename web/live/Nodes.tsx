@@ -11,7 +11,7 @@ export interface NodesProps {
   readonly page: Page;
 }
 
-/** Nodes with their states, a shell in each, the faults of a whole node by one click, and their output. */
+/** Lists nodes and their states, with buttons to open a shell, view logs and inject node faults. */
 export function Nodes({ lab, nodes, active, output, page }: NodesProps) {
   const { ask, openShell } = page;
   return (

@@ -9,7 +9,7 @@ export interface TablesProps {
   readonly ask: Connection['ask'];
 }
 
-/** The tables of all directors, with weights that can be changed. */
+/** The service tables of all directors, with editable weights. */
 export function Tables({ lab, tables, ask }: TablesProps) {
   return (
     <section aria-labelledby="tables-title">

@@ -7,11 +7,10 @@ import type { OpenShell, Terminals } from './shells.ts';
 export interface TerminalProps extends OpenShell {
   readonly terminals: Terminals;
   readonly ask: Connection['ask'];
-  /** Whether it is the one that is seen. */
   readonly seen: boolean;
 }
 
-/** The terminal of a shell in a node, from its beginning to its end. */
+/** A terminal that opens a shell in a node on mount and closes it on unmount. */
 export function Terminal({ shell, lab, node, terminals, ask, seen }: TerminalProps) {
   const place = useRef<HTMLDivElement>(null);
   const screen = useRef<Screen>(undefined);
@@ -22,7 +21,7 @@ export function Terminal({ shell, lab, node, terminals, ask, seen }: TerminalPro
       ...{ fontSize: 13, scrollback: 5000, cursorBlink: false, minimumContrastRatio: 4.5 },
       fontFamily: getComputedStyle(place.current).getPropertyValue('--mono'),
       theme: { background: '#0d1117', foreground: '#e3e9f0', cursor: '#7fb0ff', selectionBackground: '#3a4653' },
-      linkHandler: { activate: () => undefined }, // a node's text must lead nowhere
+      linkHandler: { activate: () => undefined }, // node output is untrusted, so disable links
     });
     screen.current = terminal;
     const fit = new FitAddon();
@@ -38,7 +37,7 @@ export function Terminal({ shell, lab, node, terminals, ask, seen }: TerminalPro
       }
     });
     ask({ type: 'shell', shell, lab, node, ...size() });
-    terminal.attachCustomKeyEventHandler(({ key }) => key !== 'F6'); // the browser's own way out, by keyboard
+    terminal.attachCustomKeyEventHandler(({ key }) => key !== 'F6'); // lets keyboard users leave the terminal
     terminal.onData((text) => ask({ type: 'shell-keys', shell, text }));
     terminal.onResize(() => ask({ type: 'shell-size', shell, ...size() }));
     const observer = new ResizeObserver(() => {

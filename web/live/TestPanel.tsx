@@ -5,12 +5,12 @@ import type { Page } from './page-props.ts';
 export interface TestPanelProps {
   readonly lab: string;
   readonly test: TestView | undefined;
-  /** Whether it can be tested now. */
+  /** Whether a test can be started. */
   readonly can: boolean;
   readonly page: Page;
 }
 
-/** The test of the lab: what it does now, and each check with its verdict as it comes. */
+/** Runs the lab's test and shows the current step and results as they arrive. */
 export function TestPanel({ lab, test, can, page }: TestPanelProps) {
   const { ask, download } = page;
   return (

@@ -4,7 +4,7 @@ export interface WeightProps {
   readonly change: (to: number) => void;
 }
 
-/** The weight of a real server, which Enter or leaving the field changes on every director. */
+/** An input for a real server's weight. The change applies to all directors on Enter or blur. */
 export function Weight({ label, weight, change }: WeightProps) {
   return (
     <input

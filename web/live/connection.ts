@@ -1,20 +1,19 @@
 import type { Asked, ShellAsked } from '../../src/live/asked.ts';
 import type { PageMessage } from '../../src/live/data.ts';
 
-/** A request without the ID that the connection gives it; shells have numbers of their own. */
+/** A request before the connection assigns its ID. Shell requests use the shell ID instead. */
 export type Request = (Asked extends infer A ? (A extends Asked ? Omit<A, 'id'> : never) : never) | ShellAsked;
 
 /** The connection to the server. */
 export interface Connection {
-  /** Asks for something, and returns the request's ID; what is asked while there is no connection is lost. */
+  /** Sends a request and returns its ID. Requests sent while disconnected are dropped. */
   ask(request: Request): number;
   close(): void;
 }
 
-/** Milliseconds until a lost connection is tried again. */
 const AGAIN_MS = 1000;
 
-/** Connects to the page's own server, again and again. `tell` receives what it tells, `changed` whether it is there. */
+/** Connects to the server that served the page and reconnects automatically. */
 export function connect(
   token: string,
   tell: (message: PageMessage) => void,

@@ -1,6 +1,6 @@
 import type { PageMessage } from '../../src/live/data.ts';
 
-/** Downloads a file of the server, which gives it only with the token; tells how that went if it failed. */
+/** Downloads a file from the server, authenticating with the token. */
 export async function download(
   token: string,
   path: string,

@@ -1,4 +1,4 @@
-/** The parts of a JSON Schema (draft 2020-12) that the lab file's has. */
+/** The subset of JSON Schema (draft 2020-12) that the lab file schema uses. */
 export interface Schema {
   readonly type?: string;
   readonly description?: string;
@@ -12,17 +12,17 @@ export interface Schema {
   readonly allOf?: readonly Schema[];
 }
 
-/** Where a text ends in a YAML file: the keys that lead there, `-` for an item of a list, and what comes next. */
+/** A cursor position in YAML: the key path (`-` for a list item) and whether a key or a value comes next. */
 export interface Place {
   readonly path: readonly string[];
   readonly next: 'key' | 'value';
 }
 
-/** A word that fits where a text ends. */
+/** A key or value that is valid at the cursor. */
 export interface Hint {
   readonly label: string;
   readonly about: string;
-  /** What follows it: a colon after a key. */
+  /** Text to append, such as the colon after a key. */
   readonly end: string;
 }
 
@@ -30,13 +30,13 @@ const KEY = /^("[^"]*"|'[^']*'|[^\s:{}[\],#&*][^:{}[\],#]*):(?:\s+|$)/;
 /** An anchor before a value. */
 const ANCHOR = /^&\S+\s*/;
 
-/** Keys in braces, and items in brackets, that are still open. */
+/** An unclosed `{` or `[`. */
 interface Open {
   readonly list: boolean;
   key: string | undefined;
 }
 
-/** Returns where a text ends, by indentation and open braces: it is being typed, so it may be no YAML yet. */
+/** Finds the context at the end of `text` from indentation and brackets, since partial input may not be valid YAML. */
 export function placeOf(text: string): Place {
   const lines = text.split('\n');
   const block: { readonly indent: number; readonly key: string }[] = [];
@@ -49,7 +49,7 @@ export function placeOf(text: string): Place {
       rest = line.slice(indent);
       if ((rest === '' && n < lines.length - 1) || rest.startsWith('#')) continue;
       value = false;
-      // A list may be as far in as the key that has it.
+      // List items may have the same indentation as their parent key.
       const own = rest.startsWith('- ') || rest === '-';
       while (
         (block.at(-1)?.indent ?? -1) > indent ||
@@ -79,7 +79,7 @@ export function placeOf(text: string): Place {
   };
 }
 
-/** Follows the braces and brackets of a line, with the key in each. */
+/** Updates the stack of open collections, and the current key of each, for one line. */
 function follow(text: string, open: Open[]): void {
   let rest = text;
   while (rest !== '') {
@@ -102,12 +102,12 @@ function plain(key = ''): string {
   return key.trim().replace(/^(["'])(.*)\1$/, '$2');
 }
 
-/** Returns a schema with all that stands for it. */
+/** Returns a schema and all of its `anyOf` and `allOf` subschemas. */
 function all(schema: Schema): readonly Schema[] {
   return [schema, ...[...(schema.anyOf ?? []), ...(schema.allOf ?? [])].flatMap(all)];
 }
 
-/** Returns what a schema says of the value at a path. */
+/** Returns the schemas that apply to the value at a path. */
 export function schemasAt(schema: Schema, path: readonly string[]): readonly Schema[] {
   return path.reduce<readonly Schema[]>(
     (schemas, key) =>
@@ -120,7 +120,7 @@ export function schemasAt(schema: Schema, path: readonly string[]): readonly Sch
   );
 }
 
-/** Returns the words that fit where a text ends. */
+/** Returns the keys or values that are valid at the cursor. */
 export function hintsAt(schema: Schema, { path, next }: Place): readonly Hint[] {
   const schemas = schemasAt(schema, path);
   const hints = schemas.flatMap((s): readonly Hint[] => {
@@ -135,7 +135,7 @@ export function hintsAt(schema: Schema, { path, next }: Place): readonly Hint[] 
   return [...new Map(hints.map((hint) => [hint.label, hint])).values()];
 }
 
-/** Returns what the schema says of the value at a path, a line for each: its meaning, and examples. */
+/** Returns the description of the value at a path, followed by one line per example. */
 export function aboutPath(schema: Schema, path: readonly string[]): readonly string[] {
   const schemas = schemasAt(schema, path);
   const about = schemas.flatMap((s) => s.description ?? []).slice(0, 1);

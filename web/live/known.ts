@@ -1,7 +1,7 @@
 import type { FileView, LabFacts, LiveState, LogEntry, PageMessage, Remark, TestView } from '../../src/live/data.ts';
 import type { FramePage, Timeline } from '../../src/page/data.ts';
 
-/** What the page knows of the lab that it watches. */
+/** Client-side state of the selected lab. */
 export interface KnownLab {
   readonly name: string;
   readonly facts?: LabFacts;
@@ -12,30 +12,26 @@ export interface KnownLab {
   readonly packets?: { readonly frames: readonly FramePage[]; readonly runs: boolean; readonly file: string };
   readonly output?: { readonly node: string; readonly text: string };
   readonly file?: FileView;
-  /** What is wrong in a text of the file that was sent under this number. */
+  /** The latest validation result and the ID of the request that produced it. */
   readonly checked?: { readonly text: number; readonly remarks: readonly Remark[] };
 }
 
-/** What the page knows. */
 export interface Known {
   readonly labs?: Extract<PageMessage, { type: 'labs' }>;
   readonly lab?: KnownLab;
-  /** The result of what was asked last. */
+  /** The result of the most recent request. */
   readonly said?: { readonly ok: boolean; readonly text: string };
 }
 
-/** Number of entries of the log that are kept. */
 const MOST_LOG = 300;
-/** Number of the newest packets that are shown. */
 const MOST_PACKETS = 100;
 
-/** What the page learns: what it is told but for what shells print, and what the user does. */
+/** Server messages and user actions that change the page state. */
 export type Learnt =
   | Exclude<PageMessage, { type: 'shell' | 'shell-ended' | 'go' }>
   | { readonly type: 'choose'; readonly lab: string }
   | { readonly type: 'close-file'; readonly lab: string };
 
-/** Returns what the page knows after it is told something, or has chosen a lab. */
 export function learn(known: Known, message: Learnt): Known {
   switch (message.type) {
     case 'choose':
@@ -62,7 +58,7 @@ function learnOf(lab: KnownLab, message: Exclude<Learnt, { type: 'labs' | 'done'
     case 'test':
       return { ...lab, test: message.test };
     case 'packets': {
-      const before = lab.packets?.runs || !message.runs ? (lab.packets?.frames ?? []) : []; // a new capture begins anew
+      const before = lab.packets?.runs || !message.runs ? (lab.packets?.frames ?? []) : []; // a new capture starts empty
       const frames = [...before, ...message.frames].slice(-MOST_PACKETS);
       return { ...lab, packets: { frames, runs: message.runs, file: message.file } };
     }

@@ -1,6 +1,6 @@
 import type { PageMessage } from '../../src/live/data.ts';
 
-/** A shell that is open on the page, by the page's own number. */
+/** An open shell, identified by a number that the page assigns. */
 export interface OpenShell {
   readonly shell: number;
   readonly lab: string;
@@ -9,11 +9,11 @@ export interface OpenShell {
 
 type OfShell = Extract<PageMessage, { shell: number }>;
 
-/** Brings what shells print to their terminals: it is drawn there, and is no part of what the page knows. */
+/** Routes shell output directly to the terminals, bypassing the page state. */
 export class Terminals {
   readonly #terminals = new Map<number, (message: OfShell) => void>();
 
-  /** Lets a terminal hear its shell; returns what ends that. */
+  /** Subscribes to a shell's messages and returns a function that unsubscribes. */
   join(shell: number, hear: (message: OfShell) => void): () => void {
     this.#terminals.set(shell, hear);
     return () => this.#terminals.delete(shell);
@@ -23,7 +23,7 @@ export class Terminals {
     this.#terminals.get(message.shell)?.(message);
   }
 
-  /** The server has gone, and all shells with it. */
+  /** Marks all shells as ended after the server connection is lost. */
   lost(): void {
     for (const [shell, hear] of this.#terminals) hear({ type: 'shell-ended', shell, text: 'the connection is lost' });
   }

@@ -6,7 +6,7 @@ import { aboutPath, hintsAt, placeOf, type Schema } from './hints.ts';
 
 const WORD = /[\w.-]*$/;
 
-/** Proposes the keys and values that a lab file may have here. */
+/** Suggests the keys or values that are valid at the cursor. */
 function complete(context: CompletionContext): CompletionResult | null {
   const before = context.state.sliceDoc(0, context.pos);
   const typed = WORD.exec(before)?.[0] ?? '';
@@ -18,7 +18,7 @@ function complete(context: CompletionContext): CompletionResult | null {
   return options.length === 0 ? null : { from: context.pos - typed.length, options, validFor: WORD };
 }
 
-/** Explains the key under the pointer, or the one whose value is there. */
+/** Shows the documentation for the key or value under the pointer. */
 const explain = hoverTooltip((view, pos) => {
   const { from, to, text } = view.state.doc.lineAt(pos);
   const end = pos + (/^[\w.-]*/.exec(text.slice(pos - from))?.[0].length ?? 0);
@@ -41,5 +41,5 @@ const explain = hoverTooltip((view, pos) => {
   };
 });
 
-/** What the editor knows of lab files: completion and explanations from their schema. */
+/** Completion and tooltips based on the lab file schema. */
 export const suggestions: Extension = [EditorState.languageData.of(() => [{ autocomplete: complete }]), explain];

@@ -10,10 +10,10 @@ import { fragmentOf, type Route, routeOf } from './route.ts';
 import { Sidebar } from './Sidebar.tsx';
 import { sumCounts } from './sum.ts';
 
-/** The version of lvslab that made the page; the build gives it. */
+/** The lvslab version, injected at build time. */
 declare const VERSION: string;
 
-/** The page of a report. */
+/** The root component of the HTML report. */
 export function App({ data }: { data: PageData }) {
   const [filter, setFilter] = useState<Filter>({ verdict: undefined, text: '' });
   const [route, setRoute] = useState<Route>(() => routeOf(location.hash));
@@ -63,7 +63,7 @@ export function App({ data }: { data: PageData }) {
   );
 }
 
-/** Brings the place of a route into view, and moves the focus there, as the browser does with a fragment. */
+/** Scrolls to a route's target and focuses it, like native fragment navigation. */
 function show(route: Route, several: boolean): void {
   if (route.lab === undefined || route.step === undefined) {
     if (several) scrollTo(0, 0);

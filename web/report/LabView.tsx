@@ -15,11 +15,11 @@ export interface LabViewProps {
   readonly lab: LabPage;
   readonly filter: Filter;
   readonly route: Route;
-  /** Whether the page has this lab only, so that its summary has said the rest. */
+  /** If true, omits the details that the report summary already shows. */
   readonly alone: boolean;
 }
 
-/** One lab: its drawing, its steps with their checks, its tables and files. */
+/** Shows one lab's topology, steps, checks, service tables and files. */
 export function LabView({ lab, filter, route, alone }: LabViewProps) {
   const Heading = alone ? 'h2' : 'h1';
   return (

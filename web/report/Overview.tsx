@@ -11,10 +11,9 @@ import { isFiltering, showsLab } from './filter.ts';
 import { fragmentOf } from './route.ts';
 import { sumCounts } from './sum.ts';
 
-/** Greatest number of checks that a search lists. */
 const MOST_HITS = 50;
 
-/** The first screen: the verdict, what did not pass and why, the labs, their outages, and what they ran on. */
+/** The report overview: verdict, problems, labs, outages and environment. */
 export function Overview({ data, filter }: { data: PageData; filter: Filter }) {
   const { labs } = data;
   const counts = sumCounts(labs);
@@ -85,7 +84,7 @@ function hitsTitle(found: number): string {
     : `${counted(found, 'check')} found`;
 }
 
-/** Returns the modes of services, from the heads of their ways: `fnat, rr`. */
+/** Extracts the forwarding modes from path headings, which end in text such as `fnat, rr`. */
 function waysIn(heads: readonly string[]): string {
   return [...new Set(heads.map((head) => (head.split('  ').at(-1) ?? '').split(',')[0]))].join(', ');
 }

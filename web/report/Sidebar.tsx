@@ -3,7 +3,7 @@ import { VerdictMark } from '../components/VerdictMark.tsx';
 import { labVerdict } from './digest.ts';
 import { fragmentOf } from './route.ts';
 
-/** The labs of a report beside its page, to go from one to another. */
+/** Navigation between the labs of a report. */
 export function Sidebar({ labs, current }: { labs: readonly LabPage[]; current: string | undefined }) {
   return (
     <nav class="sidebar" aria-label="Labs">

@@ -11,14 +11,14 @@ import { fragmentOf, type Route } from './route.ts';
 
 export interface StepViewProps {
   readonly lab: LabPage;
-  /** The number of the step, from 0. */
+  /** Zero-based step index. */
   readonly index: number;
   readonly filter: Filter;
   readonly route: Route;
   readonly heading: 'h2' | 'h3';
 }
 
-/** The timelines of a step: one as it is; of several their outages, and each to unfold. */
+/** Shows a single timeline directly. For repeated runs, shows an outage plot and collapsible timelines. */
 function Timelines({ step, lab, index }: { step: StepPage } & Pick<StepViewProps, 'lab' | 'index'>) {
   const [first, ...more] = step.timelines;
   if (!first) return null;

@@ -7,7 +7,9 @@ import type { Problem } from '../components/Problems.tsx';
 import { shows } from './filter.ts';
 import { fragmentOf } from './route.ts';
 
-/** Returns what did not pass, the worst first; checks of one lab with the same reason are one. */
+/**
+ * Lists everything that did not pass, most severe first. A lab's skipped or inconclusive checks are grouped by reason.
+ */
 export function problemsOf({ labs }: PageData): readonly Problem[] {
   const all = labs.flatMap((lab) => {
     const found = new Map<string, Problem>();
@@ -36,7 +38,7 @@ export function problemsOf({ labs }: PageData): readonly Problem[] {
   return VERDICTS.flatMap((v) => all.filter((p) => p.verdict === v));
 }
 
-/** Returns the checks of labs that a filter shows. */
+/** Returns the checks that match a filter. */
 export function hitsOf(labs: readonly LabPage[], filter: Filter): readonly Problem[] {
   return labs.flatMap((lab) =>
     lab.steps.flatMap((step, i) =>
@@ -54,7 +56,7 @@ export function hitsOf(labs: readonly LabPage[], filter: Filter): readonly Probl
   );
 }
 
-/** Returns what went wrong with a run itself. */
+/** Returns problems with the run itself, as opposed to its checks. */
 function runProblems(lab: LabPage): readonly Problem[] {
   const one = (name: string, why: string): Problem => ({
     verdict: 'inconclusive',
@@ -71,7 +73,7 @@ function runProblems(lab: LabPage): readonly Problem[] {
   ];
 }
 
-/** Returns what the results of labs were produced on. */
+/** Summarizes the environment that the labs ran in. */
 export function factsOf(labs: readonly LabPage[]): readonly Fact[] {
   const nodes = labs.flatMap((lab) => lab.nodes);
   const tallied = (values: readonly string[]) => {
@@ -91,7 +93,7 @@ export function factsOf(labs: readonly LabPage[]): readonly Fact[] {
   ].filter((fact) => fact.values.length > 0);
 }
 
-/** Returns the rows of the dot plot of all labs: one for each step and check that measured outages. */
+/** Returns the dot plot rows for all steps of all labs. */
 export function outagesOf(labs: readonly LabPage[]): readonly DotRow[] {
   return labs.flatMap((lab) =>
     lab.steps.flatMap((_, index) =>
@@ -100,7 +102,7 @@ export function outagesOf(labs: readonly LabPage[]): readonly DotRow[] {
   );
 }
 
-/** Returns the rows of the dot plot of one step, by its number from 0: one for each check that measured outages. */
+/** Returns a dot plot row for each check in a step that measured an outage. `index` is zero-based. */
 export function outagesOfStep(lab: LabPage, index: number): readonly DotRow[] {
   const rows = new Map<string, DotRow>();
   for (const timeline of lab.steps[index]?.timelines ?? [])

@@ -1,7 +1,7 @@
 import type { CheckPage, LabPage } from '../../src/page/data.ts';
 import type { Filter } from '../components/FilterBar.tsx';
 
-/** Returns whether a check is shown: it has the verdict, and each word of the search is in one of its texts. */
+/** A check matches if it has the selected verdict and contains every search term. */
 export function shows(filter: Filter, lab: LabPage, step: string, check: CheckPage): boolean {
   if (filter.verdict !== undefined && check.verdict !== filter.verdict) return false;
   const words = wordsOf(filter);
@@ -12,13 +12,13 @@ export function shows(filter: Filter, lab: LabPage, step: string, check: CheckPa
   return words.every((word) => text.includes(word));
 }
 
-/** Returns whether a lab has a check that is shown. */
+/** A lab matches if any of its checks does. */
 export function showsLab(filter: Filter, lab: LabPage): boolean {
   if (!isFiltering(filter)) return true;
   return lab.steps.some((step) => step.checks.some((check) => shows(filter, lab, step.title, check)));
 }
 
-/** Returns whether a filter hides anything. */
+/** Returns whether a verdict or search term is set. */
 export function isFiltering(filter: Filter): boolean {
   return filter.verdict !== undefined || wordsOf(filter).length > 0;
 }

@@ -1,13 +1,13 @@
-/** What of a report is shown: a lab, and in it a step or a check; nothing of them is the overview. */
+/** The selected lab, step and check. An empty route is the overview. */
 export interface Route {
   readonly lab?: string;
-  /** The number of a step, from 1. */
+  /** One-based step number. */
   readonly step?: number;
   /** The key of a check in that step. */
   readonly check?: string;
 }
 
-/** Returns the fragment that leads to a place, without its #. */
+/** Returns the URL fragment for a route, without the `#`. */
 export function fragmentOf({ lab, step, check }: Route): string {
   return [lab, step?.toString(), check]
     .filter((part) => part !== undefined)
@@ -15,7 +15,7 @@ export function fragmentOf({ lab, step, check }: Route): string {
     .join('/');
 }
 
-/** Returns the place that a fragment names: the overview, if it is none of ours. */
+/** Parses a URL fragment, falling back to the overview. */
 export function routeOf(fragment: string): Route {
   const [lab, step, check] = fragment.replace(/^#/, '').split('/').map(decoded);
   if (lab === undefined || lab === '') return {};

@@ -3,14 +3,14 @@ import { join, resolve } from 'node:path';
 import { type Image, NODE } from '../../engine/images.ts';
 import type { ImageDetails, ImageInspector } from '../../model/container.ts';
 
-/** The folder of a user's build of DPVS, if LAB_DPVS names none. */
+/** Location of the user's DPVS build when LAB_DPVS is not set. */
 const STANDARD_FOLDER = '/opt/dpvs/bin';
-/** The programs of a build. */
+/** The executables that a build must contain. */
 export const PROGRAMS = ['dpvs', 'dpip', 'ipvsadm', 'keepalived'] as const;
-/** The PATH of an image that names none (Docker's own), and where builds of DPVS put their programs. */
+/** Docker's default PATH, used when an image does not set one. */
 const USUAL_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 const OWN_FOLDERS = '/dpvs/bin:/opt/dpvs/bin';
-/** Where programs of an image find their libraries, after its own LD_LIBRARY_PATH. */
+/** Library folders searched after the image's LD_LIBRARY_PATH. */
 const LIBRARY_FOLDERS = ['/usr/local/lib', '/usr/lib', '/lib'].flatMap((folder) => [
   `${folder}/x86_64-linux-gnu`,
   `${folder}/aarch64-linux-gnu`,
@@ -18,17 +18,17 @@ const LIBRARY_FOLDERS = ['/usr/local/lib', '/usr/lib', '/lib'].flatMap((folder) 
   folder,
 ]);
 
-/** The run time of DPVS: libraries and scripts, on which both kinds of build are put. */
+/** Base image with the libraries and scripts that any DPVS build needs. */
 export const RUNTIME: Image = { name: 'dpvs-runtime', on: NODE };
 
-/** Where a user's own build of DPVS is: in a folder of this machine, or in an image of the engine. */
+/** The source of the user's DPVS build: a local folder or a container image. */
 export type Build =
   | { readonly kind: 'folder'; readonly folder: string }
   | { readonly kind: 'image'; readonly reference: string };
 
 /**
- * Returns where the user's build is: what LAB_DPVS names, else /opt/dpvs/bin. Words that begin as a path does, and names of
- * files that exist, are folders; everything else is the name of an image.
+ * Returns the build specified by LAB_DPVS (default: /opt/dpvs/bin). A value that looks like a path or exists on disk is
+ * a folder. Anything else is an image reference.
  */
 export function buildNamed(): Build {
   const named = process.env['LAB_DPVS'] || STANDARD_FOLDER;
@@ -37,16 +37,19 @@ export function buildNamed(): Build {
     : { kind: 'image', reference: named };
 }
 
-/** The images that were looked for on the engine; undefined for one that it does not have. */
+/** Results of image lookups. The value is undefined if the engine does not have the image. */
 const looked = new Map<string, ImageDetails | undefined>();
 
-/** Looks for the build on the engine, if it is an image; afterwards `whyNoBuild` and `buildImage` know it. */
+/** If the build is an image, looks it up and caches the result for `checkDpvsBuild` and `getDpvsImage`. */
 export async function lookForBuild(engine: ImageInspector): Promise<void> {
   const build = buildNamed();
   if (build.kind === 'image') looked.set(build.reference, await engine.image(build.reference));
 }
 
-/** Returns why there is no complete build; undefined if there is one, or an image that was not looked for yet. */
+/**
+ * Returns an error message if the build is missing or incomplete. An image that has not been looked up yet is assumed
+ * to exist.
+ */
 export function whyNoBuild(build = buildNamed()): string | undefined {
   if (build.kind === 'folder') return whyNoFolder(build.folder);
   const { reference } = build;
@@ -74,7 +77,7 @@ function isReadable(file: string): boolean {
   }
 }
 
-/** Returns the image of a director with the user's build. */
+/** Returns the director image that contains the user's build. */
 export function buildImage(build = buildNamed()): Image {
   if (build.kind === 'folder') return { name: 'dpvs', on: RUNTIME, brings: build.folder };
   const { id = '', env = {} } = looked.get(build.reference) ?? {};
@@ -91,7 +94,7 @@ export function buildImage(build = buildNamed()): Image {
   };
 }
 
-/** Returns where the build is, in words for a person. */
+/** Describes where the build comes from. */
 export function buildWords(build = buildNamed()): string {
   if (build.kind === 'folder') return `folder ${build.folder}`;
   const found = looked.get(build.reference);

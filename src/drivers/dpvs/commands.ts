@@ -13,9 +13,9 @@ import { snatCommands } from './snat.ts';
 type Command = readonly string[];
 
 /**
- * Returns whether the kernel of a director keeps the node's own addresses: programs beside DPVS, keepalived's VRRP and
- * health checks and OSPF, talk through the kernel. DPVS has VIPs, LIPs and routes then, and no address of the node:
- * each address has one owner, which answers ARP for it.
+ * Returns whether the node's addresses belong to the kernel rather than to DPVS. This is required when VRRP, health
+ * checks or OSPF run on the director, because they use the kernel's network stack. DPVS then has only VIPs, LIPs and
+ * routes, so that exactly one stack answers ARP for each address.
  */
 export function kernelHasAddresses(lab: Parts, node: LabNode): boolean {
   return (
@@ -25,7 +25,7 @@ export function kernelHasAddresses(lab: Parts, node: LabNode): boolean {
   );
 }
 
-/** Returns whether keepalived sets up a service: its VIP moves, or something about it is checked. */
+/** keepalived configures a service if it has a floating VIP, a health check, a quorum or a sorry server. */
 export function isKept(lab: Parts, service: Service): boolean {
   const { health, quorum, sorry } = service;
   return moverOf(lab, service.vip) !== undefined || health !== undefined || quorum !== undefined || sorry !== undefined;
@@ -36,14 +36,14 @@ export function keptServices(lab: Parts): readonly Service[] {
   return lab.services.filter((s) => isKept(lab, s));
 }
 
-/** Returns how ipvsadm names a service. */
+/** Returns the ipvsadm arguments that identify a service. */
 function named({ protocol, vip, port }: Service): Command {
   return [protocol === 'tcp' ? '-t' : '-u', endpoint(vip, port)];
 }
 
 /**
- * Returns the ipvsadm command for a real server: `-a` adds it, `-e` changes it, both with a weight; `-d` removes it. It
- * carries its port: without one, DPVS takes port 0.
+ * Builds the ipvsadm command that adds (`-a`), edits (`-e`) or deletes (`-d`) a real server. Adding and editing need a
+ * weight. The port is always included, because DPVS would default to port 0.
  */
 export function serverCommand(verb: '-a' | '-e' | '-d', service: Service, real: Real, weight?: number): Command {
   return [
@@ -56,7 +56,7 @@ export function serverCommand(verb: '-a' | '-e' | '-d', service: Service, real: 
   ];
 }
 
-/** Returns the commands that add a service with its real servers and its LIPs, in the form of DPVS's tutorial. */
+/** Builds the commands that add a service, its real servers and its LIPs, following the DPVS tutorial. */
 function serviceCommands(node: LabNode, service: Service): readonly Command[] {
   const { scheduler, persistence, vip, reals } = service;
   const lips = modes[service.mode].needsLips ? lipsOf(node, service) : [];
@@ -80,27 +80,27 @@ function serviceCommands(node: LabNode, service: Service): readonly Command[] {
   ];
 }
 
-/** An address that DPVS holds on a port. */
+/** An address assigned to a DPVS port. */
 interface OwnAddress {
   readonly address: string;
   readonly port: string;
-  /** Whether connections get their ports from it (SNAT). */
+  /** Whether the address has a source port pool (`sapool`) for SNAT. */
   readonly pool: boolean;
 }
 
-/** A route of DPVS; `source` is the address of its outer headers. */
+/** A DPVS route. `source` is the source address of outer tunnel headers. */
 interface OwnRoute {
   readonly to: string;
   readonly via?: string;
   readonly source?: string;
   readonly port: string;
-  /** Whether DPVS gives packets to this address to the kernel, through the port's KNI device. */
+  /** Whether DPVS passes matching packets to the kernel through the port's KNI device. */
   readonly toKernel?: true;
 }
 
 /**
- * Returns the addresses and routes that DPVS gets when it starts, in the order of its tutorial: addresses of the node
- * before VIPs. VIPs that keepalived moves are not among them.
+ * Returns the addresses and routes configured at DPVS startup. As in the DPVS tutorial, node addresses come before
+ * VIPs. Floating VIPs are left to keepalived.
  */
 export function ownNetwork(
   lab: Lab,
@@ -135,19 +135,19 @@ export function ownNetwork(
   };
 }
 
-/** Returns the route of an address that the kernel has on the KNI device of a port. */
+/** Builds the host route for a kernel address on a port's KNI device. */
 function toKernel({ address, port }: { readonly address: string; readonly port: string }): OwnRoute {
   return { to: `${address}/32`, port, toKernel: true };
 }
 
-/** Returns the port on which DPVS holds a VIP: the one on its subnet, else the one towards the OSPF router. */
+/** Returns the port for a VIP: the one on its subnet, or else the one facing the OSPF router. */
 function vipPort(lab: Lab, node: LabNode, service: Service): string {
   const announced = domainOf(lab, service.name)?.segments ?? [];
   const link = linkTo(node, service.vip) ?? node.interfaces.find((card) => announced.includes(card.segment));
   return portOf(node, link ?? found(node.interfaces[0], `interface of ${node.name}`));
 }
 
-/** In tunnel mode, the source of the outer header is the route's (DPVS tutorial, Tunnel). */
+/** In tunnel mode, the outer header takes its source address from the route (DPVS tutorial, Tunnel). */
 function ownRoute(lab: Lab, node: LabNode, { to, via, dev }: Route): OwnRoute {
   const family = familyOf(via ?? to);
   const link = dev === undefined ? linkTo(node, via ?? to) : linksOf(node).find((l) => l.name === dev);
@@ -168,7 +168,9 @@ function isDefault(to: string): boolean {
   return to === 'default' || to === '0.0.0.0/0' || to === '::/0';
 }
 
-/** Returns the command that makes a VLAN or a tunnel; a bond is in dpvs.conf (DPVS tutorial, virtual devices). */
+/**
+ * Builds the command that creates a VLAN or tunnel. Bonds are defined in dpvs.conf (DPVS tutorial, virtual devices).
+ */
 function deviceCommands(node: LabNode, device: Device): readonly Command[] {
   const { name } = device;
   switch (device.kind) {
@@ -200,8 +202,8 @@ function routeCommand({ to, via, source, port, toKernel }: OwnRoute): Command {
 }
 
 /**
- * Returns the commands that give the kernel its addresses on KNI devices, which DPVS makes when it starts, and the routes by
- * their gateways (DPVS tutorial, KNI). If the kernel has no other cards, these are the node's own links.
+ * Builds the commands that add kernel addresses and gateway routes to the KNI devices, which DPVS creates at startup
+ * (DPVS tutorial, KNI). If the kernel has no other interfaces, the KNI devices are the node's links.
  */
 function kniCommands(lab: Lab, node: LabNode): readonly Command[] {
   if (isVirtio(node) && kernelHasAddresses(lab, node))
@@ -228,9 +230,7 @@ function isIn(subnet: Subnet, address: string): boolean {
   return parsed !== undefined && contains(subnet, parsed);
 }
 
-/**
- * Returns the commands that make a DPVS that has just started the director of the lab, in the form of its tutorial.
- */
+/** Builds the commands that configure a freshly started DPVS as a director, following the DPVS tutorial. */
 export function setupCommands(lab: Lab, node: LabNode): readonly Command[] {
   const { addresses, routes } = ownNetwork(lab, node);
   return [
@@ -243,7 +243,7 @@ export function setupCommands(lab: Lab, node: LabNode): readonly Command[] {
   ];
 }
 
-/** Two rules for hosts of one network are one service. */
+/** SNAT rules for hosts on the same network map to the same service. */
 function distinct(commands: readonly Command[]): readonly Command[] {
   const texts = commands.map((c) => c.join(' '));
   return commands.filter((_, i) => texts.indexOf(texts[i] ?? '') === i);

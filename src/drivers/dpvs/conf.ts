@@ -7,19 +7,19 @@ import { type Bond, bondsOf, isVirtio, kniOf, openPorts, portName, portNamed } f
 /** The path of DPVS's configuration. */
 export const DPVS_CONF = '/etc/dpvs.conf';
 
-/** Returns the numbers from 0, as many as there are workers: of queues, and of a worker's own queue. */
+/** Returns the zero-based worker indexes, which are also the queue IDs. */
 function numbers(workers: number): readonly number[] {
   return Array.from({ length: workers }, (_, i) => i);
 }
 
-/** A port: a queue each way for each worker. */
+/** Defines a port with one RX and one TX queue per worker. */
 function device(port: string, workers: number, kni: string | undefined): Block {
   const queue = [`queue_number ${workers}`, 'descriptor_number 256'];
   const name = kni === undefined ? [] : [`kni_name ${kni}`];
   return [`<init> device ${port}`, [['rx', [...queue, 'rss all']], ['tx', queue], 'promisc_mode', ...name]];
 }
 
-/** A bond; dedicated queues would need cards with several. */
+/** Dedicated queues are disabled because they require multi-queue NICs. */
 function bonding(node: LabNode, { name, mode, over }: Bond): Block {
   const slaves = over.map((slave) => portNamed(node, slave));
   return [
@@ -33,7 +33,7 @@ function bonding(node: LabNode, { name, mode, over }: Bond): Block {
   ];
 }
 
-/** A thread: the first one does the control work, each other one carries the packets of its queue of every port. */
+/** The first thread runs the control plane. Every other thread handles one queue on each port. */
 function worker(number: number, type: 'master' | 'slave', ports: readonly string[]): Block {
   const queue = number - 1;
   return [
@@ -46,7 +46,7 @@ function worker(number: number, type: 'master' | 'slave', ports: readonly string
   ];
 }
 
-/** Returns the connection timeouts of a lab, by DPVS's names of the states; DPVS's own if the lab sets none. */
+/** Maps the lab's timeouts to DPVS connection states. DPVS's defaults apply if the lab sets none. */
 function timeouts({ timeouts: set }: Lab): { tcp: readonly Block[]; udp: readonly Block[] } {
   if (!set) return { tcp: [], udp: [] };
   const seconds = (ms: number) => Math.ceil(ms / 1000);
@@ -58,35 +58,35 @@ function timeouts({ timeouts: set }: Lab): { tcp: readonly Block[]; udp: readonl
 }
 
 /**
- * The card spreads replies over queues without regard to LIPs: a worker passes on those of another's connections. Without
- * this, about half of the connections of two workers get no answer.
+ * The NIC distributes replies across queues regardless of LIP, so a worker must redirect packets to the worker that
+ * owns the connection. Without this, about half of all connections fail with two workers.
  */
 function redirect(workers: number): readonly string[] {
   return workers > 1 ? ['<init> redirect on'] : [];
 }
 
 /**
- * Pools of ports of each LIP, by the real server's address and port. DPVS allocates 2.6 MB for each when the LIP is added, and
- * with its own 16 the memory of a director is used up by three LIPs: further ones are missing in its workers.
+ * Number of port pools per LIP, hashed by real server address and port. DPVS allocates 2.6 MB per pool when a LIP is
+ * added. With the default of 16, three LIPs exhaust a director's memory and further LIPs never reach the workers.
  */
 const PORT_POOLS = 1;
 
-/** Returns the number of a director's workers. */
+/** Returns the number of worker threads on a director. */
 export function workersOf({ workers = 1 }: Pick<LabNode, 'workers'>): number {
   return workers;
 }
 
 /**
- * Returns whether a director has KNI: if it has KNI addresses, or if DPVS has the cards for itself, and the kernel's own
- * programs need them, too. With packet sockets, these use the cards beside DPVS.
+ * A director needs KNI if it has KNI addresses, or if DPVS owns the NICs and other programs need the network too. With
+ * packet sockets, those programs share the interfaces with DPVS instead.
  */
 export function hasKni(lab: Lab, node: LabNode): boolean {
   return node.kni !== undefined || (isVirtio(node) && kernelHasAddresses(lab, node));
 }
 
 /**
- * Returns the dpvs.conf of a director (conf/dpvs.conf.items of DPVS). Sizes are small: a lab has little memory and few
- * connections.
+ * Renders a director's dpvs.conf (see conf/dpvs.conf.items in DPVS). Pools are small because a lab has little memory
+ * and few connections.
  */
 export function dpvsConf(lab: Lab, node: LabNode): string {
   const bonds = bondsOf(node);
@@ -111,7 +111,7 @@ export function dpvsConf(lab: Lab, node: LabNode): string {
     ['neigh_defs', ['<init> unres_queue_length 128', 'timeout 60']],
     ['ipv4_defs', ['forwarding off', 'default_ttl 64']],
     ['ipv6_defs', ['disable off', 'forwarding off']],
-    // On a busy CPU the workers answer late; with DPVS's own 20 ms `ipvsadm -G` failed.
+    // Workers respond slowly on a busy CPU. `ipvsadm -G` failed with the default of 20 ms.
     ['ctrl_defs', [['lcore_msg', ['sync_msg_timeout_us 2000000']]]],
     [
       'ipvs_defs',

@@ -11,12 +11,12 @@ import { methodFor } from '../methods.ts';
 import { keptServices } from './commands.ts';
 import { isVirtio, openPorts, portNamed } from './ports.ts';
 
-/** The script by which every VRRP instance notices that DPVS is dead or hangs. */
+/** The track script that lets VRRP instances detect a dead or hung DPVS. */
 const ALIVE = 'dpvs_is_alive';
 
 /**
- * Returns the names of such scripts. If DPVS has the cards for itself, there is none: the KNI device, by which keepalived
- * sends, works only while DPVS does.
+ * No script is needed when DPVS owns the NICs: keepalived sends through the KNI device, which only works while DPVS is
+ * running.
  */
 function aliveScripts(node: LabNode): readonly string[] {
   return isVirtio(node) ? [] : [ALIVE];
@@ -30,18 +30,18 @@ function aliveBlock(node: LabNode): Block {
   ];
 }
 
-/** Returns the name of a service's group of addresses: `192.168.100.254-80`. */
+/** Returns a service's `virtual_server_group` name, such as `192.168.100.254-80`. */
 function groupOf({ vip, port, protocol }: Service): string {
   return `${vip}-${port}${protocol === 'udp' ? '-udp' : ''}`;
 }
 
-/** A group of LIPs, which services of the same LIPs share. */
+/** A `local_address_group`, shared by all services with the same LIPs. */
 interface LipGroup {
   readonly name: string;
   readonly lips: readonly Lip[];
 }
 
-/** Returns the groups of LIPs of a director: one for each set of LIPs that a service of keepalived has. */
+/** Returns one group for each distinct set of LIPs among the services that keepalived manages. */
 function lipGroups(lab: Lab, node: LabNode): readonly LipGroup[] {
   const sets = keptServices(lab).flatMap((s) => (modes[s.mode].needsLips ? [lipsOf(node, s)] : []));
   return sets
@@ -53,7 +53,7 @@ function sameLips(a: readonly Lip[], b: readonly Lip[]): boolean {
   return a.length === b.length && a.every(({ address }, i) => address === b[i]?.address);
 }
 
-/** Statements that no other keepalived knows, by their first words. */
+/** Prefixes of the statements that only DPVS's keepalived accepts. */
 export const OWN_STATEMENTS = [
   'local_address_group',
   'laddr_group_name',
@@ -62,7 +62,7 @@ export const OWN_STATEMENTS = [
   'lvs_method FNAT',
 ];
 
-/** The syntax of keepalived.conf in DPVS's own keepalived (DPVS tutorial, Full-NAT with Keepalived). */
+/** The keepalived.conf syntax of DPVS's keepalived fork (DPVS tutorial, Full-NAT with Keepalived). */
 export const DIALECT: Dialect = {
   globals: () => [],
   blocks: (lab, node) => [
@@ -91,6 +91,6 @@ export const DIALECT: Dialect = {
           .map(({ name }) => `laddr_group_name ${name}`)
       : []),
   ],
-  // refused: a service has one mode
+  // Per-server modes are rejected during validation.
   forwarding: () => [],
 };

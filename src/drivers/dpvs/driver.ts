@@ -24,23 +24,23 @@ import { keptSnat, shownSnat } from './snat.ts';
 import { explainStart } from './start-failures.ts';
 import { missedPorts, parseAddresses, parseConnections, parseLips, parseRoutes, type ServiceLips } from './tables.ts';
 
-/** The names of a director's programs: DPVS itself, and the one that configures it. */
+/** Program names for DPVS and for the script that configures it. */
 const DPVS = 'dpvs';
 const SETUP = 'dpvs-setup';
-/** The file that exists while DPVS is configured as the lab says. */
+/** Exists while DPVS is fully configured. */
 const READY = '/run/dpvs.ready';
 /** The commands that configure DPVS, one per line. */
 const COMMANDS = '/lab/dpvs.commands';
-/** The VIPs that OSPF announces while DPVS works, one per line. */
+/** The VIPs that OSPF announces while DPVS is healthy, one per line. */
 const ANNOUNCED = '/lab/dpvs.announced';
 
 /**
- * How often dpvs-setup.sh looks after DPVS, and how long it waits for an answer, in seconds, where a guest's processor may be
- * a program: dpip takes 0.3 to 2.3 s there.
+ * Poll interval and timeout for dpvs-setup.sh in a guest. The CPU may be emulated, in which case dpip takes 0.3 to 2.3
+ * s.
  */
 const GUEST_PACE = ['2', '10'];
 
-/** Separates the lists that one command prints. */
+/** Separates the sections of a script's output. */
 const MARKER = '--lvslab--';
 
 async function readTable(run: RunInNode): Promise<ServiceTable> {
@@ -89,8 +89,8 @@ function control(run: RunInNode, node: LabNode): Control {
 }
 
 /**
- * Returns how DPVS's addresses, LIPs and routes, as its tools print them, differ from the lab: those that it got at its start
- * must be there, no address of another node, and the LIPs of each service that is there.
+ * Compares DPVS's addresses, LIPs and routes with the lab. Everything configured at startup must be present, no address
+ * may belong to another node, and each listed service must have the expected LIPs.
  */
 function differences(lab: Lab, node: LabNode, output: string): readonly string[] {
   const [shown = '', lips = '', ...lists] = output.split(`${MARKER}\n`);
@@ -114,7 +114,10 @@ function differences(lab: Lab, node: LabNode, output: string): readonly string[]
   ];
 }
 
-/** Returns in words which services have other LIPs than in the lab. Those of TCP and UDP at one address and port count together. */
+/**
+ * Describes the services whose LIPs differ from the lab. TCP and UDP services on the same address and port are compared
+ * together.
+ */
 function lipWords(lab: Lab, node: LabNode, shown: readonly ServiceLips[]): readonly string[] {
   const at = (vip: string, port: number) => (s: ServiceLips) => s.address === vip && s.port === port;
   const ends = lab.services.filter((s) => modes[s.mode].needsLips && shown.some(at(s.vip, s.port)));
@@ -131,7 +134,9 @@ function lipWords(lab: Lab, node: LabNode, shown: readonly ServiceLips[]): reado
     });
 }
 
-/** Returns the line that keeps the kernel from answering on a card: DPVS does, with the card's MAC address. */
+/**
+ * Builds the `ip` commands that stop the kernel from responding in place of DPVS, which uses the same MAC addresses.
+ */
 function shareCard(lab: Lab, node: LabNode): readonly string[] {
   const arp = kernelHasAddresses(lab, node) ? 'on' : 'off';
   return node.interfaces.map(
@@ -139,7 +144,7 @@ function shareCard(lab: Lab, node: LabNode): readonly string[] {
   );
 }
 
-/** The kernel neither forwards what DPVS forwards, nor answers for addresses of another card. */
+/** Stops the kernel from forwarding DPVS's traffic and from answering ARP for addresses on other interfaces. */
 const BESIDE_DPVS: Readonly<Record<string, string>> = {
   'net.ipv4.ip_forward': '0',
   'net.ipv6.conf.all.forwarding': '0',
@@ -170,19 +175,21 @@ function announcedVips(lab: Lab, node: LabNode): readonly string[] {
   return [...new Set(domains.flatMap((o) => o.services.map((s) => serviceOf(lab, s).vip)))];
 }
 
-/** DPVS with packet sockets, which dpvs-alive.sh watches: it is run by keepalived each second, and by dpvs-setup.sh. */
+/**
+ * DPVS on packet sockets. It is monitored by dpvs-alive.sh, which both keepalived (every second) and dpvs-setup.sh run.
+ */
 const BESIDE_KERNEL: DataPlane = {
   program: DPVS,
   noticed: { ms: 2000, words: 'check of DPVS every 1 s, timeout 1 s' },
   returns: { ms: 4000, words: 'DPVS and then its keepalived start again, 4 s' },
 };
-/** DPVS that has the cards for itself, in a guest: KNI, by which keepalived and OSPF send, works only while DPVS does. */
+/** DPVS owning the NICs of a guest. keepalived and OSPF send through KNI, which only works while DPVS is running. */
 const OWN_CARDS: DataPlane = {
   program: DPVS,
   returns: { ms: 20_000, words: 'DPVS and then its keepalived start again in a guest, 20 s' },
 };
 
-/** KNI devices are made of the host's vhost-net (virtio-user of DPDK). */
+/** KNI devices are backed by the host's vhost-net (DPDK virtio-user). */
 const KNI: Extra = {
   name: 'kni',
   devices: ['/dev/vhost-net', '/dev/net/tun'],
@@ -194,7 +201,7 @@ const KNI: Extra = {
   },
 };
 
-/** DPVS has the cards for itself; the kernel's own vhost-net makes KNI devices. */
+/** DPVS owns the NICs, and the guest kernel's vhost-net provides the KNI devices. */
 function virtio(node: LabNode): Extra {
   return {
     name: 'ports: virtio',
@@ -205,13 +212,13 @@ function virtio(node: LabNode): Extra {
       works: 'DPVS was started on it with a virtio port and KNI',
       wanted:
         'ports: virtio needs /dev/net/tun and x86-64 on the engine’s machine, and a build of DPVS that starts there',
-      // 315 pages of 2 MB in use with a VIP and a LIP, and 36 more for each further worker
+      // One VIP and one LIP use 315 pages of 2 MB. Each additional worker uses 36 more.
       hugeMb: 704 + 80 * (workersOf(node) - 1),
     },
   };
 }
 
-/** DPVS over DPDK's packet sockets or virtio, from the user's own build, controlled by its own tools and its own keepalived. */
+/** Runs the user's DPVS build on DPDK packet sockets or virtio, using the tools and keepalived from that build. */
 export const dpvs: Driver = {
   name: 'dpvs',
   modes: ['nat', 'fnat', 'dr', 'tun'],

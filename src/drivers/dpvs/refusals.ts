@@ -12,7 +12,7 @@ import { workersOf } from './conf.ts';
 import { isVirtio } from './ports.ts';
 import { clashingRules } from './snat.ts';
 
-/** Returns what DPVS cannot do with a service's families. */
+/** Reports combinations of address families that DPVS cannot translate. */
 function families({ mode, vip, reals }: Service): readonly Refused[] {
   const [outside, inside] = [familyOf(vip), ...reals.map((r) => familyOf(r.address))];
   if (inside === undefined || outside === inside) return [];
@@ -22,7 +22,7 @@ function families({ mode, vip, reals }: Service): readonly Refused[] {
     : [{ key: 'mode', why: `DPVS translates from IPv6 to IPv4 in Full-NAT only, not in ${mode}` }];
 }
 
-/** Returns what of a service kernel LVS only has. */
+/** Reports service features that only kernel LVS supports. */
 function entries({ entry, ops, reals, mode, tunnel }: Service): readonly Refused[] {
   return [
     ...(entry?.kind === 'ports'
@@ -45,7 +45,7 @@ function entries({ entry, ops, reals, mode, tunnel }: Service): readonly Refused
   ];
 }
 
-/** Returns what DPVS cannot do of a service. */
+/** Returns the features of a service that DPVS does not support. */
 export function refuses(service: Service): readonly Refused[] {
   return [
     ...families(service),
@@ -71,7 +71,7 @@ export function refuses(service: Service): readonly Refused[] {
   ];
 }
 
-/** Returns what a director cannot have because DPVS has packet sockets on the engine's kernel. */
+/** Reports settings that conflict with running DPVS on the host kernel's packet sockets. */
 function refusesSockets({ name, kernel, needs }: LabNode): readonly Misplaced[] {
   const at = (key: string, why: string) => ({ path: ['nodes', name, key], why });
   return [
@@ -89,7 +89,7 @@ function refusesSockets({ name, kernel, needs }: LabNode): readonly Misplaced[] 
   ];
 }
 
-/** Returns what a director cannot have because DPVS has the cards of a virtual machine for itself. */
+/** Reports settings that conflict with DPVS owning the NICs of a virtual machine. */
 function refusesVirtio(lab: Parts, node: LabNode): readonly Misplaced[] {
   const at = (key: string, why: string) => ({ path: ['nodes', node.name, key], why });
   const watches = lab.vrrp.filter((v) => v.members.some((m) => m.node === node.name));
@@ -112,16 +112,16 @@ function refusesVirtio(lab: Parts, node: LabNode): readonly Misplaced[] {
   ];
 }
 
-/** Why VRRP cannot watch a card that DPVS has for itself. */
+/** The reason VRRP cannot track an interface that DPVS owns. */
 const DARK = 'the kernel of a director with ports: virtio does not notice that a wire is dead; use ports: af_packet';
 
 /**
- * LIPs of a director, for whose ports DPVS has memory: there is room for some sixty, and for 43 with virtio cards. Of one more
- * ipvsadm says nothing, and the workers do without it.
+ * DPVS has memory for the port pools of about 60 LIPs, or 43 with virtio. Beyond that, ipvsadm reports no error but the
+ * workers ignore the LIP.
  */
 const MOST_LIPS = 40;
 
-/** Returns what DPVS cannot do for a director of this lab. */
+/** Returns the lab settings that DPVS does not support on this director. */
 export function refusesOf(lab: Parts, node: LabNode): readonly Misplaced[] {
   const at = (key: string, why: string) => ({ path: ['nodes', node.name, key], why });
   const beside = kernelHasAddresses(lab, node);

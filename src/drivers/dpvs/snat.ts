@@ -7,14 +7,14 @@ import type { Misplaced, ShownSnat } from '../driver.ts';
 import type { SnatServer } from '../keepalived-kept.ts';
 import { portNamed } from './ports.ts';
 
-/** The scheduler of the services that translate: each has one address. */
+/** The choice does not matter, because each SNAT service has a single address. */
 const SCHEDULER = 'rr';
 
-/** A service of DPVS that takes the packets of one protocol by their description. */
+/** A DPVS match service, which selects packets of one protocol by address range and interface. */
 interface Match {
   readonly rule: SnatRule;
   readonly protocol: SnatProtocol;
-  /** The protocol's name in a description. */
+  /** The protocol as spelled in a match expression. */
   readonly word: string;
   readonly source: Range;
   readonly destination?: Range;
@@ -22,7 +22,7 @@ interface Match {
   readonly oif: string;
 }
 
-/** Addresses, the first and the last one included. */
+/** An inclusive address range. */
 interface Range {
   readonly first: string;
   readonly last: string;
@@ -41,12 +41,12 @@ function matchesOf(node: LabNode, rule: SnatRule): readonly Match[] {
   }));
 }
 
-/** Returns a range as ipvsadm and keepalived take it. */
+/** Formats a range for ipvsadm and keepalived. */
 function rangeText({ first, last }: Range): string {
   return `${first}-${last}`;
 }
 
-/** Returns the words of a description, by the keys of ipvsadm and keepalived (DPVS tutorial, SNAT mode). */
+/** Returns the key-value pairs of a match for ipvsadm and keepalived (DPVS tutorial, SNAT mode). */
 function wordsOf({ source, destination, iif, oif }: Match): readonly (readonly [key: string, value: string])[] {
   return [
     ['src-range', rangeText(source)],
@@ -56,17 +56,17 @@ function wordsOf({ source, destination, iif, oif }: Match): readonly (readonly [
   ];
 }
 
-/** Returns the description of a match as ipvsadm takes it. */
+/** Formats a match as the argument of `ipvsadm -H`. */
 function optionOf(match: Match): string {
   return [`proto=${match.word}`, ...wordsOf(match).map(([key, value]) => `${key}=${value}`)].join(',');
 }
 
-/** Returns a range as `ipvsadm -ln` shows it: it has ports, too (0-0: all), and IPv6 has brackets. */
+/** Formats a range as `ipvsadm -ln` prints it, with a port range (0-0 means all) and brackets for IPv6. */
 function rangeShown(range: Range): string {
   return `${familyOf(range.first) === 6 ? `[${rangeText(range)}]` : rangeText(range)}:0-0`;
 }
 
-/** Returns the description of a match as `ipvsadm -ln` shows it. */
+/** Formats a match as `ipvsadm -ln` prints it. */
 function shownAs({ word, source, destination, iif, oif }: Match): string {
   return [
     word,
@@ -77,7 +77,7 @@ function shownAs({ word, source, destination, iif, oif }: Match): string {
   ].join(',');
 }
 
-/** Returns whether keepalived sets up a rule: its address is checked. */
+/** keepalived manages the rules that have a health check. */
 export function isKeptRule({ health }: SnatRule): boolean {
   return health !== undefined;
 }
@@ -86,7 +86,7 @@ function rulesOf(rules: readonly SnatRule[], node: LabNode): readonly SnatRule[]
   return rules.filter((rule) => rule.director === node.name);
 }
 
-/** Returns the commands of the rules that keepalived does not set up: a service for each protocol. */
+/** Builds the commands for rules that keepalived does not manage, with one service per protocol. */
 export function snatCommands(rules: readonly SnatRule[], node: LabNode): readonly (readonly string[])[] {
   return rulesOf(rules, node)
     .filter((rule) => !isKeptRule(rule))
@@ -100,7 +100,7 @@ export function snatCommands(rules: readonly SnatRule[], node: LabNode): readonl
     });
 }
 
-/** Returns what keepalived sets up of the rules of a director: two rules for the same packets are one. */
+/** Returns the SNAT services that keepalived manages on a director. Rules that match the same packets are merged. */
 export function keptSnat(rules: readonly SnatRule[], node: LabNode): readonly SnatServer[] {
   const matches = rulesOf(rules, node)
     .filter(isKeptRule)
@@ -120,7 +120,7 @@ export function keptSnat(rules: readonly SnatRule[], node: LabNode): readonly Sn
     }));
 }
 
-/** Returns what the table shows of a rule: a service for each protocol. */
+/** Returns the table entries expected for a rule, one per protocol. */
 export function shownSnat(node: LabNode, rule: SnatRule): readonly ShownSnat[] {
   return matchesOf(node, rule).map((match) => ({
     address: shownAs(match),
@@ -130,8 +130,8 @@ export function shownSnat(node: LabNode, rule: SnatRule): readonly ShownSnat[] {
 }
 
 /**
- * Returns the rules of a director that cannot stand beside an earlier one: both are for the same packets, keepalived sets
- * up one of them, and they differ in what happens to these packets.
+ * Finds rules that conflict with an earlier rule: both match the same packets but treat them differently, and
+ * keepalived manages at least one of them.
  */
 export function clashingRules(rules: readonly SnatRule[], node: LabNode): readonly Misplaced[] {
   const own = rulesOf(rules, node);
@@ -147,7 +147,7 @@ export function clashingRules(rules: readonly SnatRule[], node: LabNode): readon
   });
 }
 
-/** Returns what happens to the packets of a rule, as text. */
+/** Serializes how a rule treats its packets, for comparison. */
 function fateOf({ to, health, quorum, alpha, omega }: SnatRule): string {
   return JSON.stringify([to, health, quorum, alpha, omega]);
 }

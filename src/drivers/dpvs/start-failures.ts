@@ -1,10 +1,10 @@
-/** A cause for which DPVS does not start: its last words, and what they mean and what to do. */
+/** A known startup failure: a pattern in DPVS's output, and the cause and fix. */
 interface StartFailure {
   readonly says: RegExp;
   readonly means: string;
 }
 
-/** The causes, as DPVS 1.10.2 tells them: the first that fits counts. */
+/** Error messages of DPVS 1.10.2. The first match wins. */
 const FAILURES: readonly StartFailure[] = [
   {
     says: /error while loading shared libraries: (\S+):/,
@@ -79,14 +79,14 @@ const FAILURES: readonly StartFailure[] = [
   },
 ];
 
-/** The end of a DPVS that crashes, in the words of the node's first process or of a shell. */
+/** A DPVS crash, as reported by the node's init process or by a shell. */
 const CRASH = /dpvs: ended with (?:signal 11|status 139)|Segmentation fault/;
-/** The first line of a DPVS that works so far. */
+/** The first line that DPVS prints during a normal startup. */
 const FIRST_LINE = /EAL: Detected/;
 
 /**
- * Returns why DPVS did not start, and what to do, from what it wrote; undefined if none of the known causes fits. A crash
- * without a message is one of them.
+ * Explains why DPVS did not start and how to fix it, including silent crashes. Returns undefined if the output matches
+ * no known failure.
  */
 export function explainStart(output: string): string | undefined {
   if (CRASH.test(output))

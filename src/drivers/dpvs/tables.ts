@@ -3,16 +3,16 @@ import type { Route } from '../../model/node.ts';
 import { splitEndpoint } from '../ipvsadm.ts';
 import type { TableConnection } from '../service-table.ts';
 
-/** An address that DPVS holds, and the port that it belongs to. */
+/** An address assigned to a DPVS port. */
 export interface PortAddress {
   readonly port: string;
-  /** With its prefix, `192.168.100.200/32`. */
+  /** In CIDR notation, such as `192.168.100.200/32`. */
   readonly address: string;
-  /** Number of connections that found no free port of this address; on LIPs and SNAT addresses only. */
+  /** Number of connections that failed to allocate a source port. Present only on LIPs and SNAT addresses. */
   readonly missed?: number;
 }
 
-/** Reads `dpip -s addr show`, without link-local addresses. */
+/** Parses `dpip -s addr show`, skipping link-local addresses. */
 export function parseAddresses(output: string): readonly PortAddress[] {
   const found: (PortAddress & { readonly scope: string | undefined })[] = [];
   for (const line of output.split('\n')) {
@@ -31,7 +31,7 @@ export function parseAddresses(output: string): readonly PortAddress[] {
 /** A route of DPVS: `dev` is a port; `via` is absent on a route to a directly connected network. */
 export type PortRoute = Route & { readonly dev: string };
 
-/** Reads `dpip route show` and `dpip -6 route show`, without routes to the node's own addresses and link-local ones. */
+/** Parses `dpip route show` and `dpip -6 route show`, skipping local and link-local routes. */
 export function parseRoutes(output: string): readonly PortRoute[] {
   return output.split('\n').flatMap((line): PortRoute[] => {
     const [family = '', to = '', ...rest] = line.trim().split(/\s+/);
@@ -45,14 +45,14 @@ export function parseRoutes(output: string): readonly PortRoute[] {
   });
 }
 
-/** The LIPs of a service; DPVS does not tell its protocol. */
+/** The LIPs of a service. DPVS does not report the protocol. */
 export interface ServiceLips {
   readonly address: string;
   readonly port: number;
   readonly lips: readonly string[];
 }
 
-/** Reads `ipvsadm -G`: a line for each service with the number of its LIPs, and one for each LIP. */
+/** Parses `ipvsadm -G`, which prints a line with each service's LIP count followed by one line per LIP. */
 export function parseLips(output: string): readonly ServiceLips[] {
   const found: (ServiceLips & { readonly lips: string[] })[] = [];
   for (const line of output.split('\n').slice(1)) {
@@ -73,7 +73,10 @@ export function parseConnections(output: string): readonly TableConnection[] {
   });
 }
 
-/** Returns the number of connections that found no free port. Throws CannotObserve if no address counts them. */
+/**
+ * Returns the number of connections that failed to allocate a source port.
+ * @throws ObservationError if no address has such a counter.
+ */
 export function missedPorts(addresses: readonly PortAddress[]): number {
   const counted = addresses.flatMap((a) => a.missed ?? []);
   if (counted.length === 0) throw new CannotObserve('DPVS shows no LIP that counts its ports');

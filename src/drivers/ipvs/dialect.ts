@@ -16,15 +16,14 @@ function timeoutLine({ timeouts }: Lab): string[] {
 }
 
 /**
- * Returns the line that sets up the connection sync daemons, which send connections to other directors and receive
- * theirs. keepalived has one pair of daemons per director, and here both run all the time: a director that is master of
- * one instance and backup of another sends and receives. Daemons that follow an instance would be stopped and started
- * with it, and keepalived hangs when it stops one that has not run yet: the kernel returns EINTR for this
- * (kthread_stop), which netlink does not use as an answer. All directors use the same sync ID, or they would not accept
- * each other's messages.
+ * Builds the line that starts the connection sync daemons.
+ * keepalived has one sending and one receiving daemon per director. Both run permanently, because a director can be
+ * master of one instance and backup of another. Tying them to an instance is also unsafe: keepalived hangs when it
+ * stops a daemon that has not run yet, because kthread_stop returns EINTR and netlink then sends no reply.
+ * All directors must use the same sync ID to accept each other's messages.
  */
 function syncDaemonLine(lab: Lab, node: LabNode): string[] {
-  // IPVS heeds backup_only only where a daemon receives.
+  // IPVS only honours backup_only while a backup sync daemon is running.
   const shared = lab.nodes.filter((n) => n.kind === 'director').flatMap((n) => instancesBalancedTwice(lab, n));
   const synced = (v: VrrpInstance) => v.syncDaemon || shared.includes(v);
   const leader = lab.vrrp.find(synced);
@@ -49,13 +48,13 @@ export const DIALECT: Dialect = {
     return { before: [], head: protocol === 'fwm' ? `fwmark ${address}` : `${address} ${port}` };
   },
   balancing: (_lab, _node, service) => [
-    // keepalived takes a mark for IPv4 packets until it knows better
+    // keepalived assumes IPv4 for a mark by default.
     ...(service.entry?.kind === 'mark' && familyOf(service.vip) === 6 ? ['ip_family inet6'] : []),
     `lb_algo ${service.scheduler}`,
     ...hashFlags(service),
     ...(service.ops ? ['ops'] : []),
     `lb_kind ${methodOf(service).keepalived}`,
   ],
-  // keepalived knows lb_kind only for a whole service
+  // keepalived accepts lb_kind only at the service level.
   forwarding: (service) => [`lvs_method ${methodOf(service).keepalived}`],
 };

@@ -43,9 +43,9 @@ import { ABOUT, directorImage, whyNoKeepalived } from './own-keepalived.ts';
 import { snatOf } from './snat.ts';
 import { ipvlanPart, vmacPart } from './vmac.ts';
 
-/** Separates the lists that one command prints. */
+/** Separates the sections of a script's output. */
 const MARKER = '--lvslab--';
-/** Returns the ipvsadm command for a real server: add or change it, with a weight, or remove it. */
+/** Builds the ipvsadm command that adds, edits or deletes a real server. Adding and editing need a weight. */
 function serverCommand(verb: string, service: Service, real: Real, weight?: number): string[] {
   const named = ['ipvsadm', verb, ...serviceOption(service), '-r', endpoint(real.address, listedPort(real))];
   if (weight === undefined) return named;
@@ -57,20 +57,20 @@ function serverCommand(verb: string, service: Service, real: Real, weight?: numb
   ];
 }
 
-/** The options of ipvsadm(8) that name a service by its protocol. */
+/** The ipvsadm(8) service option for each protocol. */
 const OPTIONS: Readonly<Record<Protocol, string>> = { tcp: '-t', udp: '-u', sctp: '--sctp-service' };
 
-/** Seconds that a closed association of SCTP stays known (net/netfilter/ipvs/ip_vs_proto_sctp.c). */
+/** How long a closed SCTP association stays in the table (net/netfilter/ipvs/ip_vs_proto_sctp.c). */
 const SCTP_CLOSED = 61;
 
-/** Returns how ipvsadm names a service. */
+/** Returns the ipvsadm arguments that identify a service. */
 function serviceOption(service: Service): readonly string[] {
   const { protocol, address, port, family } = entryName(service);
   if (protocol === 'fwm') return ['-f', address, ...(family === 6 ? ['-6'] : [])];
   return [OPTIONS[service.protocol], endpoint(address, port)];
 }
 
-/** Returns what a director needs for a service in addition to its VIP and its table, for each mode in it. */
+/** Returns the setup that a service's forwarding modes need beyond the VIP and the table entry. */
 function forwarding(lab: Lab, service: Service, node: LabNode): NodePart {
   return join([
     ...byMode(service).map((part) => {
@@ -83,8 +83,9 @@ function forwarding(lab: Lab, service: Service, node: LabNode): NodePart {
 }
 
 /**
- * Returns why IPVS cannot carry FTP: with persistence, and only then, it sends data connections to the server of the control
- * connection (ip_vs_service_find and ip_vs_sched_persist in the kernel), at ports that Full-NAT does not translate here.
+ * Reports FTP configurations that cannot work. IPVS needs persistence to send data connections to the same server as
+ * the control connection (ip_vs_service_find and ip_vs_sched_persist), and this driver's Full-NAT does not translate
+ * the data ports.
  */
 function ftp(service: Service): readonly Refused[] {
   if (!isFtp(service)) return [];
@@ -99,7 +100,7 @@ function ftp(service: Service): readonly Refused[] {
   return [{ key: 'port', why }];
 }
 
-/** Returns why Full-NAT cannot take every port of a VIP: its translation is selected by the real server's port. */
+/** Rejects port 0 with Full-NAT, whose filters match on the real server's port. */
 function everyPort({ mode, entry }: Service): readonly Refused[] {
   if (entry?.kind !== 'ports' || !modes[mode].needsLips) return [];
   const why = `${mode} translates port by port here, so it cannot take every port; name the port, or use ${modesThat((m) => !m.needsLips, 'or')}`;
@@ -127,7 +128,7 @@ async function readTable(run: RunInNode): Promise<ServiceTable> {
   return { ...joined, services: joined.services.map((s) => ({ ...s, reals: s.reals.map(withTunnel) })) };
 }
 
-/** Milliseconds between two looks of `table` at a director's table, and the longest time in which it prints nothing. */
+/** How often the `table` program polls, and the maximum time between its outputs. */
 const TABLE_MS = { every: 200, beat: 1000 };
 
 /** Reads what `table` prints (images/node/src/table/table.c): the table, with new connections per second, and tunnels. */
@@ -138,8 +139,7 @@ function readFollowed(text: string): ServiceTable {
 }
 
 /**
- * Returns the number of connections that connection tracking could not enter or had to drop, from
- * /proc/net/stat/nf_conntrack: one line per processor, in hexadecimal.
+ * Sums conntrack's failed inserts and drops. /proc/net/stat/nf_conntrack has one line of hexadecimal counters per CPU.
  */
 async function portsRefused(run: RunInNode): Promise<number> {
   const [head = '', ...lines] = (await run(['cat', '/proc/net/stat/nf_conntrack'])).trim().split('\n');
@@ -152,7 +152,7 @@ async function portsRefused(run: RunInNode): Promise<number> {
   }, 0);
 }
 
-/** Returns which of its sync daemons a director of a lab lacks, which runs both: see dialect.ts. */
+/** Reports missing sync daemons. A director should run both (see dialect.ts). */
 async function missingDaemons(run: RunInNode, lab: Lab, node: LabNode): Promise<readonly string[]> {
   if (node.keepalived || !instancesOf(lab, node).some((v) => v.syncDaemon)) return [];
   const there = await run(['ipvsadm', '-L', '--daemon']);
@@ -192,7 +192,7 @@ function control(run: RunInNode, node: LabNode): Control {
 /** Seconds that a closed TCP connection stays in the table (IP_VS_TCP_S_TIME_WAIT). */
 const TIME_WAIT = 120;
 
-/** Returns what kernel LVS does not support of the lab for one of its directors. */
+/** Returns the lab settings that kernel LVS does not support on this director. */
 function refusesOf(lab: Parts, node: LabNode): readonly Misplaced[] {
   return [
     ...(node.kni
@@ -218,7 +218,7 @@ function refusesOf(lab: Parts, node: LabNode): readonly Misplaced[] {
   ];
 }
 
-/** Kernel LVS, controlled by the real keepalived. */
+/** Kernel LVS, managed by keepalived. */
 export const ipvs: Driver = {
   name: 'ipvs',
   modes: ['nat', 'fnat', 'dr', 'tun'],
@@ -296,13 +296,13 @@ export const ipvs: Driver = {
     const sees = modesUsed(service).some((m) => modes[m].wire.reply === 'director');
     return 1000 * (sees ? Math.max(fin, TIME_WAIT) : fin);
   },
-  // net/netfilter/ipvs/ip_vs_conn.c, ip_vs_conn_expire: 60 s, then again
+  // ip_vs_conn_expire in net/netfilter/ipvs/ip_vs_conn.c retries every 60 s.
   keepsHeldTemplates: 60_000,
   // net/netfilter/ipvs/ip_vs_core.c, ip_vs_in_hook
   movesFlows: (node) => turnsOn(node, 'expire_nodest_conn'),
   keepsDrained: (node) => !turnsOn(node, 'expire_quiescent_template'),
   tunnelIsHop: true,
-  // kernel/time/timer.c: the steps of a timer's level are up to 8/63 of its time
+  // kernel/time/timer.c: the timer wheel's granularity is up to 8/63 of the timeout.
   forgetsLate: (timeout) => Math.max(2500, Math.ceil((timeout * 8) / 63)),
   // the kernel has neither TOA nor UOA
   clientOption: () => undefined,

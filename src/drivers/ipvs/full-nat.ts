@@ -7,9 +7,9 @@ import { addHostAddress, FORWARDING, type NodePart, nothing } from '../../nodes/
 import { TRANSLATION } from './module.ts';
 
 /**
- * Returns the parts of Full-NAT on a director. Mainline IPVS has no Full-NAT. Here IPVS NAT translates the destination,
- * and connection-tracking NAT in traffic control (tc-ct(8)) the source: on the way out to a real server, and back on
- * the way in. The director's own traffic (health checks) keeps its own address.
+ * Emulates Full-NAT, which mainline IPVS does not have. IPVS NAT translates the destination, and tc-ct(8) translates
+ * the source on egress to a real server and restores it on ingress. Traffic from the director itself, such as health
+ * checks, is not translated.
  */
 export function fullNat(service: Service, node: LabNode): NodePart {
   const lips = lipsOf(node, service);
@@ -23,8 +23,8 @@ export function fullNat(service: Service, node: LabNode): NodePart {
 }
 
 /**
- * Returns why Full-NAT cannot run beside other services, one text per reason: its translation is selected by the real
- * server's port.
+ * Returns a message for each NAT service that shares a real server port with this one. The Full-NAT filters cannot
+ * distinguish their packets.
  */
 export function clashes(service: Service, services: readonly Service[]): readonly string[] {
   const plain = services.flatMap(byMode).filter(({ mode, protocol }) => {
@@ -42,8 +42,8 @@ export function clashes(service: Service, services: readonly Service[]): readonl
 }
 
 /**
- * Returns why a service cannot have LIPs of its own beside other services, one text per reason: the source is translated by
- * the real server's address and port, whatever the VIP was.
+ * Returns a message for each service that reaches the same real server port from different LIPs. The filters select a
+ * LIP by real server address and port, not by VIP.
  */
 export function lipClashes(service: Service, services: readonly Service[]): readonly string[] {
   const set = ({ lips }: Service) => lips && [...lips].sort().join(', ');
@@ -64,7 +64,7 @@ export function lipClashes(service: Service, services: readonly Service[]): read
 /** Returns the filters of one interface for the real servers behind it. */
 function translation(service: Service, node: LabNode, device: string): string[] {
   const family = familyOf(service.vip);
-  // A priority holds filters of only one protocol.
+  // All filters at one priority must have the same protocol.
   const [protocol, first, second] = family === 4 ? ['ip', 1, 2] : ['ipv6', 11, 12];
   const here = lipsOf(node, service).filter((l) => l.interface === device);
   const lips = here.map((l) => l.address);
@@ -94,8 +94,8 @@ function translation(service: Service, node: LabNode, device: string): string[] 
 }
 
 /**
- * Splits LIPs among several rules. Connection tracking takes one range of addresses per rule. LIPs in several ranges
- * share the clients' source ports, distinguished by the bits above the lowest one (Linux assigns even ports first).
+ * Conntrack accepts one address range per rule, so multiple LIP ranges are selected by client source port. The lowest
+ * bit is ignored because Linux assigns even ports first.
  */
 function shares<T>(spans: readonly T[]): { match: string; span: T }[] {
   const bits = Math.ceil(Math.log2(spans.length));

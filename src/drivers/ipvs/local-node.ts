@@ -3,13 +3,12 @@ import type { LabNode } from '../../model/node.ts';
 import { instancesBalancedTwice, OPENERS } from '../../nodes/realserver.ts';
 import type { Script } from '../keepalived-scripts.ts';
 
-/** A switch of IPVS (ipvs-sysctl.rst): a director that receives another one's connections does not balance. */
+/** Disables balancing while the director runs a backup sync daemon (ipvs-sysctl.rst). */
 const SWITCH = '/proc/sys/net/ipv4/vs/backup_only';
 
 /**
- * Returns the script that keepalived runs whenever the state of one of these instances changes: the director balances
- * while it has one of their VIPs on a card, beside the one that it hides. It asks for the addresses, so that scripts that
- * overtake each other do no harm.
+ * Builds the VRRP notify script that enables balancing only while the director holds a VIP, not counting its hidden
+ * copy as a real server. The script reads the current addresses, so invocations can safely run out of order.
  */
 export function balanceScript(lab: Lab, node: LabNode): Script | undefined {
   const shared = instancesBalancedTwice(lab, node);

@@ -5,17 +5,17 @@ import type { Service } from '../../model/service.ts';
 import type { Module } from '../../nodes/modules.ts';
 import { type NodePart, nothing } from '../../nodes/part.ts';
 
-/** The modules of traffic control that set a mark. */
+/** The traffic control modules needed to set a mark. */
 const MARKS: Module = { name: 'act_skbedit', also: ['cls_flower', 'sch_ingress'] };
 
 /**
- * Returns the part that gives a service's packets their firewall mark as they arrive on a director, in traffic control
- * (tc-skbedit(8)): it needs no netfilter. What another director sends to one that is a real server itself gets no mark, or both
- * would balance it. On a director with a script of its own, the script marks them.
+ * Marks a service's packets on ingress with tc-skbedit(8), which avoids depending on netfilter. If the director is also
+ * a real server, packets from other directors stay unmarked so that they are not balanced twice. A custom setup script
+ * must do its own marking.
  */
 export function marking(lab: Lab, { vip, port, protocol, reals }: Service, mark: number, node: LabNode): NodePart {
   if (node.setup) return nothing;
-  // A priority holds filters of only one protocol; Full-NAT and SNAT have others.
+  // All filters at one priority must have the same protocol. Full-NAT and SNAT use other priorities.
   const [family, balanced, prio] = familyOf(vip) === 4 ? ['ip', 3, 4] : ['ipv6', 13, 14];
   const others = reals.some((r) => r.node === node.name) ? directors(lab).filter((d) => d !== node) : [];
   const under = new Set(node.devices.flatMap((d) => (d.kind === 'bond' || d.kind === 'bridge' ? d.over : [])));

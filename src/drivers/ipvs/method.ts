@@ -3,13 +3,13 @@ import { modes } from '../../modes/index.ts';
 import { GUE_PORT } from '../../net/packet.ts';
 import { type Method, methodFor } from '../methods.ts';
 
-/** The names of a forwarding method as IPVS has it, with the way in which packets are wrapped. */
+/** How each tool spells an IPVS forwarding method, including its encapsulation. */
 type Forwarding = Pick<Method, 'keepalived' | 'column'> & {
   /** The options of ipvsadm(8). */
   readonly options: readonly string[];
 };
 
-/** Returns the names of a method that wraps packets in another way than plainly in IP. */
+/** Adds the options for a tunnel type other than IP-in-IP. */
 function wrapping({ keepalived, column, option }: Method, { kind, checksum }: Tunnel): Forwarding {
   const port = kind === 'gue' ? [String(GUE_PORT)] : [];
   return {
@@ -28,7 +28,7 @@ export function hashFlags({ scheduler, hashesPort, fallsBack }: Service): readon
   return [...(fallsBack ? [`${scheduler}-fallback`] : []), ...(hashesPort ? [`${scheduler}-port`] : [])];
 }
 
-/** Returns the IPVS method for a service's mode; Full-NAT is NAT with more parts around it. */
+/** Returns the IPVS method for a service's mode. Full-NAT uses NAT, with source translation added separately. */
 export function methodOf({ mode, tunnel }: Pick<Service, 'mode' | 'tunnel'>): Forwarding {
   const { wire } = modes[mode];
   const method = methodFor({ ...wire, source: 'client' });

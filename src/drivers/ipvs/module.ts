@@ -3,5 +3,5 @@ import type { Module } from '../../nodes/modules.ts';
 /** The kernel module of IPVS. */
 export const IP_VS: Module = { name: 'ip_vs', ask: ['ipvsadm -Ln'] };
 
-/** The modules of traffic control that translate for Full-NAT and SNAT: they take longer to load than IPVS itself. */
+/** The traffic control modules for Full-NAT and SNAT. They take longer to load than IPVS itself. */
 export const TRANSLATION: Module = { name: 'act_ct', also: ['cls_flower', 'sch_ingress'] };

@@ -5,7 +5,7 @@ import { shell } from '../../shell.ts';
 
 const PROGRAM = 'keepalived';
 
-/** Returns why the keepalived that the user names cannot be taken; undefined if it can, or none is named. */
+/** Returns an error message if a custom keepalived is configured but cannot be used. */
 export function whyNoKeepalived(builds?: Builds): string | undefined {
   const own = ownBuild(PROGRAM, builds);
   if (own === undefined || own.version) return undefined;
@@ -21,12 +21,12 @@ export function whyNoKeepalived(builds?: Builds): string | undefined {
     : undefined;
 }
 
-/** Returns the program that is named, and the libraries beside it if its folder is. */
+/** Returns the executable, plus the libraries next to it if `path` is a folder. */
 function filesOf(path: string): Built {
   return kindAt(path) === 'folder' ? builtIn(path, [PROGRAM]) : { [PROGRAM]: path };
 }
 
-/** Returns the image of a director of kernel LVS, with the keepalived that is named, if there is one. */
+/** Returns the image for a kernel LVS director, including the custom keepalived if one is configured. */
 export function directorImage(builds?: Builds): Image {
   const own = ownBuild(PROGRAM, builds);
   if (own === undefined) return NODE;
@@ -35,5 +35,5 @@ export function directorImage(builds?: Builds): Image {
     : { name: 'keepalived', on: NODE, brings: filesOf(own.value), holds: LACKS };
 }
 
-/** Prints what runs on a director: a keepalived that is not the image's own tells its version. */
+/** Prints the version of a custom keepalived, and nothing for the default one. */
 export const ABOUT = shell('[ ! -e /opt/keepalived ] || keepalived --version 2>&1 | head -n 1');

@@ -4,8 +4,8 @@ import { FORWARDING, type NodePart, nothing } from '../../nodes/part.ts';
 import { TRANSLATION } from './module.ts';
 
 /**
- * Returns the parts of an SNAT rule on a director: hosts behind it reach the outside from its address. IPVS is not
- * involved: connection tracking translates, in traffic control on the way out, and back on the way in (tc-ct(8)).
+ * Lets hosts behind a director reach the outside using its address. IPVS is not involved: tc-ct(8) translates the
+ * source on egress and restores it on ingress.
  */
 export function snatOf(rule: SnatRule): NodePart {
   const [protocol, prio, icmp] = familyOf(rule.to) === 4 ? ['ip', 3, 'icmp'] : ['ipv6', 13, 'icmpv6'];

@@ -5,23 +5,23 @@ import type { VrrpInstance } from '../../model/vrrp.ts';
 import { IPVLAN, MACVLAN } from '../../nodes/modules.ts';
 import { type NodePart, nothing } from '../../nodes/part.ts';
 
-/** A line of keepalived.conf that gives an instance a device with its virtual MAC address. */
+/** Matches the keepalived.conf statement that enables a virtual MAC device. */
 const USES_VMAC = /(^|[{}])[ \t]*use_vmac\b/m;
 
 const USES_IPVLAN = /(^|[{}])[ \t]*use_ipvlan\b/m;
 
-/** Returns whether a director's own keepalived.conf has a line. */
+/** Tests a director's custom keepalived.conf, if it has one. */
 function says({ keepalived }: LabNode, line: RegExp): boolean {
   return keepalived !== undefined && line.test(Buffer.from(keepalived.base64, 'base64').toString());
 }
 
-/** Where hosts send their reports of multicast groups (RFC 3376 §4.2.14, RFC 3810 §5.2.14). */
+/** Destinations of IGMP and MLD membership reports (RFC 3376 §4.2.14, RFC 3810 §5.2.14). */
 const REPORTS = [
   { protocol: 'ip', prio: 21, to: '224.0.0.22' },
   { protocol: 'ipv6', prio: 22, to: 'ff02::16' },
 ] as const;
 
-/** Returns the filters of a card that drop reports of multicast groups under an instance's virtual MAC addresses. */
+/** Builds filters that drop membership reports sent from an instance's virtual MAC addresses. */
 function silenceGroups(vrrp: VrrpInstance, device: string): readonly string[] {
   return [
     `qdisc replace dev ${device} clsact`,
@@ -35,11 +35,12 @@ function silenceGroups(vrrp: VrrpInstance, device: string): readonly string[] {
 }
 
 /**
- * Returns what devices with virtual MAC addresses need on a director: each answers ARP only for its own addresses, and
- * accepts adverts of another director that has its MAC address; the card below does not answer for it; and a backup's
- * device sends no report of multicast groups, from which switches would learn that the MAC address is at the backup.
- * keepalived does the same by itself (vrrp_if_config.c, vrrp_nftables.c), but the labs' kernel refuses its request
- * ("Unable to set parameters for vrrp.1", with keepalived 2.3.3) and has no nftables.
+ * Prepares a director for virtual MAC devices:
+ * - Each device, and its parent interface, answers ARP only for its own addresses.
+ * - The device accepts adverts from a director with the same MAC address.
+ * - Membership reports are dropped, or switches would learn the MAC address on the backup's port.
+ * keepalived normally does this itself (vrrp_if_config.c, vrrp_nftables.c), but the lab kernel has no nftables and
+ * rejects the request ("Unable to set parameters for vrrp.1" with keepalived 2.3.3).
  */
 export function vmacPart(lab: Lab, node: LabNode): NodePart {
   const own = instancesOf(lab, node);
@@ -50,7 +51,7 @@ export function vmacPart(lab: Lab, node: LabNode): NodePart {
     ...nothing,
     modules: [MACVLAN],
     sysctls: {
-      // the devices are made later, by keepalived
+      // Set the defaults, because keepalived creates the devices later.
       'net.ipv4.conf.default.arp_ignore': '1',
       'net.ipv4.conf.default.accept_local': '1',
       'net.ipv4.conf.default.rp_filter': '0',
@@ -65,9 +66,7 @@ export function vmacPart(lab: Lab, node: LabNode): NodePart {
   };
 }
 
-/**
- * Returns what IPvlan devices of instances need on a director: the card below does not answer ARP for their addresses, too.
- */
+/** Prepares a director for IPvlan devices. The parent interface must not also answer ARP for their addresses. */
 export function ipvlanPart(lab: Lab, node: LabNode): NodePart {
   const own = instancesOf(lab, node).map((v) => memberOf(v, node.name));
   const members = says(node, USES_IPVLAN) ? own : own.filter((m) => m.ipvlan !== undefined);

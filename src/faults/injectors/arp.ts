@@ -18,7 +18,7 @@ export const poisonInjector: FaultInjector = {
   async heal(hand, { node, amount = '' }) {
     const device = nodeOf(hand.lab, node).interfaces[0]?.name ?? '';
     const { at } = await hand.tryTimed(node, ['ip', 'addr', 'del', `${amount}/32`, 'dev', device]);
-    // An operator's next step: the holder of the address announces it again.
+    // Have the real owner announce the address again, as an operator would.
     await Promise.all(
       directors(hand.lab).map((d) =>
         hand.tryRun(

@@ -3,7 +3,6 @@ import { CannotObserve } from '../../plan/hand.ts';
 import type { FaultInjector } from '../injector.ts';
 import { byEngine } from '../node.ts';
 
-/** Milliseconds in which the engine must pause a container. */
 const FREEZE_MS = 10_000;
 
 export const pauseInjector: FaultInjector = {
@@ -45,7 +44,7 @@ export const starveInjector: FaultInjector = {
   },
   async heal(hand, { node }) {
     const at = await hand.now();
-    // An engine that cannot slow a container has not slowed it.
+    // If the engine does not support CPU limits, there is nothing to undo.
     await byEngine(node, () => hand.engine.limitCpu(hand.containerOf(node), 0)).catch((error: unknown) => {
       if (!(error instanceof CannotObserve)) throw error;
     });

@@ -26,10 +26,10 @@ export const withdrawInjector: FaultInjector = {
 
 /** keepalived's PID file. */
 const PID_FILE = '/run/keepalived.pid';
-/** Milliseconds in which keepalived must say that it reads its configuration again. */
+/** How long to wait for keepalived to log the reload. */
 const HEARD_MS = 10_000;
 
-/** Returns how often keepalived has said so far that it reloads. */
+/** Counts the reload messages in keepalived's log. */
 async function reloads(hand: Hand, node: string): Promise<number> {
   const stream = await hand.engine.logs(hand.containerOf(node), {
     follow: false,

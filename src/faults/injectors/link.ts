@@ -33,7 +33,7 @@ export const deafInjector: FaultInjector = {
   heal: lift,
 };
 
-/** Returns the path of a file that exists while the wire flaps. */
+/** Returns the path of the file that exists while the link is flapping. */
 function markOf(fault: Fault): string {
   return `/lab/${tableOf(fault)}`;
 }
@@ -51,8 +51,8 @@ export const flapInjector: FaultInjector = {
 };
 
 /**
- * Returns the frames that a node sends, as conditions of nftables: those with its own MAC addresses, and those with the
- * virtual one of its instances, which other directors have too, from its own IP addresses.
+ * Builds nftables matches for the frames that a node sends. Virtual MACs are shared between directors, so those frames
+ * are also matched by source IP address.
  */
 function sentBy(lab: Lab, node: LabNode): readonly string[] {
   const own = [...addressesOf(node), ...linksOf(node).map((l) => linkLocalOf(l.mac))];
@@ -69,7 +69,7 @@ function sentBy(lab: Lab, node: LabNode): readonly string[] {
 export const partitionInjector: FaultInjector = {
   inject(hand, f) {
     const all = hand.lab.segments.map((s) => s.name);
-    // Match the sender in the frame: with a hop in the wire, frames do not arrive through the sender's own port.
+    // Match on the source address, because frames that pass through a netem hop do not arrive on the sender's port.
     const between = (from: string, to: string) =>
       portsOf(hand, to, all).flatMap((port) =>
         sentBy(hand.lab, nodeOf(hand.lab, from)).map((frames) => `${frames} oifname "${port}" counter drop`),

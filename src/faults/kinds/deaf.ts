@@ -1,7 +1,7 @@
 import type { FaultStory } from '../fault.ts';
 import { overWiresTo, where } from '../link-effects.ts';
 
-/** The node receives nothing. */
+/** Drops a node's incoming traffic. */
 export const deaf: FaultStory = {
   aim: 'wires',
   summary: 'the node receives nothing; what it sends still arrives',

@@ -1,8 +1,7 @@
 import type { FaultStory } from '../fault.ts';
 
 /**
- * A real server gets no new connection, and keeps its open ones; a director that announces by OSPF becomes the last
- * choice of its neighbours.
+ * Stops new connections to a real server while keeping existing ones, or makes a director's routes the least preferred.
  */
 export const drain: FaultStory = {
   aim: 'server or announcer',

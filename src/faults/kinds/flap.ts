@@ -2,7 +2,7 @@ import { parseDuration } from '../../net/duration.ts';
 import type { FaultStory } from '../fault.ts';
 import { where } from '../link-effects.ts';
 
-/** The wire goes down and comes back, repeatedly. */
+/** Takes a link down and up repeatedly. */
 export const flap: FaultStory = {
   aim: 'wires',
   amount: { expects: 'a time such as 500ms', standard: '500ms', fits: (t) => (parseDuration(t) ?? 0) > 0 },

@@ -6,7 +6,7 @@ export const hang: FaultStory = {
   aim: 'program',
   summary: 'the program is stopped (SIGSTOP); NODE/kernel stands for the node’s own kernel',
   words: (f) => [`${target(f)} hangs`, `${target(f)} goes on`],
-  // keepalived waits for a data plane that hangs before it resigns, and falls silent
+  // keepalived blocks on a hung data plane, so it goes silent instead of resigning.
   adverts: (f, _, lab) => advertsOf(lab, f, { own: 'stop', dataPlane: 'stop' }),
   routing: (f, domain, lab) => routingOf(lab, f, domain, 'silent beside BFD'),
   serving: () => 'accepts',

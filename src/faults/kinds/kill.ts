@@ -1,7 +1,7 @@
 import type { FaultStory } from '../fault.ts';
 import { advertsOf, isWholeNode, routingOf, target } from '../program-effects.ts';
 
-/** Ends a node as a power cut would, or kills a program. */
+/** Simulates a power failure of a node, or kills a program. */
 export const kill: FaultStory = {
   aim: 'node or program',
   summary: 'a power failure of the node; or SIGKILL to the program',

@@ -1,7 +1,7 @@
 import type { FaultStory } from '../fault.ts';
 import { where } from '../link-effects.ts';
 
-/** A share of the frames to and from the node is lost. */
+/** Drops a percentage of the frames to and from a node. */
 export const loss: FaultStory = {
   aim: 'wires',
   amount: {

@@ -1,7 +1,7 @@
 import type { FaultStory } from '../fault.ts';
 import { overWires, overWiresTo, where } from '../link-effects.ts';
 
-/** Nothing that the node sends arrives. */
+/** Drops a node's outgoing traffic. */
 export const mute: FaultStory = {
   aim: 'wires',
   summary: 'nothing that the node sends arrives; it still receives',

@@ -1,14 +1,14 @@
 import { bestOf } from '../../model/lookup.ts';
 import type { FaultStory } from '../fault.ts';
 
-/** Two nodes do not reach each other; all other nodes reach both. */
+/** Blocks traffic between two nodes. All other nodes can still reach both. */
 export const partition: FaultStory = {
   aim: 'pair',
   summary: 'two nodes cannot reach each other; all others still reach both',
   words: (f) => [`${f.node} and ${f.other} partitioned`, `${f.node} and ${f.other} reach each other again`],
   adverts: (f, vrrp) => {
     const pair = vrrp.members.filter((m) => [f.node, f.other].includes(m.node));
-    // Two backups still hear the master.
+    // Two partitioned backups both still receive the master's adverts.
     return pair.length === 2 && bestOf(vrrp).some((m) => pair.includes(m)) ? 'split' : 'go on';
   },
   routing: () => 'stays',

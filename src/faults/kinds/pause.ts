@@ -9,7 +9,7 @@ export const pause: FaultStory = {
   routing: () => 'silent',
   serving: () => 'accepts',
   sparesBackup: true,
-  // The card keeps frames for a node that stands still while there is room; those of clients may leave none for an advert.
+  // Client traffic can fill a frozen node's receive queue, so the other master's adverts may be dropped.
   returnsUnaware: () => true,
   staysMaster: () => true,
   node: () => 'stalls',

@@ -1,7 +1,7 @@
 import { KEEPALIVED } from '../../drivers/keepalived-conf.ts';
 import type { FaultStory } from '../fault.ts';
 
-/** keepalived reads its configuration again: another one, or the same. */
+/** Reloads keepalived, optionally with a different configuration. */
 export const reload: FaultStory = {
   aim: 'program',
   programs: [KEEPALIVED],

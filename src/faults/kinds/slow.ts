@@ -1,7 +1,7 @@
 import { parseDuration } from '../../net/duration.ts';
 import type { FaultStory } from '../fault.ts';
 
-/** The real server's programs are stopped most of the time. */
+/** Slows a real server by keeping its programs suspended most of the time. */
 export const slow: FaultStory = {
   aim: 'server',
   amount: { expects: 'a time such as 200ms', standard: '200ms', fits: (t) => (parseDuration(t) ?? 0) > 0 },

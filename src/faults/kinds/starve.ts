@@ -1,7 +1,7 @@
 import type { FaultStory } from '../fault.ts';
 import { isShare } from '../percentage.ts';
 
-/** The node gets a small share of one processor. */
+/** Limits a node to a fraction of one CPU. */
 export const starve: FaultStory = {
   aim: 'node',
   amount: { expects: 'a share of one CPU such as 5%', standard: '5%', fits: (t) => isShare(t) },

@@ -1,7 +1,7 @@
 import type { FaultStory } from '../fault.ts';
 import { advertsOf, isWholeNode, routingOf, target } from '../program-effects.ts';
 
-/** Shuts down a node or a program; a program may say goodbye. */
+/** Shuts down a node or a program gracefully, so that it can notify its peers. */
 export const stop: FaultStory = {
   aim: 'node or program',
   summary: 'an orderly shutdown of the node; or SIGTERM to the program',

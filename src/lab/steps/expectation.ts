@@ -13,7 +13,7 @@ import { shownOutput, shownShape } from './shown.ts';
 import type { StepResolver } from './step-resolver.ts';
 import { type Known, needsClients, serviceName, serviceNamed, WAIT } from './step-word.ts';
 
-/** The shape of a command with its expected result. */
+/** A command and its expected result. */
 export const runShape = z
   .strictObject(
     {
@@ -28,7 +28,7 @@ export const runShape = z
   )
   .meta({ description: 'Runs a command in a node, and checks its exit code and output' });
 
-/** An expectation: it must hold at once, within a time, or for a time. */
+/** A condition that must hold immediately, within a timeout, or for a duration. */
 export const expectationShape = z
   .strictObject(
     {
@@ -71,7 +71,7 @@ export const expectationShape = z
 
 type RawExpectation = z.infer<typeof expectationShape>;
 
-/** Keys that belong to one kind of expectation. */
+/** Maps each option to the kind of expectation it applies to. */
 const BELONGS = { instance: 'master', by: 'responds', from: 'responds', real: 'weight', service: 'weight' } as const;
 
 /** Reports keys that belong to another kind of expectation: they would have no effect. */
@@ -83,14 +83,13 @@ function reportStrays(r: StepResolver, raw: RawExpectation, path: Path): void {
     r.wrong([...path, 'within'], 'the run sets within already; leave out one of the two', 'key');
 }
 
-/** Default time between two looks. */
 const LOOK_EVERY = '50ms';
-/** Milliseconds added to the time that VRRP or a health check may take. */
+/** Added to the time that VRRP or a health check may take. */
 const MARGIN_MS = 1000;
-/** Milliseconds in which a service must answer, or stop answering, or a table is as expected. */
+/** Time for a service to start or stop responding, or for a table to match. */
 const ANSWER_MS = 3000;
 
-/** Returns an expectation of the lab file; undefined if it has mistakes, or is for another driver. */
+/** Resolves an expectation. Returns undefined if it has errors or applies to another driver. */
 export function expectation(r: StepResolver, known: Known, raw: RawExpectation, path: Path): Expectation | undefined {
   const times = (standard: number) => ({
     within: raw.within === undefined ? standard : ms(raw.within),
@@ -156,8 +155,7 @@ export function expectation(r: StepResolver, known: Known, raw: RawExpectation, 
 }
 
 /**
- * Returns the longest time until another director is master, in milliseconds: the tracked object is noticed, and the
- * slowest member has waited.
+ * Returns the worst-case time for a change of master, including track script detection and the slowest member's timers.
  */
 function changeOf(vrrp: VrrpInstance): number {
   const seen = Math.max(0, ...vrrp.track.map((t) => ('script' in t ? t.every * Math.max(t.rise, t.fall) : 0)));

@@ -28,13 +28,13 @@ import { type Known, needsClients, serviceName, serviceNamed, WAIT } from './ste
 
 const faultText = text('a fault such as kill:lb1', 'The fault; `lab fault` lists every kind', (v) => v !== '');
 
-/** The mode in which packets reach a server as clients send them: so they do where a director itself answers. */
+/** The mode that delivers packets unmodified, which also describes a director that responds itself. */
 const AS_SENT = found(
   MODES.find((mode) => modes[mode].wire.target === 'vip' && modes[mode].wire.outer === 'none'),
   'mode that changes no packet',
 );
 
-/** Least number of clients that show whether clients keep their real servers. */
+/** Minimum number of clients needed to verify that clients stay on their real servers. */
 const LEAST_CLIENTS = 4;
 
 export const shape = z
@@ -141,8 +141,8 @@ export function resolve(r: StepResolver, known: Known, raw: z.infer<typeof shape
 }
 
 /**
- * Returns an address that VRRP moves as a service that its directors answer themselves, on a port that all of them serve; reports
- * what is missing.
+ * Builds a pseudo-service for a VRRP address, on a TCP port that all of its directors serve. Reports an error if there
+ * is none.
  */
 function heldAt(r: StepResolver, known: Known, text: string, path: Path): Service | undefined {
   const vip = parseAddress(text)?.text ?? text;

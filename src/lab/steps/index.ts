@@ -11,7 +11,7 @@ import * as persistence from './persistence.ts';
 import * as run from './run.ts';
 import type { StepWordOf } from './step-word.ts';
 
-/** Every word of a scenario, in the order of the reference. */
+/** All step definitions by keyword, in the order of the reference documentation. */
 export const stepWords = { contract, health, failover, fault, check, persistence, run, arp, cut } satisfies {
   readonly [K in StepWord]: StepWordOf<z.ZodType>;
 };

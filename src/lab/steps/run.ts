@@ -7,7 +7,7 @@ import type { Known } from './step-word.ts';
 
 export const shape = runShape;
 
-/** A command is a check with one expectation. */
+/** A `run` step is shorthand for a `check` step with a `run` expectation. */
 export function resolve(r: StepResolver, known: Known, raw: z.infer<typeof shape>, path: Path): Step | undefined {
   const expect = expectation(r, known, { run: raw }, path.slice(0, -1));
   return expect && { kind: 'check', expect };

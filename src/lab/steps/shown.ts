@@ -13,7 +13,7 @@ const lines = (description: string) => text('one or more lines of output', descr
 
 const name = (description: string) => text('a name without spaces', description, (v) => /^\S+$/.test(v));
 
-/** The shape of a command with the output that a document shows. */
+/** A command and its documented output. */
 export const shownShape = z
   .strictObject(
     {
@@ -39,7 +39,7 @@ export const shownShape = z
 
 type RawShown = z.infer<typeof shownShape>;
 
-/** Returns the output that must be shown; undefined if it has mistakes, or is for another driver. */
+/** Resolves the expected output. Returns undefined if it has errors or applies to another driver. */
 export function shownOutput(r: StepResolver, known: Known, raw: RawShown, path: Path): ShownOutput | undefined {
   const node = r.lookup(known.nodes, raw.on, raw.driver === undefined ? undefined : 'director', [...path, 'on']);
   const file = r.file(raw.file, [...path, 'file']);
@@ -59,7 +59,7 @@ export function shownOutput(r: StepResolver, known: Known, raw: RawShown, path: 
     r.wrong([...path, 'missing_lines'], `the file "${raw.file}" has no line "${line}"`);
   const kept = missingFrom(shown, without);
   const added = printedLines(raw.extra_lines ?? '');
-  // A line that the document has, too, may stand above others: it says to what they belong.
+  // A documented line may be repeated here as the parent of extra lines.
   const besides = added.filter((line) => !(kept.includes(line) && added.some((other) => isAbove(line, other))));
   for (const line of missingFrom(besides, missingFrom(besides, kept)))
     r.wrong([...path, 'extra_lines'], `the file "${raw.file}" has this line, too: "${line}"`);
@@ -72,7 +72,7 @@ export function shownOutput(r: StepResolver, known: Known, raw: RawShown, path: 
   };
 }
 
-/** Returns the text of a file; fails with what it is instead, as the end of a sentence that begins with its name. */
+/** Decodes a file as UTF-8. An error is a phrase to append to the file name. */
 function textOf({ base64 }: UserFile): Result<string, string> {
   let text: string;
   try {

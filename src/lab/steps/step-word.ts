@@ -12,7 +12,7 @@ import { text } from '../schema-words.ts';
 import type { Path } from '../source.ts';
 import type { StepResolver } from './step-resolver.ts';
 
-/** The names that steps may refer to. */
+/** The parts of the lab that steps can refer to. */
 export interface Known {
   readonly nodes: readonly LabNode[];
   readonly services: readonly Service[];
@@ -23,21 +23,20 @@ export interface Known {
 }
 
 /**
- * A word of the scenario: its shape in the lab file, and the step that it means. A failing `resolve` reports its mistakes
- * and returns undefined.
+ * A kind of scenario step: its schema, and how to resolve it. On failure, `resolve` reports its errors and returns
+ * undefined.
  */
 export interface StepWordOf<S extends z.ZodType> {
   readonly shape: S;
   resolve(r: StepResolver, known: Known, raw: z.infer<S>, path: Path): Step | undefined;
 }
 
-/** Range of a step's wait: from nothing to a day. */
+/** A step can wait for up to one day. */
 export const WAIT = ['0s', '1440m'] as const;
 
-/** The shape of a service's name. */
 export const serviceName = (description: string) => text('a service’s name', description, () => true);
 
-/** Returns the service of that name; reports a mistake if there is none. */
+/** Finds a service by name, or reports an error. */
 export function serviceNamed(r: StepResolver, known: Known, name: string, path: Path): Service | undefined {
   const service = known.services.find((s) => s.name === name);
   const names = known.services.map((s) => s.name);
@@ -46,7 +45,7 @@ export function serviceNamed(r: StepResolver, known: Known, name: string, path: 
   return service;
 }
 
-/** Reports a step that asks from more client addresses than the client's subnet has room for. */
+/** Reports a step that needs more client addresses than the client's subnet has free. */
 export function needsClients(r: StepResolver, known: Known, service: Service, wanted: number, path: Path): void {
   const room = moreClients(known, service, wanted);
   if (room !== undefined && room < wanted)
