@@ -38,7 +38,7 @@ ${way({ lab, explained: false })}
 <section><h3>The document</h3><pre><code>${escaped(there)}</code></pre></section>
 <section><h3>The lab file</h3><pre><code>${escaped(file)}</code></pre></section>
 </div>
-<h3>What came out</h3>
+<h3>Output</h3>
 <pre><code>lab test ${name}</code></pre>
 ${out}`;
 }

@@ -52,7 +52,7 @@ function html(page: Page): string {
 <link rel="stylesheet" href="manual.css">
 </head>
 <body>
-<a class="skip" href="#main">Skip to the text</a>
+<a class="skip" href="#main">Skip to content</a>
 <header><a class="home" href="index.html">lvslab</a>
 <form role="search"><input type="search" aria-label="Search the manual" placeholder="Search" autocomplete="off"><ul class="found" aria-live="polite"></ul></form></header>
 <nav aria-label="Pages">${navigation(page)}</nav>

@@ -63,7 +63,7 @@ ${body}
 export function pageShell() {
   return page('report', {
     title: 'lvslab test report',
-    body: `<noscript>This report is drawn by a script. results.json and junit.xml beside it say the same.</noscript>
+    body: `<noscript>This report requires JavaScript. The same results are in results.json and junit.xml.</noscript>
 <div id="app"></div>
 <script type="text/plain" id="data">@@DATA@@</script>`,
   });
@@ -73,7 +73,7 @@ export function pageShell() {
 export function livePage() {
   return page('live', {
     title: 'lvslab',
-    body: `<noscript>This page is drawn by a script. \`lab watch\` shows a lab in the terminal.</noscript>
+    body: `<noscript>This page requires JavaScript. Use \`lab watch\` to view a lab in the terminal.</noscript>
 <div id="app"></div>`,
     head: '<link rel="icon" href="data:,">\n', // prevents a favicon request
     // The terminal and editor inject styles. The policy still prevents styles from loading resources.

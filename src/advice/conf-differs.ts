@@ -195,8 +195,8 @@ function ofHealth({ reals, every }: Virtual, { health }: Service): readonly stri
   );
   const slowest = Math.max(0, ...noticed);
   if (slowest <= promised) return [];
-  const takes = slowest === Number.POSITIVE_INFINITY ? 'never' : `after up to ${formatMs(slowest)}`;
-  return [`it notices a silent real server ${takes}, not within ${formatMs(promised)}`];
+  const takes = slowest === Number.POSITIVE_INFINITY ? 'never detects' : `takes up to ${formatMs(slowest)} to detect`;
+  return [`it ${takes} an unresponsive real server, but the lab file allows ${formatMs(promised)}`];
 }
 
 function ofReal(name: string, own: RealServer | undefined, real: Real, service: Service): readonly string[] {

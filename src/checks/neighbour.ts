@@ -43,12 +43,10 @@ export async function askNeighbours(
   const own = new Set(macsOf(from));
   const answers = new Map<string, Answers>();
   for (const p of await bed.packetsSince(start)) {
-    const answer =
-      p.kind === 'arp' && p.op === 'reply' && own.has(p.dstMac)
-        ? { address: p.sender, mac: p.senderMac }
-        : p.kind === 'neighbour' && p.op === 'advertisement' && own.has(p.dstMac)
-          ? { address: p.target, mac: p.srcMac }
-          : undefined;
+    let answer: { address: string; mac: string } | undefined;
+    if (p.kind === 'arp' && p.op === 'reply' && own.has(p.dstMac)) answer = { address: p.sender, mac: p.senderMac };
+    else if (p.kind === 'neighbour' && p.op === 'advertisement' && own.has(p.dstMac))
+      answer = { address: p.target, mac: p.srcMac };
     if (!answer || !addresses.includes(answer.address)) continue;
     const { macs, frames } = answers.get(answer.address) ?? NOBODY;
     answers.set(answer.address, {

@@ -50,9 +50,10 @@ export function answersCheck(service: Service, traffic: GetTraffic): CheckSpec {
     const good = t.requests.filter((r) => r.status === 200 && (!namesServer || names.includes(r.server)));
     const bad = t.requests
       .filter((r) => !good.includes(r))
-      .map((r) =>
-        r.status === 0 ? (oneWay ? 'lost' : 'no answer') : `status ${r.status} from ${r.server || 'an unknown server'}`,
-      );
+      .map((r) => {
+        if (r.status !== 0) return `status ${r.status} from ${r.server || 'an unknown server'}`;
+        return oneWay ? 'lost' : 'no response';
+      });
     return {
       ok: t.stretches[0].requests.length === REQUESTS && bad.length === 0,
       seen: `${good.length} ${oneWay ? 'received' : 'answered'} (${namesServer ? tally(good.map((r) => r.server)) : 'a banner'})${bad.length > 0 ? `, ${tally(bad)}` : ''}`,

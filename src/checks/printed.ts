@@ -4,7 +4,7 @@ import { counted } from '../counted.ts';
  * Strips output that varies between runs, such as versions and counters. The patterns match lines with whitespace
  * collapsed.
  */
-const VARIES: readonly (readonly [printed: RegExp, kept: string])[] = [
+const VARIES: readonly (readonly [pattern: RegExp, replacement: string])[] = [
   // ipvsadm -ln: the version and the size of its hash table; open and closed connections of a real server
   [/^(IP Virtual Server) version \S+ \(size=\d+\)$/, '$1'],
   [/^(-> \S+ \S+ \d+) \d+ \d+$/, '$1'],

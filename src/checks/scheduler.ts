@@ -234,7 +234,7 @@ function inTurn({ reals }: Service): readonly [readonly string[], readonly strin
 
 const failover: Trial = {
   promise: (s) => {
-    const [first, second] = inTurn(s).map((names) => names.join(' or ') || 'nobody');
+    const [first, second] = inTurn(s).map((names) => names.join(' or ') || 'no server');
     return `all connections go to ${first}, which has the highest weight; without it all go to ${second}`;
   },
   look: async (bed, service) => {
@@ -259,7 +259,7 @@ const failover: Trial = {
 
 const overflow: Trial = {
   promise: (s) => {
-    const [first, second] = inTurn(s).map((names) => names.join(' or ') || 'nobody');
+    const [first, second] = inTurn(s).map((names) => names.join(' or ') || 'no server');
     return most(s) > MOST_HELD
       ? `${MOST_HELD} held connections go to ${first}, which has the highest weight and is not full`
       : `held connections go to ${first} until it holds more than its weight (${most(s)}), then to ${second}`;

@@ -76,7 +76,7 @@ export async function exchangeLarge(bed: Bed, service: Service, big: number): Pr
   const trip = roundTrip(client, packets, arrived);
   return {
     parts: [
-      sizeWords('answers', count, got.filter((r) => r.status === 200 && r.bytes === big).length),
+      sizeWords('responses', count, got.filter((r) => r.status === 200 && r.bytes === big).length),
       sizeWords('POSTs', count, posted.filter((r) => r.status === 200 && r.unsent === 0).length),
     ],
     count: 2 * count,

@@ -47,7 +47,7 @@ function compareText(
     c.direction === 'other' ? 'changed' : c.direction,
     c.lab,
     c.kind === 'lab' ? 'the whole lab' : c.check,
-    c.kind === 'lab' ? labWords(c) : c.kind === 'verdict' ? verdictWords(c) : figureWords(c),
+    describeChange(c),
   ]);
   return [
     table([

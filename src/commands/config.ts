@@ -32,7 +32,7 @@ export async function list({ json }: { readonly json?: boolean }): Promise<numbe
   else
     print(
       table([
-        ['SETTING', 'VALUE', 'FROM', 'MEANING'],
+        ['SETTING', 'VALUE', 'SOURCE', 'DESCRIPTION'],
         ...rows.map((r) => [r.name, r.value ?? '', r.from ?? '', `${r.means} ($${r.env})`]),
       ]),
     );

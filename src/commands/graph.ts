@@ -13,7 +13,9 @@ import { observe } from '../plan/observe.ts';
 export async function graph(name: string, options: LabOptions & { svg?: boolean; mermaid?: boolean }): Promise<number> {
   if (options.svg && options.mermaid) throw new Failure('two-pictures', {});
   const picture = graphOf(await findDefined(name, options));
-  print(options.svg ? graphSvg(picture) : options.mermaid ? graphMermaid(picture) : graphText(picture));
+  if (options.svg) print(graphSvg(picture));
+  else if (options.mermaid) print(graphMermaid(picture));
+  else print(graphText(picture));
   return 0;
 }
 

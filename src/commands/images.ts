@@ -73,7 +73,7 @@ export async function list(options: { json?: boolean }): Promise<number> {
         ...rows.map((s) => [
           s.name,
           s.tag,
-          s.present ? 'there' : 'missing',
+          s.present ? 'present' : 'missing',
           s.present ? megabytes(s.bytes) : '',
           s.custom ? 'yours: not pushed or saved' : '',
         ]),

@@ -74,7 +74,7 @@ export async function chosen(
   wanted: Wanted,
   { grep }: TestOptions,
 ): Promise<{ lab: Lab; runs: boolean }> {
-  const found = await findLab(session, wanted.argument, { ...wanted, advises: true });
+  const found = await findLab(session, wanted.argument, { ...wanted, printWarnings: true });
   const lab = grep ? grepLab(found.lab, grep) : found.lab;
   if (!lab) throw new Failure('nothing-matches', { pattern: grep?.source ?? '', labs: 1 });
   return { ...found, lab };
@@ -95,7 +95,7 @@ const STARTING = [
 export async function findLab(
   { engine, emit, signal }: Session,
   argument: string,
-  options: LabOptions & { readonly timeout: number; readonly advises?: boolean },
+  options: LabOptions & { readonly timeout: number; readonly printWarnings?: boolean },
 ): Promise<{ lab: Lab; runs: boolean }> {
   const name = options.name ?? (isPath(argument) ? loadLab(argument, options).name : argument);
   const { running, unfinished, hold } = await takeTurn(engine, name, { emit, signal, within: options.timeout });

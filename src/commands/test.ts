@@ -35,7 +35,9 @@ export async function test(given: readonly string[], options: TestOptions): Prom
     return (await import('./on.ts')).attach(options.attach, options);
   }
   const failed = failedEarlier(options);
-  const named = options.all ? labNames() : given.length > 0 ? given : (failed?.map((run) => run.argument) ?? []);
+  let named = given;
+  if (options.all) named = labNames();
+  else if (given.length === 0) named = failed?.map((run) => run.argument) ?? [];
   if (named.length === 0 && !failed) throw new Failure('no-lab-named', { command: 'test' });
   if (options.all && given.length > 0) throw new Failure('all-and-named', {});
   if ((named.length > 1 || options.matrix) && options.name !== undefined) throw new Failure('name-for-several', {});
@@ -73,7 +75,9 @@ export async function test(given: readonly string[], options: TestOptions): Prom
 
 /** @throws Failure if a flag would have no effect in this mode. */
 function mustFit(options: TestOptions): void {
-  const place = options.attach !== undefined ? '--attach' : options.on ? `--on ${options.on}` : '';
+  let place = '';
+  if (options.attach !== undefined) place = '--attach';
+  else if (options.on) place = `--on ${options.on}`;
   for (const flag of Object.keys(FITS) as (keyof typeof FITS)[]) {
     const fits: readonly string[] = FITS[flag];
     if (options[flag] !== undefined && !fits.includes(place))

@@ -56,7 +56,7 @@ function paint(line: string, { red, green, yellow }: Style): string {
     .replace(/×+/g, red)
     .replace(/▂+/g, green)
     .replace(/█+/g, yellow)
-    .replace(/^(wrong|active faults): (?!none).*/, red);
+    .replace(/^(problem|active faults): (?!none).*/, red);
 }
 
 /** Renders a text version of the `lab ui` page, most important information first. */

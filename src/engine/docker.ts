@@ -199,7 +199,7 @@ class DockerEngine implements Engine {
       const event = readSaid(EVENT, line);
       if (!event) return;
       const { Action: action, Actor: actor } = event;
-      onEvent({ id: actor.ID, what: action === 'die' ? 'ended' : action.startsWith('exec_') ? 'command' : 'other' });
+      onEvent({ id: actor.ID, what: classifyAction(action) });
     });
     await finished(events);
   }

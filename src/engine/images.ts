@@ -69,7 +69,8 @@ function heldBy({ holds = [] }: Image): readonly { readonly name: string; readon
   return holds
     .flatMap((held) => {
       const there = statSync(join(HOME, held), { throwIfNoEntry: false });
-      return there?.isDirectory() ? allFiles(held) : there ? [held] : [];
+      if (!there) return [];
+      return there.isDirectory() ? allFiles(held) : [held];
     })
     .filter((file) => !file.endsWith('.map') && file !== join('images', 'pushed.json'))
     .map((file) => ({ name: `held/${file}`, path: join(HOME, file) }));
@@ -78,7 +79,11 @@ function heldBy({ holds = [] }: Image): readonly { readonly name: string; readon
 /** Lists the files under a project folder, relative to the project root. */
 function allFiles(folder: string): string[] {
   return readdirSync(join(HOME, folder), { withFileTypes: true })
-    .flatMap((e) => (e.isDirectory() ? allFiles(join(folder, e.name)) : e.isFile() ? [join(folder, e.name)] : []))
+    .flatMap((entry) => {
+      const path = join(folder, entry.name);
+      if (entry.isDirectory()) return allFiles(path);
+      return entry.isFile() ? [path] : [];
+    })
     .sort();
 }
 

@@ -52,7 +52,8 @@ export function debianImage(on: Image, program: 'keepalived' | 'frr', version: s
 /** Returns whether a path is a file or a folder, following symlinks, or undefined if it is neither. */
 export function kindAt(path: string): 'file' | 'folder' | undefined {
   const there = statSync(path, { throwIfNoEntry: false });
-  return there?.isFile() ? 'file' : there?.isDirectory() ? 'folder' : undefined;
+  if (there?.isFile()) return 'file';
+  return there?.isDirectory() ? 'folder' : undefined;
 }
 
 /** Matches the soname of a shared library, such as `libfrr.so.0`. */

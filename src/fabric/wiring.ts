@@ -100,7 +100,8 @@ async function tarOf(files: Readonly<Record<string, NodeFile>>): Promise<Buffer>
   const tar = pack();
   for (const [path, file] of Object.entries(files)) {
     const own = typeof file === 'string' ? undefined : file;
-    const mode = own ? own.mode | READABLE : path.endsWith('.sh') ? 0o755 : 0o644;
+    const defaultMode = path.endsWith('.sh') ? 0o755 : 0o644;
+    const mode = own ? own.mode | READABLE : defaultMode;
     tar.entry({ name: path.slice(1), mode }, own ? Buffer.from(own.base64, 'base64') : String(file));
   }
   tar.finalize();

@@ -66,7 +66,7 @@ export interface FaultStory {
   /**
    * Describes the injection and the recovery as clauses that can follow "when": "lb1 is killed", "lb1 is restarted".
    */
-  readonly words: (fault: Fault) => readonly [made: string, healed: string];
+  readonly words: (fault: Fault) => readonly [injected: string, healed: string];
   /** Returns the netem arguments, for faults that shape a node's outgoing traffic. */
   readonly netem?: (amount: string) => string;
   /** Returns its effect on the adverts that its node sends. */

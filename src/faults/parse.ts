@@ -25,11 +25,9 @@ export function formOf(kind: FaultKind): string {
 }
 
 function amountForm(amount: FaultStory['amount']): string {
-  return amount === undefined
-    ? ''
-    : amount.standard === undefined
-      ? `=${amount.called ?? 'AMOUNT'}`
-      : `[=${amount.standard}]`;
+  if (amount === undefined) return '';
+  if (amount.standard === undefined) return `=${amount.called ?? 'AMOUNT'}`;
+  return `[=${amount.standard}]`;
 }
 
 const TEXT = /^([a-z]+):([a-z0-9-]+)(?:\+([a-z0-9-]+))?(?:\/([\w.-]+))?(?:@([a-z0-9-]+))?(?:=(\S+))?$/;
@@ -83,11 +81,12 @@ export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | '
   const much = amount ?? story.amount?.standard;
   if (story.amount && (much === undefined || !story.amount.fits(much)))
     return fail(`${known} needs ${story.amount.expects} after "="; ${written}`);
+  const targetSegments = segment === undefined ? own : [segment];
   const fault: Fault = {
     text,
     kind: known,
     node: name,
-    segments: story.aim !== 'wires' ? [] : segment === undefined ? own : [segment],
+    segments: story.aim === 'wires' ? targetSegments : [],
     ...(other === undefined ? {} : { other }),
     ...(program === undefined ? {} : { program }),
     ...(much === undefined ? {} : { amount: much }),

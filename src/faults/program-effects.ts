@@ -31,7 +31,8 @@ export function advertsOf(
 }
 
 export function target({ node, program: name }: Fault): string {
-  return name === undefined ? node : name === KERNEL ? `the kernel of ${node}` : `${name} on ${node}`;
+  if (name === undefined) return node;
+  return name === KERNEL ? `the kernel of ${node}` : `${name} on ${node}`;
 }
 
 /** Returns whether a fault targets a whole node, not only a program on it. */

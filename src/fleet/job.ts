@@ -58,7 +58,10 @@ export function newId(): string {
  */
 export function longestFirst(tasks: readonly Task[], durations: ReadonlyMap<string, number>): readonly Task[] {
   const of = ({ name, argument }: Task) => durations.get(name) ?? durations.get(argument) ?? Number.POSITIVE_INFINITY;
-  const compare = (a: number, b: number) => (a === b ? 0 : a < b ? -1 : 1);
+  const compare = (a: number, b: number) => {
+    if (a === b) return 0;
+    return a < b ? -1 : 1;
+  };
   return [...tasks].sort((a, b) => compare(of(b), of(a)) || (a.name < b.name ? -1 : 1));
 }
 

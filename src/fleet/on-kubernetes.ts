@@ -214,8 +214,8 @@ export class KubernetesRun implements Run {
   #trouble(pod: Pod): string | undefined {
     if (isOver(pod)) return this.#isDrained(pod) ? endingOf(pod) : undefined;
     const waits = waitsFor(pod);
-    if (waits && 'room' in waits) this.#noteOnce(`a task waits: ${waits.room}`);
-    if (!waits || 'room' in waits) {
+    if (waits && 'scheduling' in waits) this.#noteOnce(`a task is pending: ${waits.room}`);
+    if (!waits || 'scheduling' in waits) {
       this.#since.delete(pod.metadata.name);
       return undefined;
     }

@@ -102,10 +102,8 @@ function path(lab: Lab, service: Service): Path {
   const vip = `${endpoint(service.vip, port)}${entry?.kind === 'mark' ? `, mark ${entry.mark}` : ''}`;
   const lips = [...new Set(directors(lab).flatMap((d) => d.lips.map((l) => l.address)))].join(', ');
   const { source, target, outer, reply } = wireOf(service);
-  const whole =
-    target === 'vip'
-      ? `${names}, still to ${service.vip}`
-      : `${reals}, from ${source === 'lip' ? `LIP ${lips}` : source === 'director' ? balancers : 'the client'}`;
+  const sender = { lip: `LIP ${lips}`, director: balancers, client: 'the client' }[source];
+  const whole = target === 'vip' ? `${names}, still to ${service.vip}` : `${reals}, from ${sender}`;
   return {
     head: `${service.name}  ${service.protocol} ${vip}  ${service.mode}, ${service.scheduler}`,
     request: `${client} → ${balancers} → ${whole}${outer === 'none' ? '' : `, inside ${outer.toUpperCase()}`}`,

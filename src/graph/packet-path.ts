@@ -200,13 +200,10 @@ function replyWords(service: Service, server: LabNode, real: Real, { target, bac
       ? `${server.name} holds ${service.vip} on ${device} without announcing it, takes the packet`
       : `${server.name} listens on ${endpoint(real.address, real.port)}`;
   const whom = { client: `to the client, ${to}`, lip: `to the LIP, ${to}`, director: `to the director, ${to}` }[back];
-  const why =
-    reply === 'others'
-      ? 'straight, under the VIP'
-      : back === 'client'
-        ? 'and must be routed through the director'
-        : 'whose owner is the director';
-  return `${takes} and replies ${whom}, ${why}`;
+  const action = `${takes} and replies ${whom}`;
+  if (reply === 'others') return `${action}, directly from the VIP`;
+  if (back === 'client') return `${action}; the reply must be routed through the director`;
+  return `${action}, which belongs to the director`;
 }
 
 function restoreWords(director: LabNode, vip: string, { back }: Wire): string {

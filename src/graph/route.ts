@@ -141,11 +141,11 @@ function nextOf(lab: Lab, standing: Standing, at: LabNode, to: string): Next | u
   if (!node || node.name === at.name) return undefined;
   const asks = familyOf(address) === 4 ? 'ARP' : 'neighbour discovery';
   const holds = 'remote' in link ? `${node.name} is at the other end` : `${node.name} answers ${asks} for ${address}`;
-  const why = near
-    ? `${to} is on its own subnet; ${holds}`
-    : route?.via === undefined
-      ? `its route to ${route?.to} leads onto ${link.name}; ${holds}`
-      : `its route to ${route.to} leads over ${address}; ${holds}`;
+  if (near) return { node, link, address, why: `${to} is directly connected; ${holds}` };
+  const why =
+    route?.via === undefined
+      ? `the route to ${route?.to} uses ${link.name}; ${holds}`
+      : `the route to ${route.to} is via ${address}; ${holds}`;
   return { node, link, address, why };
 }
 
@@ -162,7 +162,8 @@ function byProtocol(lab: Lab, { active, vip }: Standing, at: LabNode, to: string
   const family = familyOf(to);
   const theirs = arrivingAt(active, shared.segment, undefined);
   const address = theirs?.addresses.find((a) => familyOf(a.address) === family)?.address ?? '';
-  const protocol = 'as' in domain ? 'BGP' : domain.family === 4 ? 'OSPF' : 'OSPFv3';
+  let protocol = 'BGP';
+  if (!('as' in domain)) protocol = domain.family === 4 ? 'OSPF' : 'OSPFv3';
   const others = domain.members.filter((m) => m !== active.name);
   const one = others.length === 0 ? '' : `, one of ${domain.members.join(', ')} by its hash`;
   return { node: active, link, address, why: `${active.name} announces ${to} by ${protocol}${one}` };

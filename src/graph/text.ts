@@ -44,7 +44,10 @@ export function drawingText({ columns, rows }: Pick<Graph, 'columns' | 'rows'>):
     ),
   ];
   rows.forEach((row, r) => {
-    const wire = columns.map((_, i) => (row.ends[i] ? '●' : (last[i] ?? -1) > r ? '┼' : '─'));
+    const wire = columns.map((_, i) => {
+      if (row.ends[i]) return '●';
+      return (last[i] ?? -1) > r ? '┼' : '─';
+    });
     out.push(line(`${row.segment} `, wire, '─'));
     const height = Math.max(row.subnets.length, ...row.ends.map((e) => e?.length ?? 0), 1);
     for (let k = 0; k < height; k++) {

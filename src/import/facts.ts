@@ -67,12 +67,15 @@ function filesIn(folder: string, notes: Notes): readonly { readonly machine: str
       );
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
-    notes.wrongFile(
-      folder,
-      code === 'ENOENT' ? 'does not exist' : code === 'ENOTDIR' ? 'is not a folder' : 'cannot be read',
-    );
+    notes.wrongFile(folder, describeFolderError(code));
     return [];
   }
+}
+
+function describeFolderError(code: string | undefined): string {
+  if (code === 'ENOENT') return 'does not exist';
+  if (code === 'ENOTDIR') return 'is not a folder';
+  return 'cannot be read';
 }
 
 function machineOf(name: string): string {

@@ -125,14 +125,13 @@ function drop(
   const service = given.services.find((s) => s.name === name)?.virtual;
   const instance = given.shared.find((s) => s.name === name)?.instance;
   const place = out.place ?? (kind === 'service' ? service?.place : kind === 'instance' ? instance?.place : undefined);
-  const what =
-    kind === 'service' && service
-      ? serviceWords(service)
-      : kind === 'instance'
-        ? `instance "${instance?.name ?? name}"`
-        : kind === 'real'
-          ? `the address ${name}`
-          : name;
+  const describeEntry = (): string => {
+    if (kind === 'service' && service) return serviceWords(service);
+    if (kind === 'instance') return `instance "${instance?.name ?? name}"`;
+    if (kind === 'real') return `the address ${name}`;
+    return name;
+  };
+  const subject = describeEntry();
   const part = out.origin.part?.replace(/[:].*/, '');
   dropped.set(keyOf(out.origin), {
     place,
@@ -328,17 +327,18 @@ function reportEmpty(director: Director, said: boolean, notes: Notes): void {
     for (const { place, text } of notes.lost()) if (place) notes.wrong(place, text);
     notes.wrong(
       { file: director.file, line: 1 },
-      'there is no virtual_server and no vrrp_instance in this file that a lab can say: nothing to make a lab of',
+      'nothing to import: this file has no supported virtual_server or vrrp_instance',
     );
-  } else
-    notes.lose(
-      { file: director.file, line: 1 },
-      takesPart(director)
-        ? director.marks.length > 0
-          ? 'of this file only services by firewall marks are left, and the lab tests none of them'
-          : 'there is no virtual_server in this file; its director balances nothing'
-        : 'there is no virtual_server and no vrrp_instance in this file that a lab can say; its director is left out',
-    );
+    return;
+  }
+  notes.lose({ file: director.file, line: 1 }, describeMissingServices(director));
+}
+
+function describeMissingServices(director: Director): string {
+  if (!takesPart(director))
+    return 'this file has no supported virtual_server or vrrp_instance; its director was not imported';
+  if (director.marks.length > 0) return 'only fwmark services remain in this file, and the lab tests none of them';
+  return 'this file has no virtual_server, so its director does no load balancing';
 }
 
 /** Assigns a name to each distinct service. Directors in a cluster usually define the same ones. */

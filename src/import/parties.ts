@@ -190,7 +190,8 @@ export function sharedOf(parties: readonly Party[], notes: Notes): readonly Shar
     for (const [k, peer] of peers.entries()) {
       const step = 10 * (k + 1);
       const priority = first ? Math.max(1, instance.priority - step) : Math.min(254, instance.priority + step);
-      const start = instance.master ? 'starts as MASTER' : first ? 'has nopreempt' : 'starts as BACKUP';
+      const backupReason = instance.preempt ? 'starts as BACKUP' : 'has nopreempt';
+      const start = instance.master ? 'starts as MASTER' : backupReason;
       const guess = `${peer.name} has priority ${priority}: its configuration is not given, and this one ${start}`;
       members.push({ party: peer.name, priority, instance, guess });
     }

@@ -113,15 +113,12 @@ function beyondOf(block: readonly Statement[], address: string): string | undefi
 function wantsOf(url: readonly Statement[]): readonly Omission[] {
   return url.flatMap((at): readonly Omission[] => {
     const [word = '', ...values] = at.words;
-    const text =
-      word === 'digest'
-        ? 'it wants the digest of a page that only the real machines have'
-        : word.startsWith('regex')
-          ? 'it looks for text in a page that only the real machines have'
-          : word === 'status_code' && values.length > 0 && !values.some(includesOk)
-            ? `it wants status ${values.join(' ')}, and the lab’s own servers answer 200`
-            : undefined;
-    return text === undefined ? [] : [{ at, text }];
+    if (word === 'digest')
+      return [{ at, text: 'it expects the digest of a page that only the production servers have' }];
+    if (word.startsWith('regex')) return [{ at, text: 'it searches a page that only the production servers have' }];
+    if (word === 'status_code' && values.length > 0 && !values.some(includesOk))
+      return [{ at, text: `it expects status ${values.join(' ')}, but the lab's servers return 200` }];
+    return [];
   });
 }
 

@@ -134,12 +134,8 @@ function addService(
   const found = keyOf(words);
   const points = found ? pointsOf(found, marks) : [];
   if (!found || points.length === 0) {
-    const why =
-      found?.protocol !== 'mark'
-        ? 'expected -t ADDRESS:PORT with numbers (ipvsadm-save -n)'
-        : marks.some((m) => m.mark === Number(found.at))
-          ? MARKS_ALL
-          : MARK_UNKNOWN;
+    const markReason = marks.some((m) => m.mark === Number(found?.at)) ? MARKS_ALL : MARK_UNKNOWN;
+    const why = found?.protocol === 'mark' ? markReason : 'expected a numeric -t ADDRESS:PORT (use ipvsadm-save -n)';
     notes.lose(place, `${words.join(' ')} is not carried over: ${why}`);
     return;
   }

@@ -196,7 +196,8 @@ function dropsOf(block: readonly Statement[], strict: Place | undefined): Place 
   const refused = last(block, 'no_accept');
   if (refused || last(block, 'accept')) return refused?.place;
   const mode = last(block, 'strict_mode');
-  return mode ? (isSet(block, 'strict_mode') ? mode.place : undefined) : strict;
+  if (!mode) return strict;
+  return isSet(block, 'strict_mode') ? mode.place : undefined;
 }
 
 /** Finds settings that the lab cannot verify: a custom virtual MAC address or IPsec adverts. */

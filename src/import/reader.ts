@@ -150,7 +150,7 @@ class Reader {
       return [];
     }
     const repeated = repetitionIn(text);
-    if (repeated === 'wrong') {
+    if (repeated === 'invalid') {
       this.#notes.wrong(place, 'expected ~SEQ(NAME, FIRST, STEP, LAST) or ~LST(NAME, VALUE, VALUE)', text);
       return [];
     }

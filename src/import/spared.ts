@@ -39,6 +39,6 @@ function saidIn(node: LabNode, text: string): ReadonlyMap<string, string> {
 
 /** A JSON.stringify replacer that drops source locations. */
 function withoutPlaces(key: string, value: unknown): unknown {
-  if (key === 'place' || key === 'until') return undefined;
+  if (key === 'location' || key === 'endLine') return undefined;
   return typeof value === 'bigint' ? String(value) : value;
 }

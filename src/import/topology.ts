@@ -403,7 +403,8 @@ class Network {
       );
     const count = { front: 0, back: 0, far: 0 };
     for (const wire of inside) {
-      const kind = wire.devices.size === 0 ? 'far' : isFront(wire) ? 'front' : 'back';
+      const side = isFront(wire) ? 'front' : 'back';
+      const kind = wire.devices.size === 0 ? 'far' : side;
       count[kind]++;
       wire.name = inside.length === 1 ? 'lan' : `${kind}${count[kind] === 1 ? '' : count[kind]}`;
     }

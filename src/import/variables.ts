@@ -53,16 +53,16 @@ export interface Repetition {
  * Parses `~SEQ(var, start, step, end) REST` or `~LST(var, values) REST`. Returns undefined for other lines and
  * `invalid` for a syntax error.
  */
-export function repetitionIn(line: string): Repetition | 'wrong' | undefined {
+export function repetitionIn(line: string): Repetition | 'invalid' | undefined {
   const [, kind, inner, rest = ''] = /^~(SEQx?|LST)\(((?:[^(){}]|\{[^{}]*\})*)\)\s*(.*)$/s.exec(line) ?? [];
-  if (kind === undefined || inner === undefined) return /^~(SEQ|LST)/.test(line) ? 'wrong' : undefined;
+  if (kind === undefined || inner === undefined) return /^~(SEQ|LST)/.test(line) ? 'invalid' : undefined;
   const parts =
     inner
       .match(/\{[^}]*\}|[^,{}]+/g)
       ?.map((p) => p.trim())
       .filter((p) => p !== '') ?? [];
   const rounds = kind === 'LST' ? listed(parts) : counted(parts, kind === 'SEQx' ? 16 : 10);
-  return rounds === undefined ? 'wrong' : { rest, rounds };
+  return rounds === undefined ? 'invalid' : { rest, rounds };
 }
 
 function listed([names = '', ...values]: readonly string[]): Repetition['rounds'] | undefined {
@@ -86,8 +86,10 @@ function counted([name = '', ...given]: readonly string[], base: 10 | 16): Repet
   if (!/^[A-Za-z_]\w*$/.test(name) || numbers.length < 1 || numbers.length > 3 || numbers.some(Number.isNaN))
     return undefined;
   const end = numbers.at(-1) ?? 0;
-  const start = numbers.length > 1 ? (numbers[0] ?? 0) : end < 0 ? -1 : 1;
-  const step = numbers.length > 2 ? (numbers[1] ?? 0) : end < start ? -1 : 1;
+  const defaultStart = end < 0 ? -1 : 1;
+  const start = numbers.length > 1 ? (numbers[0] ?? 0) : defaultStart;
+  const defaultStep = end < start ? -1 : 1;
+  const step = numbers.length > 2 ? (numbers[1] ?? 0) : defaultStep;
   if (step === 0 || Math.abs(end - start) / Math.abs(step) > IMPORT_LIMITS.lines) return undefined;
   const rounds: (readonly (readonly [string, string])[])[] = [];
   for (let n = start; step > 0 ? n <= end : n >= end; n += step) rounds.push([[name, n.toString(base)]]);

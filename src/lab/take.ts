@@ -64,7 +64,7 @@ export function findBuild(
     const real = realpathSync(path);
     if (within !== undefined && !lies(real, within)) return fail(outside(real));
     const there = statSync(real);
-    const is = there.isFile() ? 'file' : there.isDirectory() ? 'folder' : undefined;
+    const is = toBuildKind(there);
     if (is === undefined || !kind.includes(is)) return fail(`is ${kindOf(there)}, not a ${kind}`);
     let bytes = 0;
     for (const file of is === 'file' ? [real] : filesBelow(real)) {
@@ -80,6 +80,11 @@ export function findBuild(
   } catch (error) {
     return fail(refusalOf(error as NodeJS.ErrnoException));
   }
+}
+
+function toBuildKind(stats: Stats): 'file' | 'folder' | undefined {
+  if (stats.isFile()) return 'file';
+  return stats.isDirectory() ? 'folder' : undefined;
 }
 
 /** Recursively yields every entry that is not a folder. */

@@ -106,11 +106,8 @@ function balancedLab(t: Template, mode: Mode, plan: Plan): string[] {
         : `lan: ${routed ? `[${at('wan', host)}, ${at('lan', host)}]` : at('lan', host)}`;
     return `  ${name}: { kind: director, ${own}${mode.needsLips ? `, lips: [${at('lan', lip)}]` : ''} }`;
   };
-  const back = routed
-    ? `, routes: { ${plan.default}: ${at('lan', HOST.director)} }`
-    : gateway
-      ? `, routes: { ${plan.default}: ${at('lan', HOST.gateway)} }`
-      : '';
+  const back =
+    routed || gateway ? `, routes: { ${plan.default}: ${at('lan', routed ? HOST.director : HOST.gateway)} }` : '';
   const protocols = t.protocol === 'both' ? ['tcp', 'udp'] : [t.protocol];
   const service = (protocol: string) => {
     const name = protocol === 'tcp' ? 'web' : 'echo';

@@ -57,7 +57,7 @@ function checkName(name: string): void {
  * Finds, reads and validates a lab. With `printWarnings`, summarises lint warnings on stderr.
  * @throws Failure listing all errors in the file.
  */
-export function loadLab(argument: string, options: LabOptions = {}, { advises = false } = {}): Lab {
+export function loadLab(argument: string, options: LabOptions = {}, { printWarnings = false } = {}): Lab {
   useBuild(options);
   if (options.name !== undefined) checkName(options.name);
   const file = findLabFile(argument);
@@ -68,7 +68,7 @@ export function loadLab(argument: string, options: LabOptions = {}, { advises = 
       summary: `${counted(result.error.length, 'mistake')} in ${file}`,
     });
   warnDeprecatedInFile(advises ? findDeprecations(result.value) : result.value.source.deprecations);
-  const brief = advises ? adviceBrief(argument, adviceOn(result.value)) : '';
+  const brief = printWarnings ? adviceBrief(argument, adviceOn(result.value)) : '';
   if (brief !== '') complain(brief);
   const lab = { ...result.value.lab, ...(labNames().includes(argument) ? {} : { from: resolve(argument) }) };
   // `--qemu` implies `--kernel qemu`.

@@ -40,7 +40,8 @@ function upWords({ up, trouble }: LiveState): string {
     up
   ];
   if (up === 'unknown') return trouble ?? words;
-  return trouble === undefined ? words : up === 'running' ? trouble : `${words}: ${trouble}`;
+  if (trouble === undefined) return words;
+  return up === 'running' ? trouble : `${words}: ${trouble}`;
 }
 
 /** When a lab appears or reappears, reports its masters and the faults injected or healed in the meantime. */

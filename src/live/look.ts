@@ -40,7 +40,8 @@ export async function lookAt(hand: Hand, followed: FollowedTables): Promise<Look
 
 function nodeNow(running: Running, { name, kind }: LabNode, silent: readonly string[]): LiveNode {
   const container = running.nodes.get(name);
-  const state = container ? (container.running && silent.includes(name) ? 'not answering' : container.state) : 'gone';
+  if (!container) return { name, kind, state: 'gone' };
+  const state = container.running && silent.includes(name) ? 'not responding' : container.state;
   return { name, kind, state };
 }
 

@@ -244,11 +244,9 @@ export class LabWatch {
     }
     this.#notified = asked.length === 0;
     const looked = await lookAt(hand, tables);
-    const off = this.#options.probe
-      ? this.#testing
-        ? 'it waits while a test runs'
-        : undefined
-      : 'it is off (--no-probe)';
+    let off: string | undefined;
+    if (!this.#options.probe) off = 'probing is disabled (--no-probe)';
+    else if (this.#testing) off = 'probing is paused during the test';
     await session.probe.keep(hand, off);
     const state: LiveState = {
       name: this.name,

@@ -153,9 +153,7 @@ export function endpoint(address: string, port: number | '*'): string {
 
 /** Joins consecutive addresses into ranges, first to last, in ascending order. */
 export function ranges(addresses: readonly string[]): readonly { readonly first: string; readonly last: string }[] {
-  const sorted = addresses
-    .flatMap((a) => parseAddress(a) ?? [])
-    .sort((a, b) => (a.value < b.value ? -1 : a.value > b.value ? 1 : 0));
+  const sorted = addresses.flatMap((a) => parseAddress(a) ?? []).sort((a, b) => Number(a.value - b.value));
   const out: { first: string; last: string; end: bigint }[] = [];
   for (const a of sorted) {
     const open = out.at(-1);

@@ -223,7 +223,8 @@ function parseTunnel(protocol: number, data: Buffer, ip: Ip): Packet | undefined
   const header = 4 + [0x8000, 0x2000, 0x1000].filter((bit) => (flags & bit) !== 0).length * 4;
   const type = data.readUInt16BE(2);
   const checksum = (flags & 0x8000) === 0 ? {} : ({ checksum: true } as const);
-  const inner = type === ETHER_IPV4 ? PROTO_IPIP : type === ETHER_IPV6 ? PROTO_IPV6 : -1;
+  if (type !== ETHER_IPV4 && type !== ETHER_IPV6) return undefined;
+  const inner = type === ETHER_IPV4 ? PROTO_IPIP : PROTO_IPV6;
   return parseInner(inner, data.subarray(header), ip, { kind: 'gre', ...checksum });
 }
 
@@ -311,12 +312,7 @@ function parseIcmp(data: Buffer, ip: Ip, family: 4 | 6): Packet {
       target: ipv6(data, 8),
     };
   }
-  const mtu =
-    family === 4 && type === 3 && code === 4
-      ? data.readUInt16BE(6)
-      : family === 6 && type === 2
-        ? data.readUInt32BE(4)
-        : undefined;
+  const mtu = readIcmpMtu(data, family, type, code);
   const about = isError(family, type) ? quoted(data.subarray(8), family) : undefined;
   return {
     ...ip,
@@ -327,6 +323,12 @@ function parseIcmp(data: Buffer, ip: Ip, family: 4 | 6): Packet {
     ...(mtu === undefined ? {} : { mtu }),
     ...(about === undefined ? {} : { about }),
   };
+}
+
+function readIcmpMtu(data: Buffer, family: 4 | 6, type: number, code: number): number | undefined {
+  if (family === 4 && type === 3 && code === 4) return data.readUInt16BE(6);
+  if (family === 6 && type === 2) return data.readUInt32BE(4);
+  return undefined;
 }
 
 /** Returns whether a message of ICMP (RFC 792) or ICMPv6 (RFC 4443) is an error, which quotes a packet. */

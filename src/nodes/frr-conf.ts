@@ -66,6 +66,7 @@ export function routing(lab: Lab, node: LabNode, announced: Announced): NodePart
   const daemon = (name: string, after: readonly string[]) => program(name, after, '-f', `/etc/frr/${name}.conf`);
   const confs = configurations(lab, node, announced);
   const daemons = Object.keys(confs);
+  const zebraDependencies = managed ? ['mgmtd'] : [];
   const routes = domains.filter((o) => o.routers.includes(node.name));
   return {
     ...nothing,
@@ -88,7 +89,7 @@ export function routing(lab: Lab, node: LabNode, announced: Announced): NodePart
     programs: {
       ...(managed ? { mgmtd: program('mgmtd', []) } : {}),
       ...Object.fromEntries(
-        daemons.map((name) => [name, daemon(name, name !== 'zebra' ? ['zebra'] : managed ? ['mgmtd'] : [])]),
+        daemons.map((name) => [name, daemon(name, name === 'zebra' ? zebraDependencies : ['zebra'])]),
       ),
     },
   };

@@ -134,8 +134,9 @@ class LiveDisplay implements Display {
 
   #rowText(name: string, row: Row): string {
     const time = formatMs((row.done ?? performance.now()) - row.since);
-    const mark =
-      row.state === 'ready' ? this.#style.green('✓') : row.state.startsWith('failed') ? this.#style.red('✗') : '·';
+    let mark = '·';
+    if (row.state === 'ready') mark = this.#style.green('✓');
+    else if (row.state.startsWith('failed')) mark = this.#style.red('✗');
     return `  ${mark} ${padded(name, 12)} ${padded(row.state.slice(0, this.#room), 10)} ${this.#style.dim(time)}`;
   }
 

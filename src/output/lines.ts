@@ -68,7 +68,7 @@ export function allText(reports: readonly Report[], counts: Counts, ms: number):
   const rows = labs.map((runs) => {
     const history = historyIn(runs);
     return [
-      history?.flaky ? 'FLAKY' : RUN_WORDS[worstOf(runs)],
+      getLabLabel(runs),
       runs[0]?.lab ?? '',
       history ? historyWords(history) : countsText(sumCounts(runs.map((r) => r.counts))),
       formatMs(runs.reduce((sum, r) => sum + r.ms, 0)),
@@ -89,7 +89,7 @@ export function matrixText(reports: readonly Report[], counts: Counts, ms: numbe
   const labs = byLab(reports);
   const skipped = labs.filter((runs) => runs.every(isSkipped));
   const rows = labs.map((runs) => [
-    skipped.includes(runs) ? 'skip' : historyIn(runs)?.flaky ? 'FLAKY' : RUN_WORDS[worstOf(runs)],
+    skipped.includes(runs) ? 'skip' : getLabLabel(runs),
     runs[0]?.cell ?? '',
     runs[0]?.lab ?? '',
     countsText(sumCounts(runs.map((r) => r.counts))),

@@ -150,17 +150,18 @@ export async function explainKernels(engine: Engine, lab: Lab, ensure: Ensure): 
       }
       chosen.set(node.name, {
         kernel,
-        why:
-          node.kernel !== 'auto'
-            ? 'it was asked for'
-            : given
-              ? `it gives its cards to ${node.driver}, which has them for itself (ports: ${node.ports})`
-              : 'it needs nothing that other kernels lack',
+        why: describeFixedChoice(node, given),
       });
     }
     await tryExtra(engine, lab.builds, node, found(chosen.get(node.name), `kernel of ${node.name}`).kernel, ensure);
   }
   return chosen;
+}
+
+function describeFixedChoice(node: LabNode, usesPassthrough: boolean): string {
+  if (node.kernel !== 'auto') return 'explicitly requested';
+  if (usesPassthrough) return `it passes its NICs through to ${node.driver} (ports: ${node.ports})`;
+  return 'no special kernel features are required';
 }
 
 /**

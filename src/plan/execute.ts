@@ -50,7 +50,7 @@ const FABRIC_MB = 1024;
 
 /** Another process created the lab's fabric first, so the container name is taken. */
 export class SomebodyElse extends Error {
-  override readonly name = 'SomebodyElse';
+  override readonly name = 'ConcurrentCreationError';
 }
 
 /**

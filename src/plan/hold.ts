@@ -144,7 +144,7 @@ export async function takeTurn(engine: Engine, name: string, options: TurnOption
     if (state !== seen) changed = performance.now();
     seen = state;
     if (performance.now() - changed > LEFT_MS[fateOf(running.by ?? '')]) return { running, unfinished: 'all' };
-    wait(running.by ?? 'somebody');
+    wait(running.by ?? 'another process');
     await delay(LOOK_MS, undefined, signal ? { signal } : {});
   }
 }
@@ -152,7 +152,7 @@ export async function takeTurn(engine: Engine, name: string, options: TurnOption
 /** Returns the current lock holder or, if the lock is free, any unfinished work. Does not wait. */
 export async function peek(
   engine: Engine,
-  { fabric, by = 'somebody' }: Running,
+  { fabric, by = 'another process' }: Running,
 ): Promise<{ readonly by?: string; readonly unfinished?: Unfinished }> {
   if (!fabric?.running) return fabric?.state === 'created' ? { by } : {};
   const asked = await Hold.ask(engine, fabric.id, 'next');
@@ -193,7 +193,7 @@ async function hold(
   if (!asked) return undefined;
   const late = AbortSignal.timeout(Math.max(0, Math.round(deadline - performance.now())));
   const until = signal ? AbortSignal.any([late, signal]) : late;
-  let holder = by ?? 'somebody';
+  let holder = by ?? 'another process';
   try {
     for (;;) {
       const said = await asked.next(until);

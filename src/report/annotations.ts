@@ -25,7 +25,7 @@ export function annotations(
         : [];
     // Annotate each check once, even if it fails in several runs.
     const marked = [...verdicts.values()].flatMap(({ check, step, verdicts: each }) => {
-      const kind = each.includes('failed') ? 'error' : each.includes('inconclusive') ? 'warning' : undefined;
+      const kind = getSeverity(each);
       const run = kind && runs[each.indexOf(kind === 'error' ? 'failed' : 'inconclusive')];
       const bad = run?.results.find(
         (r) => r.step === step && `${r.id} ${r.subject}` === check && r.verdict !== 'passed',

@@ -164,7 +164,9 @@ function nothingIn(reports: readonly Report[]): { readonly why: string; readonly
 function labChange({ lab, before, after }: Both): LabChange | undefined {
   const [a, b] = [nothingIn(before), nothingIn(after)];
   if (a === undefined ? b === undefined : b !== undefined) return undefined;
-  const way = b?.failed ? 'worse' : a?.failed ? 'better' : 'other';
+  let way: Way = 'other';
+  if (b?.failed) way = 'worse';
+  else if (a?.failed) way = 'better';
   return { kind: 'lab', lab, direction: way, before: a?.why, after: b?.why };
 }
 

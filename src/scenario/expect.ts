@@ -149,7 +149,7 @@ function observable(lab: Lab, e: Expectation, slug: string): Observable {
             by.some((s) => !e.by.includes(s) && !e.by.includes(partsOf(s).node));
           const { count, one } = askingOf(lab, e);
           const missed = requests.filter((r) => r.status !== 200).map(missWords);
-          const who = by.length > 0 ? tally(by) : 'none';
+          const who = by.length > 0 ? ` (${tally(by)})` : '';
           const holds =
             e.kind === 'unreachable'
               ? by.length === 0

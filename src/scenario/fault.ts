@@ -306,7 +306,7 @@ async function regain(run: Run, probes: readonly Probe[]): Promise<void> {
   const { context, step, slug } = run;
   const { bed } = context;
   const from = bed.wire.newest;
-  context.wait(`${faults[step.fault.kind].words(step.fault)[1]}`);
+  context.wait(`recovery: ${faults[step.fault.kind].words(step.fault)[1]}`);
   const back = returning(run);
   const undone = await spanOf(bed, heal(bed, step.fault, context.bootDeadline));
   const part = (await keepalivedStarts(bed, [...new Set(back.map((move) => move.from.name))])) ?? 0;

@@ -78,7 +78,10 @@ export function courses(tables: readonly Saved[], until: number): readonly Cours
   const all = [...new Set(tables.flatMap((t) => [...t.services.keys()]))].sort();
   return all.map((service) => {
     const [before, after] = [first.services.get(service), last.services.get(service)];
-    const end = before === after ? 'same' : before === undefined ? 'new' : after === undefined ? 'gone' : 'changed';
+    let end: Course['end'] = 'changed';
+    if (before === after) end = 'same';
+    else if (before === undefined) end = 'new';
+    else if (after === undefined) end = 'gone';
     const otherwise = tables.map((t, i) => {
       const own = t.services.get(service);
       return own === before || own === after || isHalf(own, before, after)
@@ -189,15 +192,13 @@ export async function judgeKept(run: Run, half: 'fault' | 'heal', watch: TableWa
     ...lostIn(all).map((c) => `${c.service} is not as before, and the configuration says nothing else of it`),
   ];
   // A stall only explains this if it had an effect, such as a health check removing a real server.
-  const stall =
-    wrong.length > 0
-      ? await context.upset(service, tables[0]?.at ?? 0)
-      : gap > SPARSE_MS
-        ? `${node} was stalled: nobody saw its table for ${formatMs(gap)}`
-        : undefined;
+  let stall: string | undefined;
+  if (wrong.length > 0) stall = await context.upset(service, tables[0]?.at ?? 0);
+  else if (gap > SPARSE_MS) stall = `${node} was stalled: its table was not polled for ${formatMs(gap)}`;
+  const verdict = wrong.length === 0 && all.length > 0 ? 'passed' : 'failed';
   context.report(
     keptPromise(run, half),
-    stall !== undefined ? 'inconclusive' : wrong.length === 0 && all.length > 0 ? 'passed' : 'failed',
+    stall === undefined ? verdict : 'inconclusive',
     [...(all.length === 0 ? ['the table is empty'] : words), ...wrong, ...(stall === undefined ? [] : [stall])].join(
       '; ',
     ),

@@ -118,7 +118,7 @@ async function templatesOf(bed: Bed, service: Service): Promise<readonly TableCo
   return (await bed.control(director).templates()).filter((t) => belongs(t, listed));
 }
 
-const NOBODY = 'nobody';
+const NOBODY = 'no server';
 
 /** Sends sequential requests and returns the server that handled each. */
 async function servedBy(

@@ -55,9 +55,10 @@ export async function lost(run: Run, probe: Probe, at: number): Promise<void> {
 export async function tell(run: Run, o: Outage, probe: Probe): Promise<void> {
   const wrong = flowHolds(run.step, o) === false;
   const stall = wrong ? await run.context.stall(brokenBy(run, 'fault', o)) : undefined;
+  const failureVerdict = stall === undefined ? 'failed' : 'inconclusive';
   run.context.report(
     standingPromise(run, probe.client),
-    wrong ? (stall === undefined ? 'failed' : 'inconclusive') : 'passed',
+    wrong ? failureVerdict : 'passed',
     [...outageWords(o), ...(stall === undefined ? [] : [stall])].join(', '),
     {
       evidence: [evidenceOf(probe)],
@@ -100,20 +101,16 @@ export async function judgeOutage(run: Run, { half, outage: o, budget, probe, si
     ...(o.over ? [] : moves.flatMap((m) => misled(bed.lab, m.vrrp, bed.wire.since(since)) ?? [])),
     ...(stall === undefined ? [] : [stall]),
   ];
-  context.report(
-    outagePromise(run, half, budget, probe.client),
-    within ? 'passed' : stall === undefined ? 'failed' : 'inconclusive',
-    parts.join(', '),
-    {
-      evidence: [evidenceOf(probe)],
-      metrics: {
-        ...figuresOf(o),
-        budgetMs: budget.ms,
-        splitBrainMs: Math.max(0, ...stretches.map((s) => twoMasters(s.reigns))),
-      },
-      ...(stall === undefined ? {} : { stalled: true }),
+  const failureVerdict = stall === undefined ? 'failed' : 'inconclusive';
+  context.report(outagePromise(run, half, budget, probe.client), within ? 'passed' : failureVerdict, parts.join(', '), {
+    evidence: [evidenceOf(probe)],
+    metrics: {
+      ...figuresOf(o),
+      budgetMs: budget.ms,
+      splitBrainMs: Math.max(0, ...stretches.map((s) => twoMasters(s.reigns))),
     },
-  );
+    ...(stall === undefined ? {} : { stalled: true }),
+  });
 }
 
 /**
@@ -168,7 +165,8 @@ function outageWords(o: Outage): string[] {
 
 function heldWords({ open, survived, broken, first }: Flows): string {
   const how = first ? `${first.why} after ${formatMs(first.after)}` : '';
-  if (open === 1) return `held connection: ${first ? how : survived === 1 ? 'alive' : 'no answer yet'}`;
+  if (open === 1 && first) return `held connection: ${how}`;
+  if (open === 1) return `held connection: ${survived === 1 ? 'alive' : 'no response yet'}`;
   const silent = open - survived - broken;
   return `of ${open} held connections ${survived} survived${first ? `, ${broken} broke (the first: ${how})` : ''}${silent > 0 ? `, ${silent} had no answer yet` : ''}`;
 }

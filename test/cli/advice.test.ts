@@ -28,7 +28,7 @@ vrrp:
 );
 const FOUND = 'lab.yaml:14:24 advice equal-priorities: lb2 and lb1 have priority 90 in V: the first master';
 
-describe('advice', () => {
+describe('lint warnings', () => {
   it('is told by validate at its place, with how to turn it off, and is no mistake', async () => {
     const { code, stdout } = await lab(['validate', './lab.yaml'], NO_ENGINE);
     expect(code).toBe(0);

@@ -62,7 +62,7 @@ afterAll(async () => {
 });
 
 it.each([
-  ['ours', own, []],
+  ['project', own, []],
   ['a lab’s', ofLabs, ['--shell=bash']],
 ])('shellcheck has nothing to say of any script: %s', async (_whose, files, flags) => {
   expect(files.length).toBeGreaterThan(5);

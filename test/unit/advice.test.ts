@@ -742,7 +742,7 @@ describe.each(ADVICE)('advice %s', (id) => {
   it.each(CASES[id].silent)('is silent about what is nearly so (%#)', (find) => expect(of(find())).toEqual([]));
 });
 
-describe('advice', () => {
+describe('linter', () => {
   it('is turned off with a reason, and only what is named', () => {
     const off = 'lint_ignore: { equal-priorities: whoever is master stays it }\n';
     const yaml = pair({

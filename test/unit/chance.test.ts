@@ -3,7 +3,7 @@ import { CHANCE, enoughFor, mostOf, tail } from '../../src/checks/chance.ts';
 import { hashesTo, MH_CLIENTS, MH_MOVES } from '../../src/checks/hashing.ts';
 import { HASH_ENTRIES, leastShares } from '../../src/model/hash-shares.ts';
 
-describe('chance', () => {
+describe('probability', () => {
   it('leaves nobody out of enough connections, and would of one less', () => {
     for (const n of [2, 3, 4]) {
       const even = Array(n).fill(1);

@@ -17,7 +17,7 @@ import { fnatLab, labOf } from './lab.ts';
 
 const lab = fnatLab();
 
-describe('ipvsadm', () => {
+describe('ipvsadm output', () => {
   const table = `IP Virtual Server version 1.2.1 (size=256)
 Prot LocalAddress:Port Scheduler Flags
   -> RemoteAddress:Port           Forward Weight ActiveConn InActConn

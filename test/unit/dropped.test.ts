@@ -26,13 +26,17 @@ COMMIT
 /** Queries a lab in which `fw` has a setup script and `lb` uses strict reverse path filtering. */
 async function asked(
   saved: string,
-  { way = '10.0.0.48 dev eth0 src 10.0.0.2 uid 0', saver = 'iptables-save', made = { setup: {} } as object } = {},
+  {
+    route = '10.0.0.48 dev eth0 src 10.0.0.2 uid 0',
+    saveCommand = 'iptables-save',
+    nodeOptions = { setup: {} } as object,
+  } = {},
 ): Promise<readonly string[]> {
   const bed = {
-    lab: { nodes: [{ name: 'lb' }, { name: 'fw', ...made }], scenario: [] },
+    lab: { nodes: [{ name: 'lb' }, { name: 'fw', ...nodeOptions }], scenario: [] },
     tryRun: async (node: string, [program]: readonly string[]) => {
-      if (program === saver) return { code: saved === '' ? 1 : 0, stdout: saved };
-      if (program === 'ip') return { code: 0, stdout: way };
+      if (program === saveCommand) return { code: saved === '' ? 1 : 0, stdout: saved };
+      if (program === 'ip') return { code: 0, stdout: route };
       return { code: 0, stdout: netstat(node === 'lb' ? 4 : 0) };
     },
   } as unknown as Bed;
@@ -49,11 +53,11 @@ describe('who dropped a request', () => {
       'the firewall of fw has dropped 2 packets: -A FORWARD -p tcp -j REJECT --reject-with tcp-reset',
     ]));
   it('is a node that takes the whole network for its own', async () =>
-    expect(await asked('', { way: 'local 10.0.0.48 dev lo src 10.0.0.100 uid 0' })).toContain(
+    expect(await asked('', { route: 'local 10.0.0.48 dev lo src 10.0.0.100 uid 0' })).toContain(
       'fw takes 10.0.0.48 for an address of its own (ip route get)',
     ));
   it('is told by a firewall for IPv6, and on a node that the user sets up by hand', async () => {
-    const more = { saver: 'ip6tables-save', made: { manual: true } };
+    const more = { saveCommand: 'ip6tables-save', nodeOptions: { manual: true } };
     expect(await asked(SAVED, more)).toContain('the firewall of fw has dropped 12 packets: -P INPUT DROP');
   });
   it('is not told by a kernel without a firewall', async () => expect(await asked('')).toHaveLength(1));

@@ -92,7 +92,7 @@ function generated(lab: Lab): unknown {
   return [lab.segments, nodes];
 }
 
-type Pair = readonly [part: keyof Parts, without: string | undefined, wanted: string];
+type Pair = readonly [part: keyof Parts, baseline: string | undefined, variant: string];
 const LIPS = ', lips: [10.0.0.200]';
 const health = (without: string, wanted: string): Pair => [
   'service',

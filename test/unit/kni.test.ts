@@ -81,7 +81,7 @@ describe('KNI addresses that cannot be', () => {
     ['of no card', 'lan: 10.0.0.1, kni: [10.7.0.20]', 'dpvs', /10\.7\.0\.20 is on the subnet of no card of "lb"/],
     ['of IPv6', 'lan: [10.0.0.1, "fd00::1"], kni: ["fd00::20"]', 'dpvs', /KNI addresses are IPv4 here/],
     ['the director’s own', 'lan: 10.0.0.1, kni: [10.0.0.1]', 'dpvs', /10\.0\.0\.1 is taken already/],
-    ['none', 'lan: 10.0.0.1, kni: []', 'dpvs', /expected at least one address/],
+    ['an empty list', 'lan: 10.0.0.1, kni: []', 'dpvs', /expected at least one address/],
   ])('are some %s', (_what, node, driver, words) => expect(mistakesWith(node, '', driver)).toMatch(words));
   it('are those beside keepalived', () =>
     expect(

@@ -408,7 +408,7 @@ ${more}`;
     expect(mistakes(small).join()).toMatch(/takes 32 more addresses of the client, and its subnet has room for 8;/);
   });
   it.each([
-    ['nothing', vrrp(''), /^$/],
+    ['accepts a valid configuration', vrrp(''), /^$/],
     ['both families on a device of its own', vrrp(', vmac: true', '[web, six]'), /need separate instances/],
     ['version 2 for IPv6', vrrp(', version: 2', '["2001:db8::99"]'), /VRRP for IPv6 needs version 3/],
     ['a password in version 3', vrrp(', version: 3, password: x'), /VRRP version 3 has no authentication/],

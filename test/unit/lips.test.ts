@@ -157,7 +157,7 @@ describe('LIPs that a service cannot have', () => {
     ],
     ['of another family', '["2001::200"]', /2001::200 is not of the family of the real servers, IPv4/],
     ['of one director only', '[192.168.100.201]', /director "lb2" has none of these LIPs; each director uses its own/],
-    ['none', '[]', /expected at least one LIP/],
+    ['an empty list', '[]', /expected at least one LIP/],
     ['no address', '[lb1]', /expected an address such as/],
   ])('are some %s', (_what, lips, words) => expect(web(lips)).toMatch(words));
   it('are any in a mode without LIPs', () =>

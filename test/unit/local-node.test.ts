@@ -100,7 +100,7 @@ describe('directors that masquerade, and are real servers', () => {
   });
 });
 
-describe('once', () => {
+describe('the check that connections are balanced once', () => {
   const look = async (t: Traffic) => found(localChecks(lab, web, async () => t)[0], 'check').look(bed);
   it('holds for what is kept, or forwarded once', async () =>
     expect(

@@ -226,7 +226,7 @@ describe('VRRP', () => {
       `${MORE}vrrp:\n  V: { on: lan, id: 1, priorities: { lb: 9, lb2: 8 }, addresses: [web]${more} }\n  W: { on: lan, id: 2, priorities: { lb: 9, lb2: 8 }, addresses: [six] }\n  X: { on: lan, id: 3, priorities: { lb: 9, lb2: 8 }, addresses: [old] }\n${second}`,
     ).join('\n');
   it.each([
-    ['nothing', '', '', /^$/],
+    ['a correct configuration', '', '', /^$/],
     ['adverts of nothing', ', version: 3, advert: 0s', '', /expected a time .* from 10ms to 255s/],
     ['adverts of 5 ms', ', version: 3, advert: 5ms', '', /from 10ms to 255s, in steps of 10ms/],
     ['adverts of 255 ms', ', version: 3, advert: 255ms', '', /in steps of 10ms/],

@@ -231,7 +231,7 @@ describe('a device', () => {
   ])('%s', (_what, devices, what) => expect(mistakesAfter(NODE, rs(`devices: { ${devices} }`))).toMatch(what));
 });
 
-describe('cards', () => {
+describe('interfaces', () => {
   const SIDE = 'wan: [172.16.0.1, "fd01::1"]';
   const names = (cards: string) => mistakesAfter(SIDE, `${SIDE}, interface_names: { ${cards} }`);
   it.each(['ens192', 'enP4p65s0', 'bond0.100', 'eth7', 'wan', 'a_b-c.15-letters'.slice(0, 15)])(

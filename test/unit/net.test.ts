@@ -36,7 +36,7 @@ describe('addresses', () => {
   });
 });
 
-describe('times', () => {
+describe('durations', () => {
   it.each([
     ['500ms', 500],
     ['3s', 3000],

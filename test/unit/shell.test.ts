@@ -90,9 +90,9 @@ describe('a shell program', () => {
     const name = String(Math.random());
     const seconds = 5;
     expect(shell(`ping -w ${seconds} "$1"`, name)).toEqual(['sh', '-ec', 'ping -w 5 "$1"', 'sh', name]);
-    // @ts-expect-error a name is no part of a program
+    // @ts-expect-error strings must not be interpolated into a script
     shell(`ping ${name}`);
-    // @ts-expect-error nor is what was put together elsewhere
+    // @ts-expect-error a script must not be built at run time
     shell(name);
   });
 

@@ -48,7 +48,7 @@ export function Frames({ frames, name, caption }: FramesProps) {
                 {wrong > 0 && (
                   <td>
                     <VerdictMark verdict={f.wrong ? 'failed' : 'passed'} label={false} />
-                    <span class="visually-hidden">{f.wrong ? 'wrong' : 'as promised'}</span>
+                    <span class="visually-hidden">{f.wrong ? 'unexpected' : 'as expected'}</span>
                   </td>
                 )}
                 <td>

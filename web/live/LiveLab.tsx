@@ -30,7 +30,7 @@ export function LiveLab({ lab, known, page }: LiveLabProps) {
         <h1 class="lab-name">{name}</h1>
         <span class="buttons">
           <span class={runs || gone || !state ? 'muted' : 'state-bad'}>
-            {gone ? 'not running' : (state?.up ?? 'looking')}
+            {gone ? 'not running' : (state?.up ?? 'loading')}
           </span>
           {known && (
             <button

@@ -9,16 +9,17 @@ const PROGRAM = 'keepalived';
 export function whyNoKeepalived(builds?: Builds): string | undefined {
   const own = ownBuild(PROGRAM, builds);
   if (own === undefined || own.version) return undefined;
-  const kind = kindAt(own.value);
-  const wrong =
-    kind === undefined
-      ? 'which does not exist'
-      : kind === 'folder'
-        ? filesOf(own.value)[PROGRAM] === undefined && 'in which there is no program keepalived'
-        : !isProgram(own.value) && 'which is a script, or something else that is no program';
-  return wrong
-    ? `${own.by} ${own.value}, ${wrong}; name the program that your build made (bin/keepalived in keepalived's source tree), the folder with it and libraries that it needs, or a version that Debian carries (2.2.7)`
-    : undefined;
+  const problem = findPathProblem(own.value);
+  if (problem === undefined) return undefined;
+  return `${own.by} ${own.value}, ${problem}; specify the executable you built (bin/keepalived in the keepalived source tree), a folder that contains it and its libraries, or a version packaged by Debian (2.2.7)`;
+}
+
+function findPathProblem(path: string): string | undefined {
+  const kind = kindAt(path);
+  if (kind === undefined) return 'which does not exist';
+  if (kind === 'folder')
+    return filesOf(path)[PROGRAM] === undefined ? 'which contains no keepalived executable' : undefined;
+  return isProgram(path) ? undefined : 'which is not a binary executable (scripts are not supported)';
 }
 
 /** Returns the executable, plus the libraries next to it if `path` is a folder. */
