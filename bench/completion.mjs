@@ -15,10 +15,10 @@ function median(args) {
 }
 
 const bare = median(['-e', '0']);
-process.stdout.write(`node itself ${bare.toFixed(0)} ms\n`);
+process.stdout.write(`node startup ${bare.toFixed(0)} ms\n`);
 for (const words of [['t'], ['exec', ''], ['up', 'fnat']]) {
   const ms = median(['bin/lab', '__complete', ...words]);
   process.stdout.write(
-    `lab ${words.join(' ')}<TAB> ${ms.toFixed(0)} ms, ${(ms / bare).toFixed(1)} times node itself\n`,
+    `lab ${words.join(' ')}<TAB> ${ms.toFixed(0)} ms, ${(ms / bare).toFixed(1)} times node startup\n`,
   );
 }

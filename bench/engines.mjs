@@ -52,7 +52,7 @@ const firstLine = (text) => (text ?? '').trim().split('\n')[0];
 function words({ counts, ms, error }) {
   if (counts.passed + counts.failed === 0 && error) return firstLine(error);
   const others = counts.inconclusive + counts.skipped;
-  const all = `${counts.passed} passed${counts.failed ? `, ${counts.failed} FAILED` : ''}${others ? `, ${others} not judged` : ''}`;
+  const all = `${counts.passed} passed${counts.failed ? `, ${counts.failed} FAILED` : ''}${others ? `, ${others} inconclusive or skipped` : ''}`;
   return `${all}, ${(ms / 1000).toFixed(1)} s${error ? `: ${firstLine(error)}` : ''}`;
 }
 
@@ -68,7 +68,7 @@ async function tested(env) {
       const reports = [JSON.parse(stdout)].flat();
       for (const name of names) found.set(name, words(reports.find((r) => r.lab === name.split(' ')[0])));
     } catch {
-      for (const name of names) found.set(name, firstLine(stderr) || 'nothing was printed');
+      for (const name of names) found.set(name, firstLine(stderr) || 'no output');
     }
   }
   return labs.map((text) => found.get(text));
@@ -123,7 +123,7 @@ try {
   const images = join(folder, 'images.tar');
   if (toStart.length > 0) {
     const saved = await lab(['images', 'save', images], {});
-    if (!existsSync(images)) throw new Error(`the images cannot be saved: ${firstLine(saved.stderr)}`);
+    if (!existsSync(images)) throw new Error(`cannot save the images: ${firstLine(saved.stderr)}`);
   }
   for (const name of toStart)
     await onBed(name, values.beds ?? folder, images).catch((error) =>

@@ -34,7 +34,9 @@ process.chdir(join(dirname(fileURLToPath(import.meta.url)), '..'));
 const [rounds, jobs, load] = [given.rounds, given.jobs, given.load].map(Number);
 const [, amount, unit] = /^(\d+(?:\.\d+)?)([mh])$/.exec(given.for ?? '') ?? [];
 if (![rounds, jobs, load].every(Number.isInteger) || rounds < 1 || jobs < 1 || (given.for && !unit)) {
-  process.stderr.write('bench/flakes: --rounds, --jobs and --load are whole numbers, --for is as 90m or 2h\n');
+  process.stderr.write(
+    'bench/flakes: --rounds, --jobs and --load must be integers, and --for must be a duration such as 90m or 2h\n',
+  );
   process.exit(2);
 }
 const until = unit ? Date.now() + Number(amount) * { m: 60_000, h: 3_600_000 }[unit] : Number.POSITIVE_INFINITY;

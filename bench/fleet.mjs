@@ -20,7 +20,7 @@ const number = (name, standard) => {
   if (!(n > 0)) throw new Error(`--${name} must be a number above 0, not ${values[name]}`);
   return n;
 };
-if (!values.durations) throw new Error('--durations names a report’s folder or a durations.json');
+if (!values.durations) throw new Error('--durations is required: pass a report folder or a durations.json file');
 
 const outfile = join(home, `bench/.policy-${process.pid}.mjs`);
 await build({ entryPoints: [join(home, 'src/fleet/policy.ts')], outfile, bundle: true, format: 'esm' });
@@ -34,9 +34,7 @@ const [slots, overheadMs] = [number('slots', 3), number('overhead', 3) * 1000];
 const measured = new Map((values.measured ?? []).map((pair) => pair.split('=').map(Number)));
 const words = (ms) => (ms >= 600_000 ? `${(ms / 60_000).toFixed(1)} min` : `${(ms / 1000).toFixed(1)} s`);
 
-say(
-  `${runs} runs of ${seconds.length} labs, ${slots} at once on a machine, ${overheadMs / 1000} s for each task beside its lab`,
-);
+say(`${runs} runs of ${seconds.length} labs, ${slots} slots per machine, ${overheadMs / 1000} s overhead per task`);
 say('');
 say('| machines | lower bound | simulated | ratio | measured |');
 say('| ---: | ---: | ---: | ---: | ---: |');

@@ -111,7 +111,7 @@ function copyOf(name, whole) {
 async function anew({ name, path }) {
   await lab('down', name);
   const { code, stderr } = await lab('up', path);
-  if (code !== 0) throw new Error(`${name} does not come up: ${stderr.slice(-400)}`);
+  if (code !== 0) throw new Error(`${name} failed to start: ${stderr.slice(-400)}`);
 }
 
 /** Tests the lab and returns the outcome with the IDs of any failed checks. */
@@ -159,7 +159,7 @@ async function mutate(name, mutations, whole) {
     return (await verdict(standing)).result === 'survived';
   };
   if (whole) await anew(standing);
-  else if (!((await clean()) || (await clean()))) return say(`${name} does not pass as it is: nothing is tried`);
+  else if (!((await clean()) || (await clean()))) return say(`skipping ${name}: it does not pass without mutations`);
   for (let i = 0; i < mutations.length; i += GROUP) {
     const group = mutations.slice(i, i + GROUP);
     const results = [];
@@ -187,7 +187,7 @@ async function main() {
   const readLab = await reader();
   const work = names.map((name) => {
     const read = readLab(`labs/${name}/lab.yaml`);
-    if (!read.ok) throw new Error(`labs/${name} is wrong`);
+    if (!read.ok) throw new Error(`labs/${name} is invalid`);
     const every = mutationsOf(read.value).filter((m) => options.only === undefined || m.kind.includes(options.only));
     const all = options.most === undefined ? every : spread(every, Number(options.most));
     const last = (m) => [...known].reverse().find((k) => k.id === m.id);

@@ -96,6 +96,6 @@ await Promise.all(
 );
 say('| lab | fault | min | median | max | budget | probe |\n| --- | --- | --- | --- | --- | --- | --- |');
 say(outages.join('\n'));
-say(`\n| lab | service | fault | of ${FLOWS} connections break, min / median / max | and on return |`);
+say(`\n| lab | service | fault | broken connections (of ${FLOWS}), min / median / max | on recovery |`);
 say('| --- | --- | --- | --- | --- |');
 say(shares.join('\n'));

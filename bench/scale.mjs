@@ -35,7 +35,7 @@ function measure(size) {
       timeout: 300_000,
     },
   );
-  if (status !== 0) throw new Error(`a lab of ${size} nodes ended with ${status}\n${stdout}\n${stderr}`);
+  if (status !== 0) throw new Error(`the ${size}-node lab exited with code ${status}\n${stdout}\n${stderr}`);
   const events = readFileSync(join(report, 'events.ndjson'), 'utf8')
     .trim()
     .split('\n')
@@ -50,7 +50,7 @@ function measure(size) {
 
 try {
   const rows = [];
-  say('nodes  create+start per node  wire and release all  remove per node');
+  say('nodes  create+start per node  connect and boot all  remove per node');
   for (const size of sizes) {
     const row = measure(size);
     rows.push(row);

@@ -33,7 +33,7 @@ for (let number = Number(from); number <= Number(to); number++) {
         .join('; ')}`,
     );
 }
-say(`${labs.length} labs are valid, of ${Number(to) - Number(from) + 1}`);
+say(`${labs.length} of ${Number(to) - Number(from) + 1} labs are valid`);
 for (const line of refused) say(`  ${line}`);
 if (labs.length === 0) process.exit(2);
 const { stdout, stderr } = lab('test', ...labs, '--retries', '2', '--report', join(folder, 'report'));
@@ -47,5 +47,5 @@ for (const path of labs) {
   const all = JSON.parse(readFileSync(results, 'utf8')).results;
   for (const { verdict, id, subject, expected: promised, actual: seen } of all)
     if (verdict === 'failed' || verdict === 'inconclusive')
-      say(`\n${path}\n  ${verdict} ${id} ${subject}\n  promised  ${promised}\n  seen      ${seen}`);
+      say(`\n${path}\n  ${verdict} ${id} ${subject}\n  expected  ${promised}\n  actual    ${seen}`);
 }

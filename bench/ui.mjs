@@ -118,7 +118,7 @@ async function wroteAt(director, text, since) {
       log.destroy();
       return at;
     }
-  throw new Error(`${director} has ended`);
+  throw new Error(`${director} exited`);
 }
 
 /** Waits for the timeline to show a connection lost in the last second and returns the time in epoch milliseconds. */
@@ -252,15 +252,15 @@ try {
       masters.push((await seen) - (await wroteAt(master, 'Entering MASTER STATE', since)));
     }
 
-  say(`load of the machine: ${loadavg()[0].toFixed(1)}\n`);
-  const head = () => say('| what | median | longest | asked |\n| --- | --- | --- | --- |');
+  say(`load average: ${loadavg()[0].toFixed(1)}\n`);
+  const head = () => say('| metric | median | max | target |\n| --- | --- | --- | --- |');
   const firsts = (all) => {
     const [paints, drawn] = [0, 1].map((which) => all.map((times) => times[which]));
     table('first paint', paints, 'ms', '1000 ms');
     table('the lab is drawn', drawn, 'ms', '');
   };
   const costs = (rows) => {
-    say('\n| processor time | server | engine | nodes | browser | in all |\n| --- | --- | --- | --- | --- | --- |');
+    say('\n| CPU usage | server | engine | nodes | browser | total |\n| --- | --- | --- | --- | --- | --- |');
     for (const [what, shares] of rows) {
       const all = [...shares, shares.reduce((sum, share) => sum + share, 0)];
       say(`| ${what} | ${all.map((share) => `${share.toFixed(1)} %`).join(' | ')} |`);
@@ -274,11 +274,11 @@ try {
   table('a director becomes master', masters, 'ms', '250 ms');
   table('a fault is injected', faults, 'ms', '250 ms');
   table('a connection is lost', losses, 'ms', '250 ms');
-  table('a node ends', ends, 'ms', '250 ms');
+  table('a node exits', ends, 'ms', '250 ms');
   costs([
-    ['no page', none],
-    ['the list of labs, more than without a page', over(list, none)],
-    ['a lab, more than without a page', over(open, none)],
+    ['baseline (no page open)', none],
+    ['lab list, above baseline', over(list, none)],
+    ['lab view, above baseline', over(open, none)],
   ]);
 
   if (MORE > 0) {
@@ -296,11 +296,11 @@ try {
       again.push(await opened());
       changes.push(await weighed(other, 100 + round));
     }
-    say(`\nbeside ${MORE} other labs; load of the machine: ${loadavg()[0].toFixed(1)}\n`);
+    say(`\nwith ${MORE} other labs running; load average: ${loadavg()[0].toFixed(1)}\n`);
     head();
     firsts(again);
     table('a weight changes in a director', changes, 'ms', '250 ms');
-    costs([['a lab, more than without a page', over(beside, before)]]);
+    costs([['lab view, above baseline', over(beside, before)]]);
   }
 } finally {
   await browser?.close();

@@ -92,9 +92,9 @@ try {
 }
 const seconds = (ms) => (ms / 1000).toFixed(2);
 process.stdout.write(
-  `lab up to first answer: ${times.lab.map(seconds).join(' ')} s, median ${seconds(median(times.lab))}\n`,
+  `lab up to first response: ${times.lab.map(seconds).join(' ')} s, median ${seconds(median(times.lab))}\n`,
 );
 process.stdout.write(
-  `bare script:            ${times.bare.map(seconds).join(' ')} s, median ${seconds(median(times.bare))}\n`,
+  `baseline script:          ${times.bare.map(seconds).join(' ')} s, median ${seconds(median(times.bare))}\n`,
 );
-process.stdout.write(`ratio ${(median(times.lab) / median(times.bare)).toFixed(2)} (at most 1.2 is asked)\n`);
+process.stdout.write(`ratio ${(median(times.lab) / median(times.bare)).toFixed(2)} (target: at most 1.2)\n`);

@@ -48,7 +48,7 @@ async function reportsWith(axis, listed) {
 /** Summarizes a lab's verdict and failed checks. */
 function words({ counts, results, error }) {
   const failed = [...new Set(results.filter((r) => r.verdict === 'failed').map((r) => r.id))];
-  const open = counts.inconclusive > 0 ? `, ${counts.inconclusive} not judged` : '';
+  const open = counts.inconclusive > 0 ? `, ${counts.inconclusive} inconclusive` : '';
   if (failed.length > 0) return `**failed**: ${failed.join(', ')}${open}`;
   if (counts.passed === 0) return `not run: ${(error ?? '').split('\n')[0].replaceAll('|', '/')}`;
   return `passed (${counts.passed})${open}`;

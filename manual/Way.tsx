@@ -45,7 +45,7 @@ function Hops({ walk, only }: { walk: Walk; only: string | undefined }) {
   return (
     <section class="hops">
       <h3>{walk.title}</h3>
-      {walk.similarNodes.length > 0 && <p class="muted">The same to {walk.similarNodes.join(', ')}.</p>}
+      {walk.similarNodes.length > 0 && <p class="muted">The same applies to {walk.similarNodes.join(', ')}.</p>}
       <ol>
         {legs.map((leg) => (
           <li>
@@ -66,7 +66,7 @@ function Hops({ walk, only }: { walk: Walk; only: string | undefined }) {
             ))}
             {leg.checks.map(({ id, expected: promised }) => (
               <p class="proof">
-                proved by <a href={`${checkPage(id)}.html`}>{id}</a>: {promised}
+                verified by <a href={`${checkPage(id)}.html`}>{id}</a>: {promised}
               </p>
             ))}
           </li>

@@ -48,11 +48,11 @@ export function checkPages(): readonly Page[] {
       title: id,
       part: 'Checks' as const,
       body: [
-        `<p>In ${labs[0]} it promises: ${escaped(promises[0] ?? '')}.</p>`,
+        `<p>Expected result in ${labs[0]}: ${escaped(promises[0] ?? '')}.</p>`,
         fails.length > 0
-          ? `<h2>What makes it fail</h2><p>Labs that are broken in this way are part of lvslab’s own tests:</p><ul>${fails.map((f) => `<li>${escaped(f)}</li>`).join('')}</ul>`
+          ? `<h2>What makes it fail</h2><p>The lvslab test suite verifies that this check detects the following defects:</p><ul>${fails.map((f) => `<li>${escaped(f)}</li>`).join('')}</ul>`
           : '',
-        '<h2>On the way of a packet</h2>',
+        '<h2>Packet path</h2>',
         lab ? way({ lab, only: id }) : '',
         '<h2>Labs</h2>',
         labLinks(labs),

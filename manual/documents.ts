@@ -25,11 +25,11 @@ export function documentPages(): readonly Page[] {
 
 function section(name: string, there: string): string {
   const lab = catalogue.get(name);
-  if (!lab) throw new Error(`docs/documents.yaml names the lab ${name}, which does not exist`);
+  if (!lab) throw new Error(`docs/documents.yaml refers to unknown lab ${name}`);
   const record = `docs/documents/${name}.txt`;
   const out = existsSync(record)
     ? `<pre><code>${escaped(readFileSync(record, 'utf8'))}</code></pre>`
-    : '<p>It runs with a build of DPVS, which is yours to bring: nothing is recorded here.</p>';
+    : '<p>No output is recorded because this lab requires your own DPVS build.</p>';
   const file = readFileSync(`labs/${name}/lab.yaml`, 'utf8').replace(/^#.*\n/, '');
   return `<h2 id="${name}">${name}</h2>
 <p>${escaped(lab.source)}</p>

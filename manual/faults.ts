@@ -10,17 +10,17 @@ import { checkPage, escaped, type Page } from './page.ts';
 import { way } from './Way.tsx';
 
 const ADVERTS = {
-  'go on': 'go on',
-  stop: 'stop, and the backup waits until the master must be gone',
-  resign: 'end with one of priority 0, and the backup takes over at once',
-  split: 'go on, and another member does not hear them: there can be two masters',
+  'go on': 'continue',
+  stop: 'stop, and the backup takes over after the master down interval',
+  resign: 'end with a priority 0 advert, and the backup takes over immediately',
+  split: 'continue but do not reach another member, which can result in two masters',
 } as const;
 const SERVING = {
   keeps: 'keeps its connections',
-  refuses: 'refuses connections, which health checks and clients see at once',
-  silent: 'does not answer, so that health checks and clients wait for their time to pass',
-  accepts: 'accepts connections, and does not answer on them: a check that only connects sees nothing',
-  open: 'answers late or not at all; no timer of the lab says when',
+  refuses: 'refuses connections, which health checks and clients detect immediately',
+  silent: 'does not respond, so health checks and clients time out',
+  accepts: 'accepts connections but never responds, so a connect-only health check still passes',
+  open: 'responds late or not at all, and no timer in the lab bounds the delay',
 } as const;
 
 /** Labs to use for examples, in order of preference. */
@@ -38,7 +38,7 @@ export function faultPages(): readonly Page[] {
       part: 'Faults' as const,
       body: [
         `<p>${escaped(sentence(story.summary))}</p>`,
-        `<p>Written as <code>${escaped(formOf(kind))}</code>.</p>`,
+        `<p>Syntax: <code>${escaped(formOf(kind))}</code></p>`,
         example,
         '<h2>Labs</h2>',
         labLinks(labs),
@@ -79,7 +79,7 @@ function exampleOf(kind: FaultKind, story: FaultStory, names: readonly string[])
       promised.length > 0
         ? `<h3>What its test proves</h3><ul>${promised.map((p) => `<li><a href="${checkPage(p.id)}.html">${p.id}</a>: ${escaped(p.expected)}</li>`).join('')}</ul>`
         : '',
-      '<h3>The way of packets before it</h3>',
+      '<h3>Packet path before the fault</h3>',
       way({ lab }),
     ].join('\n');
   }

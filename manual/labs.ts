@@ -21,7 +21,7 @@ export function madeLab(choices: Partial<Template>): Lab | undefined {
   const source = mustBe('the template', readSource('lab.yaml', Buffer.from(fromTemplate(template))));
   return mustBe(
     'the template',
-    checkLab(source, () => fail('is not there')),
+    checkLab(source, () => fail('does not exist')),
   );
 }
 
@@ -38,7 +38,7 @@ export function catalogueOf(is: (lab: Lab) => boolean): readonly string[] {
 /** Renders links to labs and the command that tests the first one. */
 export function labLinks(names: readonly string[]): string {
   const [first] = names;
-  if (first === undefined) return '<p>No lab of the catalogue has it.</p>';
+  if (first === undefined) return '<p>No catalogue lab uses this.</p>';
   const all = names.map((name) => `<a href="lab-${name}.html">${name}</a>`).join(', ');
   return `<p>${all}</p><pre><code>lab test ${first}</code></pre>`;
 }

@@ -4,16 +4,16 @@ import type { Page } from './page.ts';
 import { way } from './Way.tsx';
 
 const WORDS: Readonly<Record<Template['mode'], string>> = {
-  nat: 'The director replaces the VIP by the address of the real server it has chosen; the client’s address stays. Real servers must send their replies through the director, which puts the VIP back: it is their gateway.',
-  fnat: 'The director replaces both addresses: the VIP by the real server’s, and the client’s by one of its own local addresses (LIP). Replies come back to it by themselves, so real servers need no route to it. DPVS tells them the client’s address in a TCP option (TOA).',
-  dr: 'Direct routing: the packet stays as the client sent it, and only the frame gets the MAC address of the real server. Real servers hold the VIP, too, without answering ARP for it, and reply straight to the client. Director and real servers must share a segment.',
-  tun: 'The director wraps the packet in another one to the real server (IP in IP), which unwraps it, holds the VIP and replies straight to the client. Real servers can be behind routers.',
-  snat: 'The way out: clients inside ask a host outside, and the director puts an address of its own in place of theirs. There is no VIP and no real server.',
+  nat: 'The director rewrites the destination from the VIP to the selected real server and preserves the client address. Real servers must use the director as their gateway so that it can restore the VIP in replies.',
+  fnat: 'The director rewrites both addresses: the destination to the real server, and the source to one of its local addresses (LIPs). Replies are addressed to the director, so real servers do not need it as their gateway. DPVS passes the client address in a TCP option (TOA).',
+  dr: 'Direct routing: the director rewrites the destination MAC address and leaves the IP packet unchanged. Real servers also have the VIP, do not answer ARP for it, and reply directly to the client. The director and real servers must share a segment.',
+  tun: 'The director encapsulates the packet (IP in IP) and sends it to the real server, which has the VIP, decapsulates the packet and replies directly to the client. Real servers can be behind routers.',
+  snat: 'Source NAT for outbound traffic: when internal clients connect to an external host, the director replaces their source address with one of its own. There is no VIP or real server.',
 };
 
 const ARMS = [
-  ['one', 'One arm', 'Clients and real servers are on one segment with the director.'],
-  ['two', 'Two arms', 'The director stands between the clients’ segment and the real servers’.'],
+  ['one', 'One arm', 'Clients, real servers and the director share one segment.'],
+  ['two', 'Two arms', 'The director connects the client segment to the real server segment.'],
 ] as const;
 
 /** Builds a page per forwarding mode, showing the packet path in one-arm and two-arm topologies. */

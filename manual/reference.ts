@@ -67,8 +67,8 @@ export function libraryPage(): Page {
     ];
   });
   const listed = [
-    '<h2 id="reasons">Reasons of a Failure</h2>',
-    '<p>Each has its facts, of a type of its own, a message and a hint.</p>',
+    '<h2 id="reasons">Failure reasons</h2>',
+    '<p>Each reason has its own typed details, a message and a hint.</p>',
     `<p>${reasons.map((reason) => `<code>${reason}</code>`).join(', ')}</p>`,
   ];
   return { name: 'api', title: 'Library', part: 'Reference', body: [...body, ...listed].join('\n') };

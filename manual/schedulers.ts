@@ -7,21 +7,20 @@ import { way } from './Way.tsx';
 
 const WORDS: Readonly<Record<Scheduler, string>> = {
   rr: 'Round robin: each new connection goes to the next real server in turn.',
-  wrr: 'Weighted round robin: in turn, but a real server with twice the weight gets twice as many connections.',
-  lc: 'Least connections: to the real server with the fewest open connections.',
-  wlc: 'Weighted least connections: to the one with the fewest open connections for its weight. It is the default of ipvsadm.',
-  lblc: 'Locality-based least connections: all connections to one destination address go to one real server, until it has more than its weight allows; meant for caches.',
-  lblcr:
-    'The same with a set of real servers for each destination address, which grows when they are busy and shrinks later.',
-  dh: 'Destination hashing: the destination address alone decides.',
-  sh: 'Source hashing: the client’s address decides (with its port, if sh-port is set), so that a client comes back to its real server.',
-  sed: 'Shortest expected delay: to the real server for which connections, with the new one, are fewest for its weight.',
-  nq: 'Never queue: to an idle real server if there is one, else as with sed.',
-  fo: 'Failover: always to the real server with the greatest weight that is available.',
-  ovf: 'Overflow: to the one with the greatest weight until it has as many connections as its weight, then to the next.',
-  mh: 'Maglev hashing: a table over the clients’ addresses decides, and hardly changes when a real server comes or goes.',
+  wrr: 'Weighted round robin: distributes connections in proportion to the weights of the real servers.',
+  lc: 'Least connections: selects the real server with the fewest open connections.',
+  wlc: 'Weighted least connections: selects the real server with the fewest open connections relative to its weight. This is the ipvsadm default.',
+  lblc: 'Locality-based least connections: sends all connections for a destination address to one real server until it has more than its weight allows. Intended for caches.',
+  lblcr: 'Like lblc, but each destination address has a set of real servers that grows under load and shrinks later.',
+  dh: 'Destination hashing: selects the real server by a hash of the destination address.',
+  sh: 'Source hashing: hashes the client address (and port, if sh-port is set), so a client keeps reaching the same real server.',
+  sed: 'Shortest expected delay: selects the real server with the lowest (connections + 1) / weight.',
+  nq: 'Never queue: selects an idle real server if there is one, and otherwise behaves like sed.',
+  fo: 'Failover: always selects the available real server with the highest weight.',
+  ovf: 'Overflow: uses the real server with the highest weight until its connection count reaches its weight, then moves on to the next.',
+  mh: 'Maglev hashing: looks up the client address in a hash table that changes very little when a real server is added or removed.',
   conhash:
-    'Consistent hashing of DPVS: the client’s address decides, and only clients of a real server that goes are moved.',
+    'Consistent hashing (DPVS): hashes the client address. Removing a real server only remaps the clients of that server.',
 };
 
 /** Builds a page per scheduler: how it selects a real server and how that is verified. */
@@ -41,7 +40,7 @@ export function schedulerPages(): readonly Page[] {
       lab && promisesOf(lab, { kind: 'contract', service: 'web' }).find((p) => p.id === `scheduler.${scheduler}`);
     const proof = promise
       ? `<p>Its contract proves it by <a href="${checkPage(promise.id)}.html">${promise.id}</a>: ${escaped(promise.expected)}.</p>`
-      : '<p>The contract of every service with it counts which real server gets which connection.</p>';
+      : '<p>The contract of a service with this scheduler records which real server receives each connection.</p>';
     return {
       name: `scheduler-${scheduler}`,
       title: scheduler,

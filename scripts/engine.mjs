@@ -69,7 +69,7 @@ async function install(say, packages, more = []) {
   let { exitCode, stderr } = await apt`apt-get ${wait} ${['-o', 'Acquire::Check-Valid-Until=false', 'update', '-q']}`;
   if (exitCode === 0) ({ exitCode, stderr } = await get(all));
   if (exitCode !== 0 && more.length > 0) {
-    say(`without ${more.join(' ')}: ${stderr.trim()}`);
+    say(`skipping ${more.join(' ')}: ${stderr.trim()}`);
     exitCode = 0;
     if (packages.length > 0) ({ exitCode, stderr } = await get(packages));
   }
@@ -92,14 +92,14 @@ async function start(say) {
     // The package may have started the engine before the configuration was written.
     await $({ quiet: true })`systemctl restart docker`;
   } else {
-    say('starting the engine: dockerd, its log in /var/log/dockerd.log');
+    say('starting dockerd (log: /var/log/dockerd.log)');
     const { spawn } = await import('node:child_process');
     const log = openSync('/var/log/dockerd.log', 'a');
     spawn('dockerd', [], { detached: true, stdio: ['ignore', log, log] }).unref();
   }
   for (const deadline = Date.now() + START_DEADLINE_MS; Date.now() < deadline; await delay(100))
     if (await answers()) return;
-  stop(say, 'the engine was started and does not answer; see /var/log/dockerd.log');
+  stop(say, 'the engine started but is not responding; see /var/log/dockerd.log');
 }
 
 /** Waits until an engine responds, installing and starting one if needed. Exits the process on failure. */
@@ -107,11 +107,11 @@ export async function ensureEngine(say) {
   const root = process.getuid?.() === 0;
   const canInstall = root && isDebian();
   if (!(await answers())) {
-    if (process.env.DOCKER_HOST) stop(say, `no engine answers at ${process.env.DOCKER_HOST} (DOCKER_HOST)`);
+    if (process.env.DOCKER_HOST) stop(say, `cannot connect to the engine at ${process.env.DOCKER_HOST} (DOCKER_HOST)`);
     if (!canInstall)
       stop(
         say,
-        'no container engine answers. Install Docker (on Debian or Ubuntu: apt-get install docker.io), start it, and make its socket usable for you',
+        'cannot connect to a container engine. Install Docker (on Debian or Ubuntu: apt-get install docker.io), start it, and make sure you can access its socket',
       );
     const lacks = existsSync(CONFIG) || (await has('crun')) ? [] : ['crun'];
     await install(say, (await has('dockerd')) ? [] : ['docker.io', 'iptables'], lacks);

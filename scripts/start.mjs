@@ -12,5 +12,5 @@ for (let i = 0; i < 2; i++) {
   );
 }
 say(
-  'it stays up: bin/lab inspect fnat-keepalived looks into it, bin/lab test fnat-keepalived proves it, bin/lab down fnat-keepalived removes it',
+  'the lab is still running. Inspect it with bin/lab inspect fnat-keepalived, test it with bin/lab test fnat-keepalived, or remove it with bin/lab down fnat-keepalived',
 );

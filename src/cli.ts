@@ -50,7 +50,7 @@ function addDeprecatedFlags(command: Command): void {
 function program(): Command {
   const lab = new Command('lab')
     .description(
-      'Real LVS clusters in containers: brought up in seconds, proven on the wire, failed over and measured.',
+      'Run real LVS clusters in containers: start them in seconds, verify them with packet captures, and measure failover.',
     )
     .version('0.3.0')
     .enablePositionalOptions()
@@ -90,7 +90,7 @@ function report(error: unknown): number {
     if (error.exitCode === 0) return 0;
     if (error.code === 'commander.help') return 2;
     complain(
-      `${error.message.replace(/^error: /, 'lab: ')}\n\`lab --help\` lists the commands; \`lab COMMAND --help\` shows how to use one`,
+      `${error.message.replace(/^error: /, 'lab: ')}\nRun \`lab --help\` for a list of commands, or \`lab COMMAND --help\` for usage`,
     );
     return 2;
   }
@@ -102,6 +102,6 @@ function report(error: unknown): number {
   const { message, stack } = error as Error;
   complain(`lab: internal error: ${message ?? String(error)}`);
   if (process.env['LAB_DEBUG'] && stack) complain(stack);
-  else complain('     LAB_DEBUG=1 shows the stack trace; please report it');
+  else complain('     please report this bug; set LAB_DEBUG=1 to see the stack trace');
   return 3;
 }

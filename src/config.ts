@@ -11,22 +11,22 @@ import { makeFolder } from './own-file.ts';
 export const SETTINGS = {
   registry: {
     env: 'LAB_REGISTRY',
-    means: 'the registry from which missing images come: HOST[:PORT][/FOLDER]',
+    means: 'registry to pull missing images from: HOST[:PORT][/FOLDER]',
     path: 'never',
   },
-  pushed: { env: 'LAB_PUSHED', means: 'the file that records what was pushed to the registry', path: 'always' },
+  pushed: { env: 'LAB_PUSHED', means: 'file that records the digests of pushed images', path: 'always' },
   dpvs: {
     env: 'LAB_DPVS',
-    means: 'your own build of DPVS: its bin folder, or an image of the engine',
+    means: 'custom DPVS build: its bin folder, or a container image',
     path: 'if like one',
   },
-  keepalived: { env: 'LAB_KEEPALIVED', means: 'your own build of keepalived', path: 'always' },
+  keepalived: { env: 'LAB_KEEPALIVED', means: 'custom keepalived build', path: 'always' },
   qemu: {
     env: 'LAB_QEMU',
-    means: 'the kernel of nodes under QEMU: 5.10, 6.1 or 6.12, or a folder with your own',
+    means: 'kernel for QEMU nodes: 5.10, 6.1, 6.12, or a folder with a custom kernel',
     path: 'if like one',
   },
-  frr: { env: 'LAB_FRR', means: 'the folder of your own build of FRR', path: 'always' },
+  frr: { env: 'LAB_FRR', means: 'folder with a custom FRR build', path: 'always' },
 } as const;
 
 export type SettingName = keyof typeof SETTINGS;
@@ -61,11 +61,11 @@ export function readSettings(): Settings {
     throw new Failure('config-file', { file, why: (error as Error).message });
   }
   if (typeof value !== 'object' || value === null || Array.isArray(value))
-    throw new Failure('config-file', { file, why: 'it is no JSON object of settings' });
+    throw new Failure('config-file', { file, why: 'expected a JSON object' });
   for (const [name, setting] of Object.entries(value)) {
     if (!(SETTING_NAMES as string[]).includes(name))
-      throw new Failure('config-file', { file, why: `there is no setting "${name}"` });
-    if (typeof setting !== 'string') throw new Failure('config-file', { file, why: `${name} is no text` });
+      throw new Failure('config-file', { file, why: `unknown setting "${name}"` });
+    if (typeof setting !== 'string') throw new Failure('config-file', { file, why: `${name} must be a string` });
   }
   return value as Settings;
 }

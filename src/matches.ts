@@ -14,8 +14,6 @@ export function matches(expression: string, text: string): Result<boolean, strin
     return ok(runInNewContext(search, { expression, text }, { timeout: MOST_MS }) === true);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw error;
-    return fail(
-      `the search for /${expression}/ takes more than ${MOST_MS / 1000} s; write it without a repetition in a repetition`,
-    );
+    return fail(`matching /${expression}/ took more than ${MOST_MS / 1000} s; rewrite it without nested quantifiers`);
   }
 }

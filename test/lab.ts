@@ -71,7 +71,7 @@ export async function lab(args: readonly string[], options: RunOptions = {}): Pr
  */
 export function succeeded(args: readonly string[], outcome: Outcome): Outcome {
   if (outcome.code === 0) return outcome;
-  throw new Error(`lab ${args.join(' ')} ended with ${outcome.code}\n${outcome.stdout}\n${outcome.stderr}`);
+  throw new Error(`lab ${args.join(' ')} exited with code ${outcome.code}\n${outcome.stdout}\n${outcome.stderr}`);
 }
 
 /** Like `runLab`, but throws with the output if the exit code is not 0. */

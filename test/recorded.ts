@@ -33,7 +33,7 @@ const STRETCH = z.strictObject({
 
 /** Returns the contract checks that depend only on captured traffic. */
 export function trafficAlone(lab: Lab, service: Service, traffic: () => Promise<Traffic>): readonly CheckSpec[] {
-  const again = () => Promise.reject(new Error('a recorded contract sends nothing again'));
+  const again = () => Promise.reject(new Error('a recorded contract cannot resend traffic'));
   return [
     ...modeChecks(lab, service, traffic),
     reachCheck(lab, service, traffic),

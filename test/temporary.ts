@@ -14,7 +14,7 @@ export default function oneFolder({ vitest }: TestProject): (() => void) | undef
   const folder = mkdtempSync(join(tmpdir(), PREFIX));
   process.env['TMPDIR'] = folder;
   return () => {
-    if (vitest.state.getCountOfFailedTests() > 0) vitest.logger.error(`temporary files of the tests: ${folder}`);
+    if (vitest.state.getCountOfFailedTests() > 0) vitest.logger.error(`temporary test files are in ${folder}`);
     else rmSync(folder, { recursive: true, force: true });
   };
 }

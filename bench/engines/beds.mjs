@@ -61,7 +61,7 @@ export async function startBed(kind, suite, folder) {
   while (!(await answers(socket))) {
     if (Date.now() > deadline || child.exitCode !== null) {
       await stop();
-      throw new Error(`it does not start: ${lastLine(log)}`);
+      throw new Error(`the engine failed to start: ${lastLine(log)}`);
     }
     await delay(200);
   }

@@ -4,42 +4,41 @@
 export const equivalent = [
   {
     of: /^arp-problem\/\w+\/(loss|filter)\//,
-    reason: 'the lab asks by ARP alone, which no filter of IP packets sees; it promises nothing of TCP or UDP',
+    reason: 'the lab only tests ARP, which IP packet filters do not affect',
   },
   {
     of: /^arp-problem\/pc\/(mac|address gone)\/pc: eth2/,
     reason:
-      'the lab promises how many cards answer for the address of eth0; eth2 answers for it whatever its own addresses are',
+      'the lab counts the interfaces that reply for the address of eth0, and eth2 replies regardless of its own addresses',
   },
   {
     of: /^dr-host-route\/c1\/route gone\//,
-    reason:
-      'nobody is at the gateway of the default route, as in the document: with it or without it the client finds no way',
+    reason: 'as in the source document, the default gateway does not exist, so the default route makes no difference',
   },
   {
     of: /^dr-host-route\/c2\/(table: stranger service|redirects)\//,
-    reason: 'the user’s own script makes the table and the sysctls of this director; the lab file says nothing of them',
+    reason: "a custom script sets this director's table and sysctls, so the lab file does not specify them",
   },
   {
     of: /\/vip gone\/(lb|director)\d: is missing VIP /,
-    reason: 'keepalived sees that the VIP is gone, sets it again at once and announces it',
+    reason: 'keepalived detects the missing VIP and immediately restores and announces it',
   },
   {
     of: /^(dpvs-\w+|fnat-nat64|nat64-keepalived)\/lb\d?\/(redirects|forwarding|neighbour)\//,
-    reason: 'DPVS forwards and has neighbours of its own; the kernel of its director forwards nothing',
+    reason: 'DPVS has its own forwarding path and neighbour table, so the kernel forwards nothing',
   },
   {
     of: /^nat-masquerade\/lb\/redirects\//,
     reason:
-      'the user’s own script may set any sysctl; no packet leaves by the card that it came in by, so no redirect is sent',
+      'a custom script may set any sysctl, and no redirect is sent because no packet leaves through its ingress interface',
   },
   {
     of: /^dr-localnode\/(lb\d)\/neighbour\/\1: .* for \1$/,
-    reason: 'a director that is its own real server reaches itself on no wire',
+    reason: 'a director that is its own real server delivers packets locally',
   },
   {
     of: /^dr-bgp\/\w+\/bgp hold time\//,
     reason:
-      'both ends of a session use the smaller hold time (RFC 4271 §4.2): a dead director is noticed sooner than the lab file says',
+      'both peers use the lower hold time (RFC 4271 §4.2), so a failed director is detected sooner than configured',
   },
 ];

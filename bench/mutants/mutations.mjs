@@ -24,15 +24,15 @@ const right = (s) => edit(s, `-s ${s.scheduler}${sticky(s)}${flags(s)}`);
 function table(lab, director) {
   const on = (kind, words, make, undo) => ({ node: director.name, kind, words, make, undo });
   return [
-    on('table: timeouts', 'connections are forgotten sooner', 'ipvsadm --set 60 5 5', `ipvsadm --set ${times(lab)}`),
-    on('table: stranger service', 'a service of nobody’s', 'ipvsadm -A -f 77 -s rr', 'ipvsadm -D -f 77'),
+    on('table: timeouts', 'shorter connection timeouts', 'ipvsadm --set 60 5 5', `ipvsadm --set ${times(lab)}`),
+    on('table: stranger service', 'an undeclared service', 'ipvsadm -A -f 77 -s rr', 'ipvsadm -D -f 77'),
     ...lab.services.flatMap((s) => [
       ...s.reals.flatMap((r) => {
         const back = `ipvsadm -e ${server(s, r)} ${FLAG[s.mode]} -w ${r.weight}`;
         return [
           on(
             'table: weight',
-            `${s.name}: ${r.node} has another weight`,
+            `${s.name}: ${r.node} has the wrong weight`,
             `ipvsadm -e ${server(s, r)} ${FLAG[s.mode]} -w ${r.weight + 1}`,
             back,
           ),
@@ -44,19 +44,19 @@ function table(lab, director) {
           ),
           on(
             'table: method',
-            `${s.name}: ${r.node} is forwarded to in another way`,
+            `${s.name}: ${r.node} has the wrong forwarding method`,
             `ipvsadm -e ${server(s, r)} ${OTHER_FLAG[s.mode]} -w ${r.weight}`,
             back,
           ),
           on(
             'table: limits',
-            `${s.name}: ${r.node} gets three connections`,
+            `${s.name}: ${r.node} is limited to three connections`,
             `ipvsadm -e ${server(s, r)} ${FLAG[s.mode]} -w ${r.weight} -x 3`,
             back,
           ),
           on(
             'table: server gone',
-            `${s.name}: ${r.node} is not in it`,
+            `${s.name}: ${r.node} is missing`,
             `ipvsadm -d ${server(s, r)}`,
             `ipvsadm -a ${server(s, r)} ${FLAG[s.mode]} -w ${r.weight}`,
           ),
@@ -64,19 +64,19 @@ function table(lab, director) {
       }),
       on(
         'table: stranger',
-        `${s.name}: somebody unknown is in it`,
+        `${s.name}: an undeclared real server`,
         `ipvsadm -a ${named(s)} -r ${at(stranger(s), s.reals[0].port)} ${FLAG[s.mode]} -w 1`,
         `ipvsadm -d ${named(s)} -r ${at(stranger(s), s.reals[0].port)}`,
       ),
       on(
         'table: scheduler',
-        `${s.name}: another scheduler`,
+        `${s.name}: wrong scheduler`,
         edit(s, `-s ${s.scheduler === 'lc' ? 'rr' : 'lc'}${sticky(s)}`),
         right(s),
       ),
       on(
         'table: persistence',
-        `${s.name}: ${s.persistence ? 'no persistence' : 'a persistence that the lab does not have'}`,
+        `${s.name}: ${s.persistence ? 'no persistence' : 'undeclared persistence'}`,
         edit(s, `-s ${s.scheduler}${s.persistence ? '' : ' -p 60'}${flags(s)}`),
         right(s),
       ),
@@ -84,7 +84,7 @@ function table(lab, director) {
         ? [
             on(
               'table: mask',
-              `${s.name}: another mask`,
+              `${s.name}: wrong persistence mask`,
               edit(s, `-s ${s.scheduler} -p ${Math.ceil(s.persistence.time / 1000)} -M 255.255.0.0`),
               right(s),
             ),
@@ -94,7 +94,7 @@ function table(lab, director) {
         ? [
             on(
               'table: hash',
-              `${s.name}: ${s.hashesPort ? 'ports do not count' : 'ports count, too'}`,
+              `${s.name}: ${s.hashesPort ? 'the hash ignores ports' : 'the hash includes ports'}`,
               edit(s, `-s ${s.scheduler}${s.hashesPort ? '' : ` -b ${s.scheduler}-port`}`),
               right(s),
             ),
@@ -145,7 +145,7 @@ function network(lab, node) {
     ...links.flatMap((l) => [
       on(
         'mtu',
-        `${l.name} takes 600 bytes`,
+        `${l.name} has a reduced MTU`,
         `[ $(cat /sys/class/net/${l.name}/mtu) = 1500 ] && ip link set ${l.name} mtu ${v6(lab) ? 1280 : 600}`,
         `ip link set ${l.name} mtu 1500`,
       ),
@@ -154,25 +154,25 @@ function network(lab, node) {
         ? [
             on(
               'mac',
-              `${l.name} has another MAC address`,
+              `${l.name} has the wrong MAC address`,
               `ip link set ${l.name} address 02:00:00:00:be:ef`,
               `ip link set ${l.name} address ${l.mac}`,
             ),
           ]
         : []),
       ...l.addresses.map((a) =>
-        on('address gone', `${l.name} lacks ${a.address}`, `ip addr del ${a.address}/${a.prefix} dev ${l.name}`),
+        on('address gone', `${l.name} is missing ${a.address}`, `ip addr del ${a.address}/${a.prefix} dev ${l.name}`),
       ),
     ]),
     on(
       'loss',
-      'packets that come in are lost now and then',
+      'drops some incoming packets',
       'nft "add table inet mut; add chain inet mut in { type filter hook prerouting priority -300; }; add rule inet mut in meta l4proto { tcp, udp } numgen inc mod 7 0 drop"',
       'nft delete table inet mut',
     ),
     on(
       'filter',
-      'a firewall lets nothing of TCP or UDP in',
+      'a firewall drops all incoming TCP and UDP',
       'nft "add table inet mut; add chain inet mut in { type filter hook prerouting priority -300; }; add rule inet mut in meta l4proto { tcp, udp } drop"',
       'nft delete table inet mut',
     ),
@@ -203,12 +203,17 @@ function directing(lab, node) {
   ];
   return [
     ...vips.flatMap((vip) => [
-      on('vip gone', `does not hold ${vip}`, `${find(vip)}; [ -n "$D" ] && ip addr del ${host(vip)} dev $D`, undefined),
+      on(
+        'vip gone',
+        `is missing VIP ${vip}`,
+        `${find(vip)}; [ -n "$D" ] && ip addr del ${host(vip)} dev $D`,
+        undefined,
+      ),
       ...(lab.vrrp.length > 0
         ? [
             on(
               'vip twice',
-              `holds ${vip} in any case`,
+              `has VIP ${vip} regardless of VRRP state`,
               `[ -z "$(ip -o addr show to ${host(vip)})" ] && ip addr add ${host(vip)} dev lo`,
               `ip addr del ${host(vip)} dev lo`,
             ),
@@ -218,7 +223,7 @@ function directing(lab, node) {
     ...node.lips.map((l) =>
       on(
         'lip gone',
-        `lacks the LIP ${l.address}`,
+        `is missing LIP ${l.address}`,
         `ip addr del ${host(l.address)} dev ${l.interface}`,
         `ip addr add ${host(l.address)} dev ${l.interface}`,
       ),
@@ -238,10 +243,10 @@ function directing(lab, node) {
         ]
       : []),
     sysctl(node.name, 'redirects', `${node.name}: sends redirects`, every(node, 'send_redirects', 1)),
-    sysctl(node.name, 'rp_filter', `${node.name}: looks for the return path strictly`, every(node, 'rp_filter', 1)),
+    sysctl(node.name, 'rp_filter', `${node.name}: uses strict reverse path filtering`, every(node, 'rp_filter', 1)),
     ...(lab.services.some((s) => s.mode === 'tun')
       ? [
-          sysctl(node.name, 'pmtu_disc', `${node.name}: does not tell what fits the tunnel`, {
+          sysctl(node.name, 'pmtu_disc', `${node.name}: does not report the tunnel MTU`, {
             'net.ipv4.vs.pmtu_disc': 0,
           }),
         ]
@@ -269,28 +274,28 @@ function directing(lab, node) {
     on('keepalived hung', 'keepalived hangs', 'killall -STOP keepalived', 'killall -CONT keepalived'),
     ...(lab.vrrp.some((v) => v.members.some((m) => m.node === node.name))
       ? [
-          daemon('vrrp id', 'another virtual router id', 's/virtual_router_id .*/virtual_router_id 250/'),
+          daemon('vrrp id', 'wrong virtual router ID', 's/virtual_router_id .*/virtual_router_id 250/'),
           daemon(
             'vrrp priority',
             'the highest or the lowest priority',
             node.name === lab.vrrp[0].members[0].node ? 's/priority .*/priority 2/' : 's/priority .*/priority 250/',
           ),
-          daemon('vrrp advert', 'adverts come four times slower', 's/advert_int .*/advert_int 4/'),
-          daemon('vrrp password', 'another password', 's/auth_pass .*/auth_pass wrong/'),
-          daemon('vrrp address', 'the instance has one address less', '/virtual_ipaddress {/{n;d}'),
+          daemon('vrrp advert', 'the advert interval is 4 s', 's/advert_int .*/advert_int 4/'),
+          daemon('vrrp password', 'wrong password', 's/auth_pass .*/auth_pass wrong/'),
+          daemon('vrrp address', 'the instance is missing an address', '/virtual_ipaddress {/{n;d}'),
           daemon(
             'vrrp preemption',
-            'a better one does not take over',
+            'preemption is disabled',
             's/^\\( *\\)state MASTER/\\1state BACKUP\\n\\1nopreempt/',
           ),
         ]
       : []),
     ...(lab.services.some((s) => s.health)
       ? [
-          daemon('check interval', 'checks come ten times slower', 's/delay_loop .*/delay_loop 60/'),
-          daemon('check port', 'another port is checked', 's/connect_port .*/connect_port 9/'),
-          daemon('check retries', 'a dead server is given up late', 's/^\\( *\\)retry .*/\\1retry 60/'),
-          daemon('inhibit', 'a dead server is dropped, or kept', 's/inhibit_on_failure//'),
+          daemon('check interval', 'the health check interval is 60 s', 's/delay_loop .*/delay_loop 60/'),
+          daemon('check port', 'wrong health check port', 's/connect_port .*/connect_port 9/'),
+          daemon('check retries', 'a failed server is removed late', 's/^\\( *\\)retry .*/\\1retry 60/'),
+          daemon('inhibit', 'inhibit_on_failure is disabled', 's/inhibit_on_failure//'),
         ]
       : []),
   ];
@@ -317,7 +322,7 @@ function serving(lab, node) {
       ? [
           on(
             'long packets lost',
-            'loses what is longer than 1000 bytes',
+            'drops packets larger than 1000 bytes',
             "nft 'add table inet long; add chain inet long out { type filter hook output priority 0; }; add rule inet long out meta length > 1000 drop'",
             'nft delete table inet long',
           ),
@@ -329,14 +334,18 @@ function serving(lab, node) {
       : []),
     ...(http
       ? [
-          web('another answers', 'somebody else answers', `s/"server":"${node.name}"/"server":"impostor"/`),
-          web('error answered', 'an error is answered', 's/return 200 ./return 503 "" ;#/'),
+          web(
+            'another answers',
+            'responds with the wrong server name',
+            `s/"server":"${node.name}"/"server":"impostor"/`,
+          ),
+          web('error answered', 'responds with an error', 's/return 200 ./return 503 "" ;#/'),
         ]
       : []),
     ...vips.map((vip) =>
       on(
         'vip gone',
-        `does not hold ${vip}`,
+        `is missing VIP ${vip}`,
         `D=$(ip -o addr show to ${host(vip)} | awk 'NR==1{print $2}'); echo $D > /run/mutant.dev; ip addr del ${host(vip)} dev $D`,
         `ip addr add ${host(vip)} dev $(cat /run/mutant.dev)`,
       ),
@@ -347,7 +356,7 @@ function serving(lab, node) {
             ...every(node, 'arp_ignore', 0),
             'net.ipv4.conf.lo.arp_ignore': 0,
           }),
-          sysctl(node.name, 'arp_announce', `${node.name}: asks under any address`, {
+          sysctl(node.name, 'arp_announce', `${node.name}: uses any source address in ARP requests`, {
             ...every(node, 'arp_announce', 0),
             'net.ipv4.conf.lo.arp_announce': 0,
           }),
@@ -361,7 +370,7 @@ function serving(lab, node) {
             silent.some((s) => s.vip.includes(':')) ? 'ip link set ip6tnl0 down' : 'ip link set tunl0 down',
             undefined,
           ),
-          sysctl(node.name, 'rp_filter', `${node.name}: looks for the return path strictly`, {
+          sysctl(node.name, 'rp_filter', `${node.name}: uses strict reverse path filtering`, {
             'net.ipv4.conf.all.rp_filter': 1,
           }),
         ]
@@ -372,7 +381,7 @@ function serving(lab, node) {
       .map((s) =>
         on(
           'vip taken',
-          `holds ${s.vip} of the director`,
+          `has the director's VIP ${s.vip}`,
           `ip addr add ${host(s.vip)} dev lo`,
           `ip addr del ${host(s.vip)} dev lo`,
         ),
@@ -398,7 +407,7 @@ function ospf(lab, node, domain) {
   const timer = (which, other, meant) =>
     on(
       `ospf ${which}`,
-      `another ${which} interval`,
+      `wrong ${which} interval`,
       `${speak(`interface ${card}`, `${link} ${which}-interval ${other}`)} && sleep ${seconds(domain.dead) + 2}`,
       speak(`interface ${card}`, `${link} ${which}-interval ${seconds(meant)}`),
     );
@@ -411,7 +420,7 @@ function ospf(lab, node, domain) {
       ? [
           on(
             'ospf throttle',
-            'calculates its routes later, by four times what the lab file says',
+            'the SPF delay is four times the configured throttle',
             calculate(4 * domain.throttle, 4 * domain.throttle),
             calculate(0, domain.throttle),
           ),
@@ -451,10 +460,15 @@ function bgp(lab, node, domain) {
   return [
     on('bgp stopped', 'BGP is stopped', 'svc stop bgpd', undefined),
     on('bgp session', `no session with ${neighbour}`, `${to('shutdown')} && sleep 1`, not('shutdown')),
-    on('bgp hold time', 'another hold time', hold('1 3'), hold(`${seconds(domain.keepalive)} ${seconds(domain.hold)}`)),
+    on('bgp hold time', 'wrong hold time', hold('1 3'), hold(`${seconds(domain.keepalive)} ${seconds(domain.hold)}`)),
     ...(member
       ? [
-          on('bgp pace', 'tells changes every 30 s', to('advertisement-interval 30'), to('advertisement-interval 0')),
+          on(
+            'bgp pace',
+            'advertises changes every 30 s',
+            to('advertisement-interval 30'),
+            to('advertisement-interval 0'),
+          ),
           on(
             'bgp announcement',
             `${vip} is not announced`,
@@ -463,7 +477,7 @@ function bgp(lab, node, domain) {
           ),
           on(
             'bgp last choice',
-            'routers should use any other',
+            'graceful shutdown is enabled',
             `${speak(router, 'bgp graceful-shutdown')} && sleep 1`,
             speak(router, 'no bgp graceful-shutdown'),
           ),
@@ -475,7 +489,7 @@ function bgp(lab, node, domain) {
 /** Mutates the BFD sessions that routers use to monitor directors at a negotiated interval. */
 function watching(node, { name, bfd, members }) {
   const on = (kind, words, make, undo) => ({ node: node.name, kind, words: `${node.name}: ${words}`, make, undo });
-  const [way, words] = members.includes(node.name) ? ['transmit', 'sends'] : ['receive', 'wants to hear'];
+  const [way, words] = members.includes(node.name) ? ['transmit', 'sends'] : ['receive', 'expects packets'];
   const pace = (ms) => `${speak('bfd', `profile ${name}`, `${way}-interval ${ms}`)} && sleep 2`;
   return [
     on('bfd stopped', 'bfdd is stopped', 'svc stop bfdd', undefined),

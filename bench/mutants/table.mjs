@@ -44,11 +44,11 @@ export function table(results, equivalent) {
       ),
     ),
     '',
-    '| check | sees | it alone |',
+    '| check | caught | caught by this check only |',
     '| --- | --- | --- |',
     ...[...checks].sort((a, b) => b[1] - a[1]).map(([id, n]) => `| ${id} | ${n} | ${only(id)} |`),
     '',
-    '| survivor | reason, or that it is a hole |',
+    '| survivor | reason |',
     '| --- | --- |',
     ...rows
       .filter((r) => r.result === 'survived')

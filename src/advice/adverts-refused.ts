@@ -4,9 +4,10 @@ import type { Finding, Rule, Subject } from './rule.ts';
 
 export const advertsRefused: Rule = {
   id: 'adverts-rejected',
-  title: 'directors that do not take each other’s adverts',
-  why: 'keepalived takes an advert only from a director with the same virtual_router_id, version and auth_pass (in version 2), and all of them send by unicast or all to one group (vrrp_check_packet in keepalived’s vrrp.c). Otherwise each director believes that it is alone: several are master, and all have the addresses.',
-  instead: 'Write the same on every director of an instance, and the addresses of the others as unicast_peer.',
+  title: "directors that reject each other's adverts",
+  why: "keepalived accepts adverts only from a director with the same virtual_router_id, version and (in version 2) auth_pass, and only if all directors use unicast or all use the same multicast group (vrrp_check_packet in keepalived's vrrp.c). Otherwise each director assumes it is alone, becomes master and claims the addresses.",
+  instead:
+    "Use the same settings on every director of an instance, and list the other directors' addresses in unicast_peer.",
   find: (subject) =>
     electionsOf(subject).flatMap(({ name, candidates: [best, ...others] }) =>
       !best
@@ -26,7 +27,7 @@ function differing(name: string, best: Candidate, other: Candidate): Finding | u
     const values = secret ? '' : ` (${value}, not ${right})`;
     return {
       at,
-      message: `${other.node} has another ${what} in ${name} than ${best.node}${values}: neither takes the other’s adverts, and both become master`,
+      message: `${other.node} has a different ${what} in ${name} than ${best.node}${values}: they reject each other's adverts, and both become master`,
     };
   }
   return undefined;
@@ -44,7 +45,7 @@ function unheard({ lab }: Subject, name: string, one: Candidate, two: Candidate)
     if (from.peers.length === 0 || !known || from.peers.some((p) => addressesOf(receiver).includes(p))) continue;
     return {
       at: from.at.peers,
-      message: `${from.node} sends its adverts of ${name} to ${from.peers.join(' and ')}, which ${to.node} does not have: ${to.node} hears none, and becomes master, too`,
+      message: `${from.node} sends ${name} adverts to ${from.peers.join(' and ')}, not to an address of ${to.node}: ${to.node} receives none and also becomes master`,
     };
   }
   return undefined;

@@ -10,10 +10,10 @@ function notifies({ programs }: Director): boolean {
 
 export const balancedTwice: Rule = {
   id: 'balanced-twice',
-  title: 'a backup that is a real server and balances what it gets',
+  title: 'a backup director that is also a real server and balances packets again',
   why: 'In DR and TUN a packet arrives at a real server with the VIP in it. A director has the same service in its table, and balances the packet once more while it is backup: it may go back to the master, and again, until its hop limit ends it (ipvs-sysctl.rst, backup_only). *Evidence:* lab dr-localnode with a keepalived.conf that does nothing about it: `dr.localnode` shows a connection that goes to and fro 60 times.',
   instead:
-    'Run the sync daemon, and let a `notify` script set /proc/sys/net/ipv4/vs/backup_only to 1 on a backup and to 0 on the master, as directors without a keepalived.conf of their own do; or balance by a firewall mark that packets from the other director do not get.',
+    'Run the sync daemon and use a `notify` script to set /proc/sys/net/ipv4/vs/backup_only to 1 on backups and 0 on the master, as the generated configuration does. Alternatively, balance on a firewall mark that is not applied to packets from the other director.',
   find: ({ lab, confs }) =>
     [...confs].flatMap(([name, conf]) => {
       const node = nodeOf(lab, name);
@@ -25,7 +25,7 @@ export const balancedTwice: Rule = {
         .filter((s) => s.entry?.kind !== 'mark' && s.reals.some((r) => r.node === name))
         .map((s) => ({
           at: keyAt('services', s.name, 'reals', name),
-          message: `${name} is a real server of ${s.name} and balances it, too: while it is backup, what the master sends it may go back`,
+          message: `${name} is both a director and a real server of ${s.name}: as a backup, it may forward packets back to the master`,
         }));
     }),
 };

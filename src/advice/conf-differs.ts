@@ -12,9 +12,9 @@ import type { Finding, Rule, Subject } from './rule.ts';
 
 export const confDiffers: Rule = {
   id: 'config-mismatch',
-  title: 'what keepalived.conf and the lab file say differently',
-  why: 'A director with a keepalived.conf of its own has the services and the instances that this says, and a contract holds them to the lab file: it fails where they differ. Of two directors with different tables, clients get other real servers after a failover; of two with different addresses, they miss some (and keepalived before 2.3.3 takes no advert with others than its own).',
-  instead: 'Say the same in the lab file and in the keepalived.conf of every director.',
+  title: 'keepalived.conf does not match the lab file',
+  why: 'A director with a custom keepalived.conf runs the services and instances defined there, but contracts verify them against the lab file and fail on any difference. If two directors have different tables, clients reach different real servers after a failover. If they have different addresses, some become unreachable (and keepalived before 2.3.3 rejects adverts whose addresses differ from its own).',
+  instead: "Keep the lab file and every director's keepalived.conf consistent.",
   find: (subject) => {
     const elections = electionsOf(subject);
     return [
@@ -25,7 +25,7 @@ export const confDiffers: Rule = {
           .filter((c) => c.lacks.length > 0)
           .map(({ node, lacks, at }) => ({
             at: at.instance,
-            message: `${name} on ${node}: it lacks ${lacks.join(' and ')}`,
+            message: `${name} on ${node}: it is missing ${lacks.join(' and ')}`,
           })),
       ),
       ...ofStart(subject),
@@ -48,7 +48,9 @@ function ofInstance({ name, vrrp, candidates: [best] }: Election): readonly Find
     return [
       {
         at,
-        text: secret ? `the ${what} is not that of the lab file` : `the ${what} is ${value}, in the lab file ${right}`,
+        text: secret
+          ? `the ${what} does not match the lab file`
+          : `the ${what} is ${value}, but ${right} in the lab file`,
       },
     ];
   });
@@ -61,7 +63,7 @@ function ofInstance({ name, vrrp, candidates: [best] }: Election): readonly Find
       : [
           {
             at: best.at.priority,
-            text: `its priority is the highest, in the lab file that of ${rightful.join(' and ')}`,
+            text: `it has the highest priority, but the lab file gives that to ${rightful.join(' and ')}`,
           },
         ]),
     ...(best.advert === meant.advert
@@ -69,7 +71,7 @@ function ofInstance({ name, vrrp, candidates: [best] }: Election): readonly Find
       : [
           {
             at: best.at.advert,
-            text: `the advert interval is ${formatMs(best.advert)}, in the lab file ${formatMs(meant.advert)}`,
+            text: `the advert interval is ${formatMs(best.advert)}, but ${formatMs(meant.advert)} in the lab file`,
           },
         ]),
     ...(preempts === meant.preempt
@@ -78,8 +80,8 @@ function ofInstance({ name, vrrp, candidates: [best] }: Election): readonly Find
           {
             at: best.at.preempt,
             text: preempts
-              ? 'it preempts, in the lab file it does not'
-              : 'it does not preempt, in the lab file it does',
+              ? 'preemption is enabled, but the lab file disables it'
+              : 'preemption is disabled, but the lab file enables it',
           },
         ]),
   ].map(({ at, text }) => ({ at, message: `${name} on ${best.node}: ${text}` }));
@@ -92,8 +94,10 @@ function ofAddresses({ name, vrrp, candidates }: Election): readonly Finding[] {
     const more = [...new Set(addresses)].filter((a) => !meant.includes(a));
     const less = meant.filter((a) => !addresses.includes(a));
     const text = [
-      ...(less.length > 0 ? [`it does not move ${less.join(' and ')}`] : []),
-      ...(more.length > 0 ? [`it moves ${more.join(' and ')}, which the lab file does not have there`] : []),
+      ...(less.length > 0 ? [`it does not manage ${less.join(' and ')}`] : []),
+      ...(more.length > 0
+        ? [`it manages ${more.join(' and ')}, which the lab file does not list for this instance`]
+        : []),
     ].join('; ');
     return text === '' ? [] : [{ at: at.addresses, message: `${name} on ${node}: ${text}` }];
   });
@@ -106,8 +110,8 @@ function ofStart({ lab, confs }: Subject): readonly Finding[] {
   return [...confs].flatMap(([node, { instances }]) => {
     const [own] = instances;
     if (!vrrp || !own || own.startupDelay <= vrrp.startupDelay) return [];
-    const waits = `${node} waits ${formatMs(own.startupDelay)} after its start (vrrp_startup_delay)`;
-    return [{ at: { place: own.place }, message: `${waits}; write startup: ${timeText(own.startupDelay)}` }];
+    const waits = `${node} waits ${formatMs(own.startupDelay)} after startup (vrrp_startup_delay)`;
+    return [{ at: { place: own.place }, message: `${waits}; set startup: ${timeText(own.startupDelay)}` }];
   });
 }
 
@@ -135,8 +139,8 @@ function differencesOf(own: Virtual, service: Service): readonly string[] {
   const less = [...meant.keys()].filter((key) => !there.has(key));
   const times = [own.persistence, persistence].map((p) => (p ? formatMs(p.time) : 'none'));
   return [
-    ...(less.length > 0 ? [`it lacks the real server ${less.join(' and ')}`] : []),
-    ...(more.length > 0 ? [`it has the real server ${more.join(' and ')}, which the lab file does not have`] : []),
+    ...(less.length > 0 ? [`it is missing real server ${less.join(' and ')}`] : []),
+    ...(more.length > 0 ? [`it has real server ${more.join(' and ')}, which the lab file does not list`] : []),
     ...[...meant].flatMap(([key, real]) => ofReal(key, there.get(key), real, service)),
     ...ofHealth(own, service),
     ...ofWarmup(own, service),
@@ -163,7 +167,7 @@ function ofSupervision(own: Virtual, { health, quorum, alpha, omega, sorry }: Se
   ];
   const lacks = words.flatMap(([word, meant, there]) => (meant && !there ? [word] : []));
   return [
-    ...(lacks.length > 0 ? [`it lacks ${lacks.join(' and ')}`] : []),
+    ...(lacks.length > 0 ? [`it is missing ${lacks.join(' and ')}`] : []),
     ...(quorum && quorum.weight !== weight ? [`its quorum is ${weight}, not ${quorum.weight}`] : []),
   ];
 }
@@ -175,7 +179,9 @@ function ofFlags(own: Virtual, service: Service): readonly string[] {
     [`${service.scheduler}-fallback`, service.fallsBack === true, own.fallsBack],
     ['ops', service.ops === true, own.ops],
   ] as const;
-  return words.flatMap(([word, meant, there]) => (meant === there ? [] : [`it ${there ? 'has' : 'lacks'} ${word}`]));
+  return words.flatMap(([word, meant, there]) =>
+    meant === there ? [] : [`it ${there ? 'has' : 'is missing'} ${word}`],
+  );
 }
 
 /** Reports a configuration whose first checks start later than the lab file declares. */
@@ -183,7 +189,9 @@ function ofWarmup({ reals, every }: Virtual, { health }: Service): readonly stri
   if (!health) return [];
   const waits = Math.max(0, ...reals.flatMap((r) => r.checkers.map((c) => c.warmup ?? c.every ?? every)));
   if (waits <= Math.max(health.every, health.warmup ?? 0)) return [];
-  return [`its first checks wait up to ${formatMs(waits)} (warmup); write warmup: ${timeText(waits)} under health`];
+  return [
+    `its first checks are delayed by up to ${formatMs(waits)} (warmup); set warmup: ${timeText(waits)} under health`,
+  ];
 }
 
 /** Reports a configuration that detects a failed real server later than the lab file declares, or never. */
@@ -203,7 +211,7 @@ function ofReal(name: string, own: RealServer | undefined, real: Real, service: 
   if (!own) return [];
   const mode = modeOf(service, real);
   return [
-    ...(own.mode === mode ? [] : [`it forwards to ${name} by ${own.mode}, not ${mode}`]),
+    ...(own.mode === mode ? [] : [`it forwards to ${name} in ${own.mode} mode, not ${mode}`]),
     ...(own.weight === real.weight ? [] : [`${name} has weight ${own.weight}, not ${real.weight}`]),
   ];
 }

@@ -126,7 +126,7 @@ function claimsOf(
     // Only version 2 adverts carry a password.
     { what: 'auth_pass', value: version === 2 ? (password ?? '') : '', secret: true, at: at('authentication') },
     {
-      what: 'destination of adverts',
+      what: 'advert destination',
       value: unicast ? 'unicast' : `multicast to ${group}`,
       at: at('unicast_peer'),
     },

@@ -6,9 +6,9 @@ const FEW = 32;
 
 export const fewConnections: Rule = {
   id: 'ovf-low-weights',
-  title: 'weights under ovf that few connections fill',
-  why: 'Under ovf the weight of a real server is the number of its active connections beyond which the next server is used. If all have more than their weight, the kernel refuses new connections: “no destination available” (ip_vs_ovf.c).',
-  instead: 'Give each real server the number of connections that it can carry as its weight, or use wlc.',
+  title: 'ovf weights that allow only a few connections',
+  why: 'With ovf, the weight is the number of active connections above which traffic overflows to the next real server. When all servers exceed their weight, the kernel rejects new connections with "no destination available" (ip_vs_ovf.c).',
+  instead: 'Set each weight to the number of connections that the real server can handle, or use wlc.',
   find: ({ lab }) =>
     lab.services
       .filter((s) => s.scheduler === 'ovf' && takers(s).length > 0)
@@ -18,7 +18,7 @@ export const fewConnections: Rule = {
         return [
           {
             at: keyAt('services', s.name, 'reals'),
-            message: `under ovf the real servers of ${s.name} take ${all} connections at once, by their weights; further clients get no answer`,
+            message: `with ovf, the weights of ${s.name} allow only ${all} concurrent connections; further clients get no response`,
           },
         ];
       }),

@@ -8,21 +8,21 @@ const TOO_SMALL = 0.5;
 
 export const hashDrained: Rule = {
   id: 'hash-drained',
-  title: 'a drained real server under sh, dh or mh',
-  why: 'The kernel’s hash tables of sh and dh have entries of every real server, also of one with weight 0. A client, or a VIP, whose entry it is gets no answer: the kernel looks for no other server (ip_vs_sh.c and ip_vs_dh.c). That of mh leaves out servers that come with weight 0, and keeps those whose weight becomes 0 (`last_weight` in ip_vs_ctl.c).',
-  instead: 'Add `fallback: true` with sh and mh; or remove the server from the table in place of draining it.',
+  title: 'a drained real server with sh, dh or mh',
+  why: 'The sh and dh hash tables include every real server, even those with weight 0. Traffic that hashes to such a server gets no response, because the kernel does not try another one (ip_vs_sh.c and ip_vs_dh.c). The mh table omits servers that are added with weight 0, but keeps those whose weight later drops to 0 (`last_weight` in ip_vs_ctl.c).',
+  instead: 'Add `fallback: true` for sh and mh, or remove the server from the table instead of draining it.',
   find: ({ lab }) => {
     const drained = lab.scenario.flatMap((s) => (s.kind === 'fault' && s.fault.kind === 'drain' ? [s.fault.node] : []));
     return lab.services
       .filter((s) => strandsClients(s) && takers(s).length > 0)
       .flatMap((s) => {
-        const lost = s.scheduler === 'dh' ? `if ${s.vip} hashes to it, every client gets` : 'its clients get';
+        const lost = s.scheduler === 'dh' ? `if ${s.vip} hashes to it, clients get` : 'its clients get';
         return s.reals.flatMap((r) => {
           const isLeftOut = s.scheduler === 'mh' && r.weight === 0;
           if (isLeftOut || (r.weight > 0 && !drained.includes(r.node))) return [];
           const when = r.weight === 0 ? 'has weight 0' : 'is drained in the scenario';
           const at = keyAt('services', s.name, 'reals', realName(r));
-          return [{ at, message: `${r.node} ${when} and keeps its entries under ${s.scheduler}: ${lost} no answer` }];
+          return [{ at, message: `${r.node} ${when} but stays in the ${s.scheduler} hash table: ${lost} no response` }];
         });
       });
   },
@@ -30,9 +30,9 @@ export const hashDrained: Rule = {
 
 export const hashWeights: Rule = {
   id: 'hash-weights',
-  title: 'weights that the table of sh has no room for',
-  why: `The kernel fills a table of ${HASH_ENTRIES} entries: as many of the first real server as its weight says, then of the next, until the table is full (ip_vs_sh.c). Weights that are together larger leave the last servers few entries, or none.`,
-  instead: 'Divide the weights by what they have in common: 1 and 2 instead of 100 and 200.',
+  title: 'weights too large for the sh hash table',
+  why: `The kernel fills a table of ${HASH_ENTRIES} buckets by giving each real server in turn as many buckets as its weight (ip_vs_sh.c). If the weights add up to more than that, the last servers get few buckets or none.`,
+  instead: 'Divide the weights by their greatest common divisor: use 1 and 2 instead of 100 and 200.',
   find: ({ lab }) =>
     lab.services
       .filter((s) => s.scheduler === 'sh')
@@ -44,7 +44,7 @@ export const hashWeights: Rule = {
         return [
           {
             at: keyAt('services', s.name, 'reals'),
-            message: `the weights of ${s.name} are ${all} together, and the table of sh has ${HASH_ENTRIES} entries: ${small.map((r) => r.node).join(' or ')} may get few clients, or none`,
+            message: `the weights of ${s.name} add up to ${all}, but the sh table has ${HASH_ENTRIES} buckets: ${small.map((r) => r.node).join(' or ')} may get few clients or none`,
           },
         ];
       }),

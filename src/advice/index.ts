@@ -72,7 +72,7 @@ export const rules: Readonly<Record<AdviceId, Rule>> = {
 export function adviceReference(): string {
   const parts = ADVICE.map((id) => {
     const { title, why, instead } = rules[id];
-    return `## ${id}\n\n${title.charAt(0).toUpperCase()}${title.slice(1)}.\n\n${why}\n\n**Instead:** ${instead}\n`;
+    return `## ${id}\n\n${title.charAt(0).toUpperCase()}${title.slice(1)}.\n\n${why}\n\n**Fix:** ${instead}\n`;
   });
   return `# Advice
 

@@ -8,10 +8,10 @@ const FEW = 10;
 
 export const limitClosed: Rule = {
   id: 'limit-counts-inactive',
-  title: 'a connection limit that closed connections fill',
-  why: 'The kernel counts closed connections towards the limit of a real server until it forgets them (ip_vs_conn.c): two minutes under nat, else as long as `timeouts.fin` says. So a limit is also a rate.',
+  title: 'a connection limit exhausted by closed connections',
+  why: "Closed connections count towards a real server's limit until they expire (ip_vs_conn.c): after two minutes in nat mode, otherwise after `timeouts.fin`. A connection limit is therefore also a rate limit.",
   instead:
-    'Set the limit for the connections of that time, or make the time shorter with dr or tun: `timeouts: { fin: 5s, ... }`.',
+    'Size the limit for all connections in that period, or shorten the period in dr or tun mode: `timeouts: { fin: 5s, ... }`.',
   find: ({ lab }) =>
     lab.services.flatMap((s) => {
       const lingers = lingersIn(lab, s);
@@ -20,7 +20,7 @@ export const limitClosed: Rule = {
         if (limit === undefined || limit.upper >= (FEW * lingers) / 1000) return [];
         return {
           at: keyAt('services', s.name, 'reals', realName(r)),
-          message: `a closed connection counts for ${formatMs(lingers)}: ${realName(r)} gets ${limit.upper} connections in this time, and then none`,
+          message: `closed connections count towards the limit for ${formatMs(lingers)}: ${realName(r)} gets at most ${limit.upper} connections in that period`,
         };
       });
     }),

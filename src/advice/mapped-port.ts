@@ -4,9 +4,9 @@ import type { Rule } from './rule.ts';
 
 export const mappedPort: Rule = {
   id: 'mapped-port',
-  title: 'a mapped port in a mode that keeps ports',
-  why: 'In DR and TUN the director does not touch the packet, so it arrives with the port that the client asked: the port of a real_server that differs from its virtual_server’s has no effect but on health checks (ipvsadm(8), -r).',
-  instead: 'Let the real server listen on the service’s port, or use NAT, which maps ports.',
+  title: 'port mapping in a mode that does not rewrite ports',
+  why: 'In DR and TUN modes the director does not modify the packet, so it arrives with its original destination port. A real_server port that differs from the virtual_server port affects only health checks (ipvsadm(8), -r).',
+  instead: 'Make the real server listen on the service port, or use NAT, which maps ports.',
   find: ({ confs }) =>
     [...confs].flatMap(([node, { services }]) =>
       services.flatMap(({ vip, port, reals }) =>
@@ -14,7 +14,7 @@ export const mappedPort: Rule = {
           .filter((real) => port !== 0 && real.port !== port && !modes[real.mode].mapsPorts)
           .map((real) => ({
             at: { place: real.at.place },
-            message: `${node} forwards ${endpoint(vip.text, port)} to port ${real.port} of ${real.address.text} by ${real.mode.toUpperCase()}, which does not change ports: packets arrive at port ${port}`,
+            message: `${node} forwards ${endpoint(vip.text, port)} to port ${real.port} of ${real.address.text} in ${real.mode.toUpperCase()} mode, which does not rewrite ports: packets arrive on port ${port}`,
           })),
       ),
     ),

@@ -30,8 +30,8 @@ function withoutWay(lab: Lab): readonly { readonly node: string; readonly to: st
 export const noRoute: Rule = {
   id: 'no-route',
   title: 'a node without a route',
-  why: 'A node drops a packet for an address that is on none of its subnets and that no route of its own leads to. An address with the prefix 32 has no subnet: nothing else is near it.',
-  instead: 'Give the address the prefix of its segment, or the node a route.',
+  why: 'A node drops packets whose destination matches neither a connected subnet nor a route. A /32 address does not create a connected subnet.',
+  instead: "Use the segment's prefix length for the address, or add a route.",
   find: ({ lab }) => {
     const unrouted = lab.services
       .flatMap((service) => walksByMode(lab, service, []).flat())

@@ -4,16 +4,16 @@ import { type Rule, valueAt } from './rule.ts';
 
 export const nopreemptWeight: Rule = {
   id: 'nopreempt-weight',
-  title: 'a tracked weight beside nopreempt',
-  why: 'With nopreempt (`preempt: false`) a backup leaves a living master alone, however low its priority has fallen: a weight moves nothing (keepalived.conf(5), nopreempt).',
-  instead: 'Leave the weight out, so that the master goes to FAULT and stops; or let directors preempt.',
+  title: 'a track weight combined with nopreempt',
+  why: "With nopreempt (`preempt: false`), a backup never takes over from a running master, however low the master's priority falls. A weight therefore has no effect (keepalived.conf(5), nopreempt).",
+  instead: 'Remove the weight so that the master enters the FAULT state and steps down, or enable preemption.',
   find: (subject) =>
     electionsOf(subject).flatMap(({ name, candidates: [best, ...others] }) =>
       !best || others.length === 0 || others.some((o) => o.preempt)
         ? []
         : best.weighed.map(({ what, at }) => ({
             at,
-            message: `${others.map((o) => o.node).join(' and ')} may not preempt in ${name}: when ${what} fails, ${best.node} does not yield`,
+            message: `${others.map((o) => o.node).join(' and ')} cannot preempt in ${name}: ${best.node} stays master when ${what} fails`,
           })),
     ),
 };
@@ -21,8 +21,8 @@ export const nopreemptWeight: Rule = {
 export const nopreemptMaster: Rule = {
   id: 'nopreempt-master',
   title: 'nopreempt with state MASTER',
-  why: 'keepalived ignores nopreempt in an instance that starts with state MASTER, with a line in its log: the director takes the addresses back as soon as it returns (keepalived.conf(5), nopreempt).',
-  instead: 'Write state BACKUP on every director; the priority decides who becomes master first.',
+  why: 'keepalived logs a message and ignores nopreempt if the instance starts with state MASTER. The director takes the addresses back as soon as it recovers (keepalived.conf(5), nopreempt).',
+  instead: 'Use state BACKUP on every director; the priority determines the initial master.',
   find: (subject) =>
     electionsOf(subject).flatMap(({ name, candidates }) =>
       candidates
@@ -36,10 +36,10 @@ export const nopreemptMaster: Rule = {
 
 export const preemptDelay: Rule = {
   id: 'preempt-delay',
-  title: 'a tracked weight beside preempt_delay',
-  why: 'preempt_delay (`preempt: 30s`) holds back every director with a higher priority, also when the master’s has just fallen because something tracked fails: clients stay with a master that is not well for as long. *Evidence:* with 10 seconds keepalived 2.3.3 takes over 10 seconds after a tracked script has failed.',
+  title: 'a track weight combined with preempt_delay',
+  why: "preempt_delay (`preempt: 30s`) delays every preemption, even when the master's priority has dropped because a tracked item failed. Clients stay on the unhealthy master until the delay expires. *Evidence:* with a delay of 10 seconds, keepalived 2.3.3 takes over 10 seconds after a track script fails.",
   instead:
-    'Leave the weight out, so that the master goes to FAULT and stops; or delay the return of a director by `startup`, and of what it tracks by `rise`.',
+    'Remove the weight so that the master enters the FAULT state and steps down. Alternatively, delay failback with `startup` for a restarted director and `rise` for a track script.',
   find: ({ lab }) =>
     lab.vrrp
       .filter((v) => v.preemptDelay > 0 && v.members.length > 1)
@@ -50,7 +50,7 @@ export const preemptDelay: Rule = {
             : [
                 {
                   at: valueAt('vrrp', name, 'track', i),
-                  message: `when this fails, the next director of ${name} still waits ${formatMs(delay)} before it takes over`,
+                  message: `when this tracked item fails, the next director of ${name} still waits ${formatMs(delay)} before it takes over`,
                 },
               ],
         ),

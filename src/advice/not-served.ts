@@ -8,9 +8,9 @@ import { type Finding, type Rule, valueAt } from './rule.ts';
 export const notServed: Rule = {
   id: 'not-served',
   title: 'a port or a page that nothing serves',
-  why: 'The lab’s own servers answer on the ports of services, and on those that a node lists under `serve`. `app: banner` is a server of the user’s own. On any other port a node refuses connections: a health check that asks there takes every real server out, and a service has no answer. The lab’s web servers answer every path with status 200: a check that expects another one, such as that of a redirect, fails too.',
+  why: "The built-in servers listen on service ports and on the ports in a node's `serve` list; `app: banner` requires a custom server. Connections to any other port are refused, so a health check on that port removes every real server and the service stops responding. The built-in web servers return status 200 for every path, so a check that expects another status, such as a redirect, also fails.",
   instead:
-    'List the port under `serve` of the node, or start a server in its `setup`. Expect status 200, or bring pages of your own: an nginx.conf in `files`.',
+    "Add the port to the node's `serve` list, or start a server in its `setup` script. Expect status 200, or provide custom pages with an nginx.conf in `files`.",
   find: ({ lab }) =>
     lab.services.flatMap((service) => {
       const bare = service.reals.filter((real) => isBare(lab, real));
@@ -32,7 +32,7 @@ function asked(lab: Lab, { name, health }: Service, bare: readonly Real[]): read
   return [
     {
       at: valueAt('services', name, 'health', 'port'),
-      message: `nothing serves port ${port} on ${silent.map(realName).join(' and ')}, so the health check takes them out`,
+      message: `nothing serves port ${port} on ${silent.map(realName).join(' and ')}, so the health check removes ${silent.length === 1 ? 'it' : 'them'}`,
     },
   ];
 }
@@ -48,7 +48,7 @@ function unanswered(lab: Lab, { name, health }: Service, bare: readonly Real[]):
   return [
     {
       at: valueAt('services', name, 'health', probe.kind),
-      message: `${plain.map(realName).join(' and ')} answer ${other.path} with status 200, not ${other.status}, so the health check takes them out`,
+      message: `${other.path} returns status 200, not ${other.status}, on ${plain.map(realName).join(' and ')}, so the health check removes ${plain.length === 1 ? 'it' : 'them'}`,
     },
   ];
 }
@@ -68,7 +68,7 @@ function unserved(service: Service, bare: readonly Real[]): readonly Finding[] {
   return [
     {
       at: valueAt('services', service.name, 'app'),
-      message: `${service.app} is a server of your own, and nothing starts one on ${bare.map(realName).join(' and ')}; without \`app\` the lab’s own server answers`,
+      message: `${service.app} requires a custom server, but nothing starts one on ${bare.map(realName).join(' and ')}; remove \`app\` to use the built-in server`,
     },
   ];
 }

@@ -5,8 +5,8 @@ import type { Rule } from './rule.ts';
 export const quorumUnreached: Rule = {
   id: 'quorum-unreachable',
   title: 'a quorum that real servers cannot reach',
-  why: 'keepalived puts real servers into the table when the weight of the live ones is at least `quorum` and `hysteresis` together (keepalived.conf(5)). If all of them weigh less, the sorry server answers forever, or nobody. *Evidence:* two servers of weight 1 under `quorum 2` and `hysteresis 1`: keepalived 2.3.3 lists the sorry server alone.',
-  instead: 'Make both together at most the weight of all real servers.',
+  why: 'keepalived adds real servers to the table once the total weight of the healthy ones reaches `quorum` plus `hysteresis` (keepalived.conf(5)). If all servers together weigh less, only the sorry server ever responds, if there is one. *Evidence:* with two servers of weight 1, `quorum 2` and `hysteresis 1`, keepalived 2.3.3 lists only the sorry server.',
+  instead: 'Keep quorum plus hysteresis at or below the total weight of the real servers.',
   find: ({ confs }) =>
     [...confs].flatMap(([node, { services }]) =>
       services.flatMap((service) => {
@@ -18,7 +18,7 @@ export const quorumUnreached: Rule = {
         return [
           {
             at: { place: hysteresis.place },
-            message: `${endpoint(vip.text, port)} on ${node} gains its quorum with a weight of ${needed}, and all its real servers together have ${whole}`,
+            message: `${endpoint(vip.text, port)} on ${node} needs a weight of ${needed} to gain quorum, but its real servers add up to ${whole}`,
           },
         ];
       }),

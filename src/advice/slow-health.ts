@@ -9,8 +9,9 @@ import { type At, keyAt, type Rule, type Subject } from './rule.ts';
 export const slowHealth: Rule = {
   id: 'slow-health',
   title: 'a health check slower than the failover',
-  why: 'A real server that falls silent stays in the table for the interval, the retries and a timeout of each attempt. If that is longer than VRRP takes to replace a director, the loss of one server costs its clients more than the loss of a director does.',
-  instead: 'Check more often, with a shorter timeout or fewer retries; or accept it, if servers rarely fall silent.',
+  why: 'An unresponsive real server stays in the table for the check interval, plus the retries and the timeout of each attempt. If that exceeds the VRRP failover time, losing one server disrupts its clients for longer than losing a director.',
+  instead:
+    'Use a shorter interval, a shorter timeout or fewer retries, or accept the delay if servers rarely stop responding.',
   find: ({ lab, confs }) =>
     lab.services.flatMap((service) => {
       const vrrp = moverOf(lab, service.vip);
@@ -23,7 +24,7 @@ export const slowHealth: Rule = {
         return [
           {
             at,
-            message: `${service.name} notices a silent real server after up to ${formatMs(removed.ms)} (${removed.words}), a failover takes ${formatMs(failover)} (${masterDownWords(vrrp, next.priority)})`,
+            message: `${service.name} takes up to ${formatMs(removed.ms)} to detect an unresponsive real server (${removed.words}), while a failover takes ${formatMs(failover)} (${masterDownWords(vrrp, next.priority)})`,
           },
         ];
       });

@@ -7,15 +7,15 @@ function names(command = '', address: string): boolean {
 
 export const sorryUnreached: Rule = {
   id: 'sorry-unreachable',
-  title: 'a sorry server behind a VIP that the quorum takes away',
-  why: 'When the quorum is lost, keepalived puts the sorry server into the table, and runs quorum_down. If that command takes the VIP off the director, no packet for it arrives there any more: nobody reaches the sorry server.',
+  title: 'a sorry server behind a VIP that quorum_down removes',
+  why: 'When quorum is lost, keepalived adds the sorry server to the table and runs quorum_down. If that command removes the VIP from the director, traffic stops arriving and the sorry server is unreachable.',
   instead:
-    'Leave the sorry server out, if another director should take over; or leave the VIP where it is, if clients should get its answer.',
+    'Remove the sorry server if another director should take over, or keep the VIP if clients should reach the sorry server.',
   find: ({ lab }) =>
     lab.services
       .filter((s) => s.sorry !== undefined && names(s.quorum?.down, s.vip))
       .map((s) => ({
         at: keyAt('services', s.name, 'sorry'),
-        message: `${s.sorry?.node} answers only without a quorum, and the command that then runs names ${s.vip}: if it takes that off, nobody reaches ${s.sorry?.node}`,
+        message: `${s.sorry?.node} is used only when quorum is lost, but the quorum-down command mentions ${s.vip}: if it removes the VIP, clients cannot reach ${s.sorry?.node}`,
       })),
 };

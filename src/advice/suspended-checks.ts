@@ -4,10 +4,10 @@ import type { Rule } from './rule.ts';
 
 export const suspendedChecks: Rule = {
   id: 'suspended-checks',
-  title: 'backups that check no real server',
-  why: 'With `ha_suspend` a director checks real servers only while it has their VIP (keepalived.conf(5)). After a takeover it begins with a table of earlier: a server that died meanwhile gets clients until its checks have failed, and with `alpha` there is no server until they have passed. A contract expects checks of every director, unless the service has `suspend: true`.',
+  title: 'backups that run no health checks',
+  why: 'With `ha_suspend`, a director checks real servers only while it has their VIP (keepalived.conf(5)), so its table is stale after a takeover. A server that failed in the meantime receives traffic until its checks fail, and with `alpha` no server is available until the checks pass. Contracts expect health checks from every director unless the service has `suspend: true`.',
   instead:
-    'Leave ha_suspend out: a check every few seconds costs a server little. Or say `suspend: true` in the lab file, if it is meant.',
+    'Remove ha_suspend, since a check every few seconds is cheap. If it is intentional, set `suspend: true` in the lab file.',
   find: ({ lab, confs }) =>
     [...confs].flatMap(([node, { services, instances }]) =>
       instances.length === 0
@@ -18,7 +18,7 @@ export const suspendedChecks: Rule = {
               : [
                   {
                     at: { place: service.suspends },
-                    message: `${node} checks no real server of ${endpoint(service.vip.text, service.port)} while it is backup`,
+                    message: `${node} does not check the real servers of ${endpoint(service.vip.text, service.port)} while it is a backup`,
                   },
                 ],
           ),

@@ -3,10 +3,10 @@ import type { Rule } from './rule.ts';
 
 export const trackWeight: Rule = {
   id: 'track-weight',
-  title: 'a tracked weight too small to move the master',
-  why: 'When what is tracked fails, the master’s priority falls by the weight. As long as it is not below a backup’s, no backup takes over (keepalived.conf(5), vrrp_script and track_interface).',
+  title: 'a track weight too small to cause a failover',
+  why: "When a tracked item fails, the master's priority drops by its weight. A backup takes over only if the result is below its own priority (keepalived.conf(5), vrrp_script and track_interface).",
   instead:
-    'Make the weight larger than the distance between the two priorities, or leave it out: then the instance goes to FAULT.',
+    'Make the weight larger than the difference between the priorities, or remove it so that the instance enters the FAULT state.',
   find: (subject) =>
     electionsOf(subject).flatMap(({ name, candidates: [best, next] }) =>
       !best || !next
@@ -15,7 +15,7 @@ export const trackWeight: Rule = {
             .filter(({ drop }) => best.priority - drop >= next.priority)
             .map(({ what, drop, at }) => ({
               at,
-              message: `${what} takes ${drop} from ${best.node}’s ${best.priority} in ${name}, and ${best.priority - drop} is not below ${next.node}’s ${next.priority}: the master stays`,
+              message: `a failure of ${what} lowers ${best.node}'s priority in ${name} by ${drop}, from ${best.priority} to ${best.priority - drop}, which is not below ${next.node}'s ${next.priority}: there is no failover`,
             })),
     ),
 };

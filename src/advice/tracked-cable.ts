@@ -3,10 +3,10 @@ import { type Rule, valueAt } from './rule.ts';
 
 export const trackedCable: Rule = {
   id: 'tracked-peer-link',
-  title: 'a cable between two directors on which both depend',
-  why: 'Where only two directors are on a wire, each sees the other’s end: when one of them loses power, or the cable breaks, both cards lose their carrier. An instance that runs there, or tracks it without a weight, goes to FAULT on both (keepalived.conf(5), track_interface), and nobody has the addresses. *Evidence:* keepalived 2.3.3 with such a tracked segment: no master until the cable is mended.',
+  title: 'a direct link between two directors that both depend on',
+  why: 'When two directors are connected back to back, both lose carrier if either loses power or the link breaks. An instance that runs on that link, or tracks it without a weight, enters the FAULT state on both (keepalived.conf(5), track_interface), so neither has the addresses. *Evidence:* keepalived 2.3.3 tracking such a segment has no master until the link is restored.',
   instead:
-    'Put a switch between them, or run the instance where clients are; do not track the cable, or give it a weight.',
+    "Put a switch between the directors, or run the instance on the clients' segment. Track the link with a weight, or not at all.",
   find: ({ lab }) =>
     lab.vrrp.flatMap((vrrp) => {
       const { name, segment, members, track } = vrrp;
@@ -21,7 +21,7 @@ export const trackedCable: Rule = {
         .filter((d) => isCable(lab, d.segment, names))
         .map((d) => ({
           at: d.at,
-          message: `only ${names.join(' and ')} are on ${d.segment}: when one of them is gone, the other one’s card has no carrier, and ${name} has no master`,
+          message: `only ${names.join(' and ')} are on ${d.segment}: if one goes down, the other loses carrier and ${name} has no master`,
         }));
     }),
 };

@@ -16,9 +16,9 @@ function narrowest(lab: Lab, hops: Leg['hops']): number {
 
 export const tunnelMtu: Rule = {
   id: 'tunnel-mtu',
-  title: 'a tunnel over IPv6 that narrows behind the director',
-  why: 'A director tells clients which packets fit its own wire with the tunnel’s header. Where a later wire is narrower, a router tells the director, and over IPv6 the kernel does not pass that on (ip_vs_in_icmp_v6 in ip_vs_core.c knows no tunnels): large requests get stuck, small ones do not.',
-  instead: 'Give the director’s segment the MTU of the narrowest wire to its real servers.',
+  title: 'an IPv6 tunnel with a smaller MTU beyond the director',
+  why: 'A director tells clients the packet size that fits its own link after encapsulation. If a later link has a smaller MTU, a router notifies the director, but over IPv6 the kernel does not relay that to the client (ip_vs_in_icmp_v6 in ip_vs_core.c does not handle tunnels). Small requests work and large ones hang.',
+  instead: "Set the MTU of the director's segment to the smallest MTU on the path to its real servers.",
   find: ({ lab }) =>
     lab.services
       .filter((s) => familyOf(s.vip) === 6 && byMode(s).some(isWrapped))
@@ -36,7 +36,7 @@ export const tunnelMtu: Rule = {
         return [
           {
             at: keyAt('services', service.name),
-            message: `the way to ${stuck.real.node} carries smaller packets than the director’s own segment: large requests to ${service.name} get stuck`,
+            message: `the path to ${stuck.real.node} has a smaller MTU than the director's segment: large requests to ${service.name} will hang`,
           },
         ];
       }),

@@ -17,10 +17,10 @@ function carriesOn(director: LabNode, service: Service): boolean {
 
 export const unsynced: Rule = {
   id: 'unsynced',
-  title: 'connections that the other director does not know',
-  why: 'Each director knows the connections that it has scheduled itself. After a failover the new master resets the others, and persistent clients may get another real server, unless the old one has sent what it knew: by the sync daemon (ipvsadm(8), --start-daemon). Without it, only packets of a hashing scheduler find their server again, with `net.ipv4.vs.sloppy_tcp: 1` (ipvs-sysctl.rst).',
+  title: 'connections that are not synchronized between directors',
+  why: 'A director knows only the connections it scheduled. Unless the sync daemon replicates them (ipvsadm(8), --start-daemon), the new master resets established connections after a failover, and persistent clients may reach a different real server. Without the daemon, connections survive only with a hashing scheduler and `net.ipv4.vs.sloppy_tcp: 1` (ipvs-sysctl.rst).',
   instead:
-    'Give the VRRP instance `syncdaemon: true` (kernel LVS has it, DPVS has not), or expect that connections break.',
+    'Set `syncdaemon: true` on the VRRP instance (supported by IPVS but not DPVS), or expect connections to break.',
   find: ({ lab }) =>
     lab.vrrp.some((v) => v.syncDaemon)
       ? []
@@ -34,11 +34,11 @@ export const unsynced: Rule = {
             .flatMap(successorsOf)
             .filter((d) => !carriesOn(d, service));
           if (heirs.length === 0) return [];
-          const what = lasts === 'flow' ? 'open connections survive' : 'clients stay at their real servers';
+          const what = lasts === 'flow' ? 'established connections survive' : 'clients keep their real servers after';
           return [
             {
               at: keyAt('scenario', i, 'fault', lasts),
-              message: `${what} ${step.fault.text} only if ${heirs.map((d) => d.name).join(' and ')} knows them, and no sync daemon runs`,
+              message: `${what} ${step.fault.text} only if connection state is replicated to ${heirs.map((d) => d.name).join(' and ')}, but no sync daemon runs`,
             },
           ];
         }),

@@ -6,14 +6,14 @@ const OWNER = 255;
 export const vipDropped: Rule = {
   id: 'vip-dropped',
   title: 'a VIP whose packets keepalived drops',
-  why: 'In strict mode (`vrrp_strict`), and with `no_accept`, the master drops packets to the addresses of an instance, by rules of nftables or iptables: it answers no ping and no client, and forwards nothing (keepalived.conf(5), accept). *Evidence:* a contract on a kernel with netfilter: no request is answered.',
-  instead: 'Leave vrrp_strict out, or write accept in the instance.',
+  why: 'With `vrrp_strict` or `no_accept`, the master installs nftables or iptables rules that drop packets to the virtual addresses. It does not respond to pings or clients, and forwards nothing (keepalived.conf(5), accept). *Evidence:* in a contract on a kernel with netfilter, no request gets a response.',
+  instead: 'Remove vrrp_strict, or add accept to the instance.',
   find: ({ confs }) =>
     [...confs].flatMap(([node, { instances }]) =>
       instances.flatMap(({ name, drops, priority }) =>
         drops === undefined || priority === OWNER
           ? []
-          : [{ at: { place: drops }, message: `${node} drops packets to the addresses of ${name} as their master` }],
+          : [{ at: { place: drops }, message: `${node} drops packets to the addresses of ${name} while it is master` }],
       ),
     ),
 };

@@ -7,16 +7,16 @@ import type { Rule } from './rule.ts';
 
 export const vipSends: Rule = {
   id: 'vip-as-source',
-  title: 'an IPv6 VIP from which the master sends',
-  why: 'An IPv6 address that was added last is the source of what a node sends to its subnet, unless it is deprecated. keepalived deprecates VIPs with the prefix 128 alone by itself (keepalived.conf(5), preferred_lft). So the master checks its real servers from the VIP; under dr and tun they have that address, too, and reply to themselves: the master takes them all out. *Evidence:* with `2001:db8:10::80/64` keepalived 2.3.3 sends its checks from there, and none is answered.',
-  instead: 'Write the VIP without its prefix, or `preferred_lft 0` behind it.',
+  title: 'an IPv6 VIP that the master uses as its source address',
+  why: 'A node uses its most recently added IPv6 address as the source for that subnet, unless the address is deprecated. keepalived automatically deprecates only /128 VIPs (keepalived.conf(5), preferred_lft), so the master sends health checks from the VIP. In dr and tun modes the real servers also have that address and reply to themselves, so the master removes them all. *Evidence:* with `2001:db8:10::80/64`, keepalived 2.3.3 sends its checks from the VIP and gets no response.',
+  instead: 'Omit the prefix length from the VIP, or add `preferred_lft 0` after it.',
   find: ({ lab, confs }) =>
     [...confs].flatMap(([name, { instances }]) =>
       instances.flatMap((instance) =>
         instance.vips.flatMap((vip) => {
           const asked = checkedFrom(lab, nodeOf(lab, name), instance, vip);
           if (asked === undefined) return [];
-          const message = `as master, ${name} checks ${asked} from ${vip.address.text}, which ${asked} has, too: no reply comes back`;
+          const message = `as master, ${name} checks ${asked} from ${vip.address.text}, which ${asked} also has: the replies never reach the director`;
           return [{ at: { place: vip.place }, message }];
         }),
       ),

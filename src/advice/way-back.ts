@@ -45,9 +45,9 @@ function isLedAway(node: LabNode, to: string): boolean {
 
 export const natClientSegment: Rule = {
   id: 'nat-client-segment',
-  title: 'NAT with real servers on the client’s segment',
-  why: 'A NAT director translates replies only if they pass it. A real server on the client’s own subnet replies to it directly, from an address that the client never asked: the connection is reset.',
-  instead: 'Put real servers on a subnet of their own behind the director, or use Full-NAT or `masquerade`.',
+  title: "NAT with real servers on the client's segment",
+  why: "A NAT director can translate only the replies that pass through it. A real server on the client's subnet replies directly, from an address that the client never contacted, so the connection is reset.",
+  instead: 'Put the real servers on a separate subnet behind the director, or use Full-NAT or `masquerade`.',
   find: ({ lab }) =>
     oncePerNode(
       repliesOf(lab)
@@ -55,17 +55,17 @@ export const natClientSegment: Rule = {
         .map(({ service, real, client, to }) => ({
           node: real.name,
           at: keyAt('nodes', real.name),
-          message: `${real.name} is on the subnet of ${client} (${to}) and replies to it directly, past the director that must translate replies of ${service.name} (NAT)`,
+          message: `${real.name} is on the subnet of ${client} (${to}) and replies directly, bypassing the director that must translate replies for ${service.name} (NAT)`,
         })),
     ),
 };
 
 export const routeAround: Rule = {
   id: 'asymmetric-route',
-  title: 'a default route around the director',
-  why: 'A NAT director translates replies only if they pass it. A real server whose route to the client has another gateway, or that has no route, sends replies from its own address, which the client discards. Routers that spread connections over several directors (`ospf`, `bgp`) give some to a director that the replies do not pass; so does VRRP, if it moves the VIP and not the gateway.',
+  title: 'a default route that bypasses the director',
+  why: "A NAT director can translate only the replies that pass through it. If a real server has no route to the client through the director, its replies keep the real server's address and the client discards them. The same problem occurs when routers spread connections over several directors (`ospf`, `bgp`), or when VRRP moves the VIP but not the gateway address.",
   instead:
-    'Make the director, or with VRRP an address that it moves, the gateway of the real servers. Behind routers that spread connections, use Full-NAT or `masquerade`.',
+    "Use the director, or a VRRP address that fails over with it, as the real servers' gateway. Behind ECMP routers, use Full-NAT or `masquerade`.",
   find: ({ lab }) =>
     oncePerNode([
       ...repliesOf(lab)
@@ -76,11 +76,7 @@ export const routeAround: Rule = {
           return {
             node: real.name,
             at: route ? valueAt('nodes', real.name, 'routes', key) : keyAt('nodes', real.name),
-            message: `${real.name} ${
-              route
-                ? `sends what is for ${client} (${to}) by ${route.via ?? route.dev ?? 'nothing'}`
-                : `has no route to ${client} (${to})`
-            }: replies of ${service.name} (NAT) do not pass a director, which must translate them`,
+            message: `${real.name} ${route ? `routes traffic for ${client} (${to}) via ${route.via ?? route.dev ?? 'a blackhole'}` : `has no route to ${client} (${to})`}: replies for ${service.name} (NAT) do not pass through the director that must translate them`,
           };
         }),
       ...repliesOf(lab).flatMap(({ service, real, to }) => {
@@ -92,8 +88,8 @@ export const routeAround: Rule = {
         const others = (moverOf(lab, service.vip)?.members ?? []).map((m) => m.node).filter((n) => !passed.includes(n));
         if (passed.length === 0 || !(isSpread || (others.length > 0 && real.kind !== 'director'))) return [];
         const rest = isSpread
-          ? `which does not know connections of ${service.name} (NAT) that routers give to another one: they get no answer`
-          : `also while ${others.join(' or ')} has the VIP of ${service.name} (NAT): after a failover its clients get no answer`;
+          ? `which has no entry for ${service.name} (NAT) connections that the routers send to another director: those get no response`
+          : `even when ${others.join(' or ')} has the VIP of ${service.name} (NAT): after a failover, clients get no response`;
         return [
           {
             node: real.name,
@@ -125,10 +121,10 @@ function lacking(lab: Lab, director: LabNode, family: 4 | 6): readonly string[] 
 
 export const replyDropped: Rule = {
   id: 'reply-dropped',
-  title: 'replies from the VIP through the director that holds it',
-  why: 'In DR and TUN a real server replies from the VIP. A director that is its gateway forwards nothing in these modes unless it is told to; and as it has that address itself, it drops such an IPv4 packet as a martian unless `accept_local` is set (ip-sysctl).',
+  title: 'replies from the VIP routed through the director that has it',
+  why: 'In DR and TUN modes, a real server replies from the VIP. If its gateway is the director, IP forwarding must be enabled there explicitly. Because the director also has the VIP, it drops such IPv4 packets as martians unless `accept_local` is set (ip-sysctl).',
   instead:
-    'Make a router the gateway of the real servers; or set `net.ipv4.ip_forward: 1`, `net.ipv4.conf.CARD.accept_local: 1` and `net.ipv4.conf.all.rp_filter: 0` on the director, for IPv6 `net.ipv6.conf.all.forwarding: 1`.',
+    "Use a router as the real servers' gateway. Alternatively, set `net.ipv4.ip_forward: 1`, `net.ipv4.conf.INTERFACE.accept_local: 1` and `net.ipv4.conf.all.rp_filter: 0` on the director, or `net.ipv6.conf.all.forwarding: 1` for IPv6.",
   find: ({ lab }) =>
     oncePerNode(
       lab.services
@@ -147,7 +143,7 @@ export const replyDropped: Rule = {
                       {
                         node,
                         at: keyAt('nodes', node),
-                        message: `${what}, which has that address, and without ${without.join(' and ')} drops the packet`,
+                        message: `${what}, which also has that address and drops the packets without ${without.join(' and ')}`,
                       },
                     ];
               }),

@@ -9,16 +9,16 @@ function refused(why: Refused): Rule['find'] {
 
 export const secondWord: Rule = {
   id: 'multiple-keywords',
-  title: 'two words on one line of keepalived.conf',
-  why: 'A line has one word with its values; braces begin new ones. keepalived takes what follows for further values, and passes it over without a complaint: `TCP_CHECK { connect_timeout 1 connect_port 80 }` sets no port. *Evidence:* keepalived 2.3.3 lists the check with the port of the real server.',
-  instead: 'Give each word a line of its own.',
+  title: 'two keywords on one line of keepalived.conf',
+  why: 'Each line holds one keyword and its values, and a brace starts a new line. keepalived treats a second keyword as extra values and silently ignores it: `TCP_CHECK { connect_timeout 1 connect_port 80 }` does not set a port. *Evidence:* keepalived 2.3.3 lists the check with the port of the real server.',
+  instead: 'Put each keyword on a separate line.',
   find: refused('second'),
 };
 
 export const unknownWord: Rule = {
   id: 'unknown-keyword',
-  title: 'a word that its block does not have',
-  why: 'keepalived knows each word in certain blocks only, and passes over a block whose name it does not know, with all that is in it. Its own check of the file complains, and the director does not come up. In place of a scheduler or a forwarding method that it does not know it takes the standard one: `rr` is known in small letters only, `DR` in capitals (check_parser.c).',
-  instead: 'Write the word as keepalived.conf(5) has it in this block.',
+  title: 'a keyword that is not valid in its block',
+  why: 'keepalived accepts each keyword only in certain blocks, and skips an unknown block entirely. Its configuration test then fails, and the director does not start. An unknown scheduler or forwarding method falls back to the default, and both are case-sensitive: `rr` must be lower case and `DR` upper case (check_parser.c).',
+  instead: 'Use the keyword as documented for this block in keepalived.conf(5).',
   find: refused('unknown'),
 };

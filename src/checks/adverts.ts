@@ -141,11 +141,13 @@ export function masterCheck(vrrp: VrrpInstance): CheckSpec {
       const heard = heardIn(bed, vrrp, election(vrrp));
       const words = (sender: Sender) => {
         const other = unmeant(bed.lab, vrrp, sender);
-        return `${sender.node.name} (priority ${sender.newest.priority}${other === undefined ? '' : `, not ${other}`})`;
+        return `${sender.node.name} (priority ${sender.newest.priority}${other === undefined ? '' : `, expected ${other}`})`;
       };
       const others = strangers(bed.lab, vrrp, bed.wire.since(bed.wire.newest - election(vrrp) * 1000));
       const seen = heard.map(words).join(' and ') || 'none';
-      const foreign = others.map((p) => `; ${p.src} is no director of ${vrrp.name}, and sends its id ${p.id}`).join('');
+      const foreign = others
+        .map((p) => `; ${p.src} is not a member of ${vrrp.name} but advertises its virtual router ID ${p.id}`)
+        .join('');
       const asMeant = heard.every((s) => unmeant(bed.lab, vrrp, s) === undefined);
       return {
         ok: isRightAlone(vrrp, heard) && asMeant && others.length === 0 && watched(bed) >= election(vrrp),
@@ -180,7 +182,7 @@ export function idCheck(lab: Lab, vrrp: VrrpInstance): CheckSpec {
   return {
     id: 'vrrp.id',
     subject: vrrp.name,
-    promise: `every advert on ${vrrp.segment} carries virtual router id ${[...ids].join(' or ')}, for ${formatMs(election(vrrp))}`,
+    promise: `all adverts on ${vrrp.segment} use virtual router ID ${[...ids].join(' or ')} for ${formatMs(election(vrrp))}`,
     within: 2 * election(vrrp),
     every: 50,
     look: async (bed) => {
@@ -188,12 +190,12 @@ export function idCheck(lab: Lab, vrrp: VrrpInstance): CheckSpec {
         .since(0)
         .filter((p): p is VrrpPacket => p.kind === 'vrrp' && p.segment === vrrp.segment && p.priority > 0);
       const nameOf = (p: VrrpPacket) => lab.nodes.find((n) => hasAddress(n, p.src))?.name ?? bed.nameOfMac(p.srcMac);
-      const heard = [...new Set(adverts.map((p) => `${nameOf(p)} id ${p.id}`))];
+      const heard = [...new Set(adverts.map((p) => `${nameOf(p)} uses ID ${p.id}`))];
       const strangers = adverts.filter((p) => !ids.has(p.id));
       return {
         ok: heard.length > 0 && strangers.length === 0 && watched(bed) >= election(vrrp),
         final: strangers.length > 0,
-        seen: heard.join(', ') || 'no advert',
+        seen: heard.join(', ') || 'no adverts',
         evidence: evidenceOf(vrrp),
         frames: framesOf(adverts.slice(-2), strangers),
       };
@@ -211,12 +213,12 @@ export function advertsCheck(vrrp: VrrpInstance): CheckSpec {
   const family = familyOf(vrrp.addresses[0]?.address ?? '');
   const group = family === 6 ? 'ff02::12' : (vrrp.group ?? '224.0.0.18');
   // Unicast adverts may go to a member's link-local address, which is not in the lab file.
-  const to = ({ dst }: VrrpPacket) => (notAHost(found(parseAddress(dst), dst)) ? dst : 'each other');
-  const right = manner(vrrp.version, vrrp.advert, vrrp.unicast ? 'each other' : group);
+  const to = ({ dst }: VrrpPacket) => (notAHost(found(parseAddress(dst), dst)) ? dst : 'unicast peers');
+  const right = manner(vrrp.version, vrrp.advert, vrrp.unicast ? 'unicast peers' : group);
   return {
     id: 'vrrp.adverts',
     subject: vrrp.name,
-    promise: `adverts of ${vrrp.name} are of ${right}`,
+    promise: `adverts for ${vrrp.name} are sent as ${right}`,
     within: 2 * election(vrrp),
     every: 50,
     look: (bed) => {
@@ -227,7 +229,7 @@ export function advertsCheck(vrrp: VrrpInstance): CheckSpec {
       const wrong = heard.filter((h) => !h.isRight).map((h) => h.newest);
       return Promise.resolve({
         ok: heard.length > 0 && wrong.length === 0,
-        seen: heard.map((h) => h.words).join('; ') || 'no advert',
+        seen: heard.map((h) => h.words).join('; ') || 'no adverts',
         evidence: evidenceOf(vrrp),
         frames: framesOf(
           heard.map((h) => h.newest),

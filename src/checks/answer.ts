@@ -41,8 +41,8 @@ export async function firstAnswers(
   const members = lab.vrrp.flatMap((vrrp) => vrrp.members.map((m) => m.node));
   await keepalivedStarts(new Hand(engine, running, signal), [...new Set(members)]);
   const tell = (service: Service, code: number, printed: string) => {
-    const answered = `answers at ${url(service)} after ${formatMs(performance.now() - began)}: ${printed.trim().replaceAll('\r', ' / ')}`;
-    const silent = `does not answer at ${url(service)} within ${waitOf(lab, service)} s; \`lab inspect ${lab.name}\` and \`lab logs ${lab.name}\` show more`;
+    const answered = `responded at ${url(service)} after ${formatMs(performance.now() - began)}: ${printed.trim().replaceAll('\r', ' / ')}`;
+    const silent = `did not respond at ${url(service)} within ${waitOf(lab, service)} s; run \`lab inspect ${lab.name}\` or \`lab logs ${lab.name}\` for details`;
     emit({ type: 'note', text: `${service.name} ${code === 0 ? answered : silent}` });
   };
   const askFrom = async (client: string, asked: readonly Service[]) => {
@@ -59,7 +59,7 @@ export async function firstAnswers(
   };
   const askAll = async (asked: readonly Service[]) => {
     for (const service of asked)
-      emit({ type: 'wait', lab: lab.name, text: `service ${service.name} to answer at ${url(service)}` });
+      emit({ type: 'wait', lab: lab.name, text: `service ${service.name} to respond at ${url(service)}` });
     const clients = new Set(asked.map((service) => clientOf(lab, service).name));
     const of = (client: string) => asked.filter((service) => clientOf(lab, service).name === client);
     await Promise.all([...clients].map((client) => askFrom(client, of(client))));

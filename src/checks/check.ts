@@ -69,7 +69,7 @@ export async function runCheck(spec: CheckSpec, bed: Bed, step: string): Promise
     }
     if (looked >= spec.within)
       return result('inconclusive', {
-        seen: `cannot be observed: ${trouble.message}`,
+        seen: `could not be checked: ${trouble.message}`,
         stall: trouble instanceof Outpaced ? trouble.message : undefined,
       });
     const left = spec.within - (performance.now() - began);

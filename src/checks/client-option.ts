@@ -12,8 +12,8 @@ import { arrivals, REQUESTS, type Segment, type Traffic } from './traffic.ts';
 
 /** Message fragments for each option. */
 const WORDS: Readonly<Record<ClientOption, { name: string; whose: string; where: string }>> = {
-  toa: { name: 'TOA', whose: 'connection', where: 'on the ACK of its handshake or on its first data' },
-  uoa: { name: 'UOA', whose: 'exchange of datagrams', where: 'on its first datagram' },
+  toa: { name: 'TOA', whose: 'connection', where: 'in the handshake ACK or the first data segment' },
+  uoa: { name: 'UOA', whose: 'UDP flow', where: 'in the first datagram' },
 };
 
 /** Returns the option that all directors of a lab write for a service, if they agree on one. */
@@ -91,7 +91,7 @@ export function clientOptionCheck(
   return judged(
     `${service.mode}.${option}`,
     service,
-    `every ${whose} that arrives at a real server carries the client’s own address and port in ${name}, ${where}`,
+    `every ${whose} to a real server carries the client's address and port as a ${name} option ${where}`,
     traffic,
     (_bed, t) => {
       const own = (r: Traffic['requests'][number]) => endpoint(r.source, r.port);
@@ -112,11 +112,11 @@ export function clientOptionCheck(
       return {
         ok: all.length > 0 && right === all.length && misread.length === 0,
         seen: [
-          `${right} of ${all.length} name their client`,
-          ...listed('without the option', lacking, (a) => `${a.from} at ${a.node}`),
-          ...listed('with another client', wrong, (a) => `${a.from} at ${a.node} (${a.named.join(', ')})`),
+          `${right} of ${all.length} identify the correct client`,
+          ...listed('option missing', lacking, (a) => `${a.from} at ${a.node}`),
+          ...listed('wrong client', wrong, (a) => `${a.from} at ${a.node} (${a.named.join(', ')})`),
           ...(read.length > 0
-            ? [`read by real servers in ${read.length - misread.length} of ${read.length} answers`]
+            ? [`decoded correctly by the real server in ${read.length - misread.length} of ${read.length} responses`]
             : []),
           ...listed('misread', misread, (r) => `${own(r)} by ${r.server} (${r.namedClient})`),
         ].join('; '),

@@ -19,7 +19,7 @@ const MOST_REQUESTS = 8;
 export function answeredWords(requests: readonly Request[], what: string): string {
   const by = servers(requests);
   const named = by.filter((name) => name !== '');
-  return `${by.length} of ${requests.length} ${what} were answered${named.length === 0 ? '' : ` (${tally(named)})`}`;
+  return `${by.length} of ${requests.length} ${what} succeeded${named.length === 0 ? '' : ` (${tally(named)})`}`;
 }
 
 /**
@@ -35,7 +35,7 @@ export function clientsChecks(lab: Lab, service: Service): readonly CheckSpec[] 
     {
       id: 'service.clients',
       subject: service.name,
-      promise: `every request of ${others.join(' and ')} is answered, as those of ${first.name} are`,
+      promise: `the service responds to every request from ${others.join(' and ')} as well as ${first.name}`,
       within: ANSWERED_MS,
       every: 100,
       look: async (bed) => {
@@ -43,7 +43,7 @@ export function clientsChecks(lab: Lab, service: Service): readonly CheckSpec[] 
           others.map(async (name) => {
             const count = Math.min(2 * takers(service).length, MOST_REQUESTS);
             const asked = answersOf(service, await bed.run(name, askCommand(service, { count })));
-            return { ok: servers(asked).length === count, words: answeredWords(asked, `requests of ${name}`) };
+            return { ok: servers(asked).length === count, words: answeredWords(asked, `requests from ${name}`) };
           }),
         );
         return { ok: each.every(({ ok }) => ok), seen: each.map(({ words }) => words).join(', ') };

@@ -22,7 +22,7 @@ export function configurationChecks(lab: Lab, subject: string): readonly CheckSp
     {
       id: 'configuration.clean',
       subject,
-      promise: `keepalived takes ${nodes.map((n) => `${n.keepalived?.path} of ${n.name}`).join(' and ')} as written, without a complaint`,
+      promise: `keepalived loads ${nodes.map((n) => `${n.keepalived?.path} on ${n.name}`).join(' and ')} without warnings`,
       within: TOLD_MS,
       every: 250,
       look: (bed) =>
@@ -33,7 +33,7 @@ export function configurationChecks(lab: Lab, subject: string): readonly CheckSp
           const late = performance.now() - began >= TOLD_MS;
           return {
             ok: complaints.length === 0 && (late || said.every((t) => t.started)),
-            seen: complaints.join('; ') || 'no complaint',
+            seen: complaints.join('; ') || 'no warnings',
             evidence: nodes.map((n) => `keepalived-${n.name}.txt`),
             final: complaints.length > 0 && said.every((t) => t.started),
           };
@@ -46,6 +46,6 @@ export function configurationChecks(lab: Lab, subject: string): readonly CheckSp
 async function wordsOf(bed: Bed, node: LabNode): Promise<{ complaints: readonly string[]; started: boolean }> {
   const log = await bed.logOf(node.name, { timestamps: false });
   const { complaints, started } = startWords(namedByLab(node, log));
-  bed.evidence.write(`keepalived-${node.name}.txt`, `${complaints.join('\n') || 'no complaint'}\n`);
+  bed.evidence.write(`keepalived-${node.name}.txt`, `${complaints.join('\n') || 'no warnings'}\n`);
   return { complaints: complaints.map((words) => `${node.name}: ${words}`), started };
 }

@@ -19,13 +19,13 @@ export async function droppedBy(bed: Bed, node: LabNode, client?: string): Promi
   return [
     ...(forged > 0
       ? [
-          `${node.name} has dropped ${forged} packets that came in by another device than answers to them would leave by (rp_filter)`,
+          `${node.name} dropped ${forged} packets that arrived on a different interface than the route back to their source (rp_filter)`,
         ]
       : []),
-    ...(way.startsWith('local ') ? [`${node.name} takes ${client} for an address of its own (ip route get)`] : []),
+    ...(way.startsWith('local ') ? [`${node.name} treats ${client} as a local address (ip route get)`] : []),
     ...saved
       .flatMap(droppingRules)
-      .map(({ packets, rule }) => `the firewall of ${node.name} has dropped ${packets} packets: ${rule}`),
+      .map(({ packets, rule }) => `the firewall on ${node.name} dropped ${packets} packets: ${rule}`),
   ];
 }
 

@@ -47,7 +47,7 @@ function entryCheck(service: Service): CheckSpec {
   return {
     id: 'table.match',
     subject: service.name,
-    promise: `connections to ${askedWords(service)} are taken by entry ${own}${service.entry ? '' : ', by one for every port of the VIP, or by a firewall mark’s'}`,
+    promise: `connections to ${askedWords(service)} match table entry ${own}${service.entry ? '' : ', a wildcard-port entry for the VIP, or a firewall mark entry'}`,
     within: 2000,
     every: 250,
     look: async (bed) => {
@@ -66,10 +66,10 @@ function entryCheck(service: Service): CheckSpec {
           if (more > 0) taken.set(entry, (taken.get(entry) ?? 0) + more);
         }
       const good = takerAmong(candidates, taken);
-      const words = [...taken].map(([entry, n]) => `${entry} ${n}`).join(', ') || 'no entry any';
+      const words = [...taken].map(([entry, n]) => `${n} matched ${entry}`).join(', ') || 'none matched an entry';
       return {
         ok: good !== undefined,
-        seen: `of ${COUNTED} connections ${words} on ${names.join(' and ')}${good === undefined ? why(bed, service, candidates) : note(service, good)}`,
+        seen: `of ${COUNTED} connections, ${words} on ${names.join(' and ')}${good === undefined ? why(bed, service, candidates) : note(service, good)}`,
       };
     },
   };
@@ -97,15 +97,15 @@ async function opened(bed: Bed, service: Service, meanwhile: () => Promise<void>
 /** Notes when an entry matches more traffic than the lab file declares. */
 function note({ vip, port, entry }: Service, taker: string): string {
   if (entry !== undefined) return '';
-  if (taker.startsWith('fwm')) return `; it takes whatever has this mark`;
+  if (taker.startsWith('fwm')) return `; the entry matches all packets with this mark`;
   return taker.endsWith(':0')
-    ? `; it takes every port of ${vip}, of which the lab promises ${port} (port: 0 promises all)`
+    ? `; the entry matches every port of ${vip}, but the lab only tests port ${port} (set port: 0 to cover all ports)`
     : '';
 }
 
 /** Explains why none of a service's entries matched its connections. */
 function why({ lab }: Bed, { entry }: Service, candidates: ReadonlySet<string>): string {
-  if (candidates.size === 0) return '; the tables have no entry for it';
+  if (candidates.size === 0) return '; the tables have no entry for the service';
   const mark = [...candidates].some((c) => c.startsWith('fwm'));
   if (!mark) return '';
   const own = directors(lab).filter((d) => d.setup !== undefined);
@@ -121,14 +121,15 @@ function togetherChecks(lab: Lab, service: Service): readonly CheckSpec[] {
     {
       id: 'service.affinity',
       subject: service.name,
-      promise: `connections of one client to ${targets.map((t) => askedWords({ ...t.service, port: t.port })).join(' and ')} go to the same real server`,
+      promise: `connections from one client to ${targets.map((t) => askedWords({ ...t.service, port: t.port })).join(' and ')} go to the same real server`,
       within: 0,
       every: 0,
       look: async (bed) => {
         const each: (readonly Request[])[] = [];
         for (const { service: asked, port } of targets) each.push(await ask(bed, asked, { to: port, count: COUNTED }));
         const answered = each.map(servers);
-        if (answered.some((s) => s.length === 0)) throw new CannotObserve(`not all ports of ${service.name} answer`);
+        if (answered.some((s) => s.length === 0))
+          throw new CannotObserve(`${service.name} did not respond on all of its ports`);
         return {
           ok: new Set(answered.flat()).size === 1,
           seen: targets.map(({ port }, i) => `port ${port}: ${tally(answered[i] ?? [])}`).join('; '),

@@ -13,7 +13,7 @@ export function freePorts(service: Service): CheckSpec {
   return {
     id: `${service.mode}.ports`,
     subject: service.name,
-    promise: `${REQUESTS} connections at once to ${endpoint(service.vip, service.port)} each find a free port of a LIP`,
+    promise: `${REQUESTS} concurrent connections to ${endpoint(service.vip, service.port)} each get a free LIP port`,
     within: 0,
     every: 0,
     look: async (bed) => {
@@ -24,10 +24,10 @@ export function freePorts(service: Service): CheckSpec {
       const requests = await hold(bed, service, { timeout: 300 });
       const dropped = (await all()) - before;
       const answered = requests.filter((r) => r.status === 200).length;
-      if (answered === 0 && dropped === 0) throw new CannotObserve(`no connection to ${service.name} is answered`);
+      if (answered === 0 && dropped === 0) throw new CannotObserve(`${service.name} did not respond to any connection`);
       return {
         ok: dropped === 0,
-        seen: `${names.join(' and ')}: ${dropped} connections found no free port, ${answered} of ${REQUESTS} were answered`,
+        seen: `${names.join(' and ')}: ${dropped} connections found no free port, ${answered} of ${REQUESTS} succeeded`,
       };
     },
   };

@@ -71,7 +71,7 @@ async function forgotten(bed: Bed, service: Service): Promise<void> {
     return rows.every((r) => r.activeConnections + r.inactiveConnections === 0) || undefined;
   };
   const waiting = { within: lingers + late + FORGETS_MS, every: 250, signal: bed.signal };
-  if (!(await eventually(look, waiting))) throw new CannotObserve('the directors did not forget closed connections');
+  if (!(await eventually(look, waiting))) throw new CannotObserve('closed connections did not expire on the directors');
 }
 
 /**
@@ -85,12 +85,12 @@ function limitTrials(lab: Lab, service: Service): readonly CheckSpec[] {
   const count = overLimit(service);
   const free = takers(service).filter((r) => r.limit === undefined);
   if (count > MOST_HELD) return [];
-  const rest = free.length > 0 ? `the others go to ${free.map(realName).join(' and ')}` : 'the others get no answer';
+  const rest = free.length > 0 ? `the rest go to ${free.map(realName).join(' and ')}` : 'the rest get no response';
   return [
     {
       id: 'scheduler.limit',
       subject: service.name,
-      promise: `of ${count} held connections ${own.map((r) => `${realName(r)} gets at most ${r.limit.upper}`).join(' and ')}; ${rest}`,
+      promise: `of ${count} concurrent connections, ${own.map((r) => `${realName(r)} gets at most ${r.limit.upper}`).join(' and ')}; ${rest}`,
       within: 0,
       every: 0,
       look: async (bed) => {
@@ -101,7 +101,7 @@ function limitTrials(lab: Lab, service: Service): readonly CheckSpec[] {
         const all = seen.length === count;
         return {
           ok: own.every((r) => got(r) <= r.limit.upper) && all === free.length > 0,
-          seen: `${tally(seen)}${all ? '' : '; then no answer'}`,
+          seen: `${tally(seen)}${all ? '' : '; then no response'}`,
         };
       },
     },
@@ -123,7 +123,7 @@ async function drained(bed: Bed, service: Service, clients: number): Promise<Obs
   const others = before.size - own.length;
   return {
     ok: own.length > 0 && lost === 0 && stays.length === others && ![...after.values()].flat().includes(name),
-    seen: `${tally(names)}; with ${name} drained, ${own.length - lost} of its ${own.length} clients are answered, and ${stays.length} of ${others} others stay`,
+    seen: `${tally(names)}; with ${name} drained, ${own.length - lost} of its ${own.length} clients got a response, and ${stays.length} of ${others} other clients kept their server`,
   };
 }
 
@@ -139,7 +139,7 @@ function fallbackTrials(lab: Lab, service: Service): readonly CheckSpec[] {
     {
       id: 'scheduler.fallback',
       subject: service.name,
-      promise: `${eachOf(clients)} is answered also while its real server is drained; those of others stay where they are`,
+      promise: `${eachOf(clients)} still gets a response when its real server is drained; clients of other servers do not move`,
       within: 0,
       every: 0,
       look: (bed) => drained(bed, service, clients),

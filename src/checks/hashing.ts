@@ -50,7 +50,7 @@ function namesOf(reals: readonly Real[]): string {
 /** For schedulers that also hash the source port: one client's connections spread over all servers. */
 export const byConnection: Trial = {
   promise: (s) =>
-    `the client's port is hashed too: of ${hashesTo(s)} connections of one client each of ${namesOf(reached(s, hashesTo(s)))} gets some`,
+    `the hash includes the source port: ${hashesTo(s)} connections from one client are spread over ${namesOf(reached(s, hashesTo(s)))}`,
   look: async (bed, service) => {
     const count = hashesTo(service);
     const seen = servers(await ask(bed, service, { count }));
@@ -71,7 +71,7 @@ export const byClient: Trial = {
   promise: (s, lab) => {
     const n = hashed(lab, s);
     const names = namesOf(reached(s, n));
-    return `${eachOf(n)} is always sent to the same server${names === '' ? '' : `, and each of ${names} has clients`}`;
+    return `${eachOf(n)} always reaches the same server${names === '' ? '' : `, and clients are spread over ${names}`}`;
   },
   look: async (bed, service) => {
     const n = hashed(bed.lab, service);
@@ -82,14 +82,14 @@ export const byClient: Trial = {
     const first = seen.flatMap((own) => own.slice(0, 1));
     return {
       ok: lost === 0 && fickle === 0 && reached(service, n).every((r) => first.includes(realName(r))),
-      seen: `${tally(first)}; ${fickle} clients were sent to two servers${lost === 0 ? '' : `; ${lost} requests got no answer`}`,
+      seen: `${tally(first)}; ${fickle} clients were sent to two servers${lost === 0 ? '' : `; ${lost} requests got no response`}`,
     };
   },
 };
 
 export const byDestination: Trial = {
   promise: (s) =>
-    `the destination decides: ${REQUESTS} connections to ${endpoint(s.vip, s.port)} all go to the same server`,
+    `the destination address selects the server: ${REQUESTS} connections to ${endpoint(s.vip, s.port)} all go to the same one`,
   look: async (bed, service) => {
     const seen = servers(await ask(bed, service, {}));
     return { ok: seen.length === REQUESTS && new Set(seen).size === 1, seen: tally(seen) };
@@ -106,10 +106,10 @@ function removable(service: Service): Real | undefined {
 export const maglev: Trial = {
   promise: (s, lab) => {
     const gone = removable(s);
-    const stays = `${eachOf(clientsOf(lab, s, MH_CLIENTS))} stays with its server`;
+    const stays = `${eachOf(clientsOf(lab, s, MH_CLIENTS))} keeps its server`;
     return gone === undefined
       ? stays
-      : `${stays}; when ${realName(gone)} is removed, its clients move, and at most ${Math.round(MH_MOVES * 100)} % of the others (plus the margin for chance)`;
+      : `${stays}; removing ${realName(gone)} moves its clients and at most ${Math.round(MH_MOVES * 100)}% of the others (plus a statistical margin)`;
   },
   look: async (bed, service) => {
     const clients = clientsOf(bed.lab, service, MH_CLIENTS);
@@ -129,7 +129,7 @@ export const maglev: Trial = {
         (orphans > 0 || !reached(service, clients).includes(gone)) &&
         moved <= most &&
         ![...after.values()].flat().includes(realName(gone)),
-      seen: `${seen}; without ${realName(gone)}: its ${orphans} clients moved, and ${moved} of ${others.length} others (at most ${most})`,
+      seen: `${seen}; removing ${realName(gone)} moved its ${orphans} clients and ${moved} of ${others.length} others (limit ${most})`,
     };
   },
 };

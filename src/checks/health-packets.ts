@@ -68,7 +68,7 @@ export function sentBy(health: HealthCheck): Sent | undefined {
 }
 
 function requestWords({ path, host }: Page): string {
-  return host === undefined ? path : `${path} of ${host}`;
+  return host === undefined ? path : `${path} (Host: ${host})`;
 }
 
 /** Returns the path and Host header if the payload starts with an HTTP request. */
@@ -81,7 +81,7 @@ function requestIn({ payload }: TcpPacket): { path: string; host: string } | und
 
 function shownRequest(p: TcpPacket): string {
   const request = requestIn(p);
-  return request ? `${request.path} of ${request.host || 'no host'}` : '';
+  return request ? `${request.path} (${request.host ? `Host: ${request.host}` : 'no Host header'})` : '';
 }
 
 /** Returns whether a packet requests the page. The Host header may include a port (RFC 9110 §7.2). */

@@ -32,7 +32,7 @@ export function returning(health: HealthCheck): Budget {
   const intervals = waits > 0 ? pages : pages + 1;
   return {
     ms: waits + intervals * every,
-    words: `${waits > 0 ? `pause ${formatMs(waits)} + ` : ''}${intervals > 1 ? `${intervals} × ` : ''}every ${formatMs(every)}`,
+    words: `${waits > 0 ? `retry delay ${formatMs(waits)} + ` : ''}${intervals > 1 ? `${intervals} × ` : ''}interval ${formatMs(every)}`,
   };
 }
 
@@ -89,7 +89,7 @@ export function healthTrafficChecks(lab: Lab, service: Service): readonly CheckS
   if (pairs.length === 0) return [];
   const moves = service.suspends && moverOf(lab, service.vip);
   const who = moves
-    ? `the master of ${moves.name}, and of no other director,`
+    ? `the master of ${moves.name} (and no other director)`
     : directors(lab)
         .map((d) => d.name)
         .join(' and ');
@@ -97,7 +97,7 @@ export function healthTrafficChecks(lab: Lab, service: Service): readonly CheckS
     {
       id: 'health.check',
       subject: service.name,
-      promise: `health checks of ${who} ${sent.words(service.reals)} from the director’s own address, not from a LIP${sent.silent ? '' : ', and get answers'}`,
+      promise: `health checks on ${who} ${sent.words(service.reals)} using the director's own address rather than a LIP${sent.silent ? '' : ', and get responses'}`,
       within: warmingUp(health) + removalBudget(health) + (sent.asks.length - 1) * health.every + SCHEDULING_MARGIN_MS,
       every: 100,
       look: async (bed) => {
@@ -129,8 +129,8 @@ export function healthTrafficChecks(lab: Lab, service: Service): readonly CheckS
           .filter(({ asked }) => asked)
           .map(({ director, real }) =>
             checkers.includes(director)
-              ? `${real.node} has not answered ${director.name}`
-              : `${director.name} checks ${real.node} without the VIP`,
+              ? `${real.node} did not respond to ${director.name}`
+              : `${director.name} checks ${real.node} although it does not have the VIP`,
           );
         const asked = askedWords(bed, service, seen, sent, othersChecked(bed.lab, service));
         return {

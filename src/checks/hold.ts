@@ -41,6 +41,6 @@ export async function hold(
   } finally {
     run.stdin.end();
   }
-  if (!open) throw new CannotObserve(`connections to ${service.name} are not open after ${OPEN_MS / 1000} s`);
+  if (!open) throw new CannotObserve(`timed out after ${OPEN_MS / 1000} s opening connections to ${service.name}`);
   return answersOf(service, output);
 }

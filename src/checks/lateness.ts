@@ -18,7 +18,7 @@ export async function lateKeepalived(bed: Bed, since: number, ms: number): Promi
   for (const { name } of directors(bed.lab)) {
     const late = lateMs(await bed.linesSince(name, since));
     if (late > 0 && late >= ms && (await waiting(bed, name)) >= SHORT)
-      return `${name} was short of processor time: its keepalived was late by ${formatMs(late)}`;
+      return `${name} was starved of CPU: keepalived ran ${formatMs(late)} late`;
   }
   return undefined;
 }

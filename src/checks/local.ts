@@ -18,7 +18,7 @@ export function localChecks(lab: Lab, service: Service, traffic: GetTraffic): re
     judged(
       `${service.mode}.localnode`,
       service,
-      `each connection is balanced once: the active director forwards it, or answers it itself with no packet in between; ${names} as a real server ${own.length > 1 ? 'send' : 'sends'} none on`,
+      `each connection is balanced once: the active director forwards it or serves it locally, and ${names} ${own.length > 1 ? 'do' : 'does'} not forward it again`,
       traffic,
       (bed, t) => {
         // A director's own connections are its health checks.
@@ -47,15 +47,13 @@ export function localChecks(lab: Lab, service: Service, traffic: GetTraffic): re
           ok: again.length === 0 && strayed.length === 0 && by.size + stay.length > 0,
           seen: [
             `${by.size - again.length} forwarded once`,
-            `${stay.length} kept by ${[...new Set(stay.map((k) => k.node))].join(' and ') || 'no director'}`,
+            `${stay.length} served locally by ${[...new Set(stay.map((k) => k.node))].join(' and ') || 'a director'}`,
             ...(first
               ? [
-                  `${again.length} forwarded again: ${first[0]} ${wayWords(first[1])}, because IPVS balances on a director that is not master`,
+                  `${again.length} forwarded again: ${first[0]} ${wayWords(first[1])}, because IPVS is also balancing on a backup director`,
                 ]
               : []),
-            ...(strayed.length > 0
-              ? [`${strayed.length} answered by their director after they had been forwarded`]
-              : []),
+            ...(strayed.length > 0 ? [`${strayed.length} served by the director that had forwarded them`] : []),
           ].join('; '),
           evidence: pcap(onward, lab, service),
         };
@@ -72,5 +70,5 @@ const TOLD = 3;
 
 function wayWords(ways: readonly string[]): string {
   const more = ways.length - TOLD;
-  return `${ways.slice(0, TOLD).join(', then ')}${more > 0 ? `, and ${more} times more` : ''}`;
+  return `${ways.slice(0, TOLD).join(', then ')}${more > 0 ? `, and ${more} more hops` : ''}`;
 }

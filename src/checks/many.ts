@@ -27,7 +27,7 @@ export async function withAddresses<T>(
   const prefix = family === 4 ? 32 : 128;
   if (sources.length === 0) return work(sources);
   const rest = [String(prefix), device.name, family === 6 ? 'nodad' : '', ...sources];
-  const what = `${sources.length} more addresses of ${client.name}, from ${sources[0]}`;
+  const what = `${sources.length} extra addresses on ${client.name}, starting at ${sources[0]}`;
   return bed.changes.during(
     [byCommand(what, client.name, shell(REMOVE, ...rest))],
     (steady) => steady.run(client.name, shell(ADD, ...rest)),
@@ -63,7 +63,7 @@ export async function fromMany(...asked: Parameters<typeof askFrom>): Promise<Re
   const requests = await askFrom(...asked);
   const answered = requests.filter((r) => r.status === 200);
   if (answered.length < clients * times) {
-    const seen = `only ${answered.length} of ${clients * times} connections were answered`;
+    const seen = `only ${answered.length} of ${clients * times} connections succeeded`;
     const stall = await bed.stalls.since(from, { atOnce: REQUEST_TIMEOUT_MS / 2 });
     throw stall === undefined ? new CannotObserve(seen) : new Outpaced(`${seen}; ${stall}`);
   }

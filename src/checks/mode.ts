@@ -71,7 +71,7 @@ function wayBackChecks(
   to: (t: Traffic) => readonly string[],
 ): readonly CheckSpec[] {
   const { reply, back } = wireOf(service);
-  const promise = `replies of the real servers go ${BACK[back]}, through the active director`;
+  const promise = `real servers reply ${BACK[back]} through the active director`;
   return [
     ...(reply === 'others'
       ? bypassChecks(lab, service, traffic)
@@ -85,20 +85,23 @@ const CALLED: Readonly<Record<Wire['source'], string>> = { client: 'client', lip
 
 const BACK: Readonly<Record<Wire['back'], string>> = {
   client: 'to the client',
-  lip: 'back to that LIP',
-  director: 'back to that address',
+  lip: 'to the LIP',
+  director: 'to the masquerading address',
 };
 
 /** Describes what arrives at real servers. */
 function arrivalWords({ vip, lips, tunnel }: Service, { source, target, outer }: Wire): string {
-  if (source === 'director')
-    return `connections to ${vip} come from an address of the active director, which masquerades`;
-  const lip = lips === undefined ? 'a LIP' : `a LIP of the service, ${lips.join(' or ')},`;
+  if (source === 'director') return `connections to ${vip} masqueraded behind an address of the active director`;
+  const lip = lips === undefined ? 'a LIP' : `one of the service's LIPs (${lips.join(' or ')})`;
   const whose =
-    source === 'lip' ? `connections to ${vip} come from ${lip} of the active director` : 'the client itself';
+    source === 'lip'
+      ? `connections to ${vip} coming from ${lip} on the active director`
+      : "the client's source address";
   if (target === 'vip')
-    return `${whose}, addressed to ${vip}${outer === 'none' ? ': only MAC addresses differ' : `, inside ${outer.toUpperCase()}${tunnel?.checksum ? ' with a checksum' : ''} from the director`}`;
-  return source === 'lip' ? whose : `${whose}, at their own address, in plain packets from the director`;
+    return `${whose} and destination ${vip}${outer === 'none' ? ': only the MAC addresses change' : `, encapsulated by the director in ${outer.toUpperCase()}${tunnel?.checksum ? ' with a checksum' : ''}`}`;
+  return source === 'lip'
+    ? whose
+    : `${whose} and their own address as the destination, in unencapsulated packets from the director`;
 }
 
 /** Builds the ARP and NDP checks for the addresses that a mode needs besides the VIP. */

@@ -32,14 +32,14 @@ export function pathMtuCheck(lab: Lab, service: Service): CheckSpec {
   return {
     id: 'path.mtu',
     subject: service.name,
-    promise: `POSTs and answers of ${big} bytes arrive whole; packets fill the narrowest wire, and none is larger than its wire; a "too big" for ${service.vip} reaches the real server that sent the packet`,
+    promise: `${big}-byte POSTs and responses arrive intact; packets use the full path MTU and never exceed a link's MTU; ICMP "too big" messages for ${service.vip} reach the real server that sent the packet`,
     within: 0,
     every: 0,
     look: async (bed) => {
       const from = await bed.newestPacket();
       const whole = await exchangeLarge(bed, service, big);
       const packets = await bed.packetsSince(from + 1);
-      if (packets.length === 0) throw new CannotObserve('no packet was captured');
+      if (packets.length === 0) throw new CannotObserve('no packets were captured');
       const fills = fill(bed, service, packets);
       const passed = passing(bed, service, packets);
       const large = tooLarge(lab, packets);
@@ -77,7 +77,7 @@ function fill(bed: Bed, service: Service, packets: readonly Packet[]): Part {
   const scripted = lab.nodes.some((n) => n.setup !== undefined || n.manual);
   return {
     ok: scripted || (largest <= narrowest && largest > Math.min(narrowest, ...wrapped) - ALMOST),
-    words: `the largest packet to the client has ${largest} bytes, and ${Number.isFinite(narrowest) ? narrowest : 'no'} fit`,
+    words: `the largest packet to the client was ${largest} bytes (path MTU ${Number.isFinite(narrowest) ? narrowest : 'unknown'})`,
   };
 }
 
@@ -109,13 +109,13 @@ function passing(bed: Bed, service: Service, packets: readonly Packet[]): Part {
     const reached = to.find((n) =>
       packets.some((q) => isTooBig(q) && q.at >= p.at && balancers.has(q.srcMac) && macsOf(n).includes(q.dstMac)),
     );
-    const what = `${p.mtu} bytes told by ${p.src}`;
+    const what = `ICMP "too big" (MTU ${p.mtu}) from ${p.src}`;
     if (reached) return { ok: true, words: `${what} reached ${reached.name}` };
-    const whose = about ? `, about a packet to ${endpoint(about.dst, about.dstPort)}` : '';
+    const whose = about ? ` (for a packet to ${endpoint(about.dst, about.dstPort)})` : '';
     return { ok: false, words: `${what} did not reach ${to.map((n) => n.name).join(' or ')}${whose}` };
   });
   return {
     ok: words.every((w) => w.ok),
-    words: words.length === 0 ? `nobody told ${service.vip} a size` : tally(words.map((w) => w.words)),
+    words: words.length === 0 ? `no ICMP "too big" was sent to ${service.vip}` : tally(words.map((w) => w.words)),
   };
 }

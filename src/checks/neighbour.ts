@@ -77,7 +77,7 @@ export function lipHeldCheck(lab: Lab, service: Service): CheckSpec {
   return {
     id: `${service.mode}.lip`,
     subject: service.name,
-    promise: `each director answers for its own LIPs: ${expected.map((e) => `${e.lip} on ${e.director.name}`).join(', ')}`,
+    promise: `each LIP resolves to its own director: ${expected.map((e) => `${e.lip} on ${e.director.name}`).join(', ')}`,
     within: 3000,
     every: 100,
     look: async (bed) => {
@@ -92,7 +92,7 @@ export function lipHeldCheck(lab: Lab, service: Service): CheckSpec {
           seen.flatMap((e) => e.frames.filter((f) => !isOwn(e, f.mac))),
         ),
         seen: seen
-          .map((e) => `${e.lip}: ${e.macs.map((m) => bed.nameOfMac(m)).join(' and ') || 'no answer'}`)
+          .map((e) => `${e.lip}: ${e.macs.map((m) => bed.nameOfMac(m)).join(' and ') || 'no reply'}`)
           .join(', '),
         evidence: evidenceOf(
           seen.map((e) => bed.segmentTowards(e.from, e.lip)),
@@ -134,7 +134,7 @@ export function vipCheck(lab: Lab, service: Service): CheckSpec {
   return {
     id: 'vip.arp',
     subject: service.name,
-    promise: `only the active director answers ${protocolOf(service.vip)} for ${service.vip}`,
+    promise: `only the active director replies to ${protocolOf(service.vip)} for ${service.vip}`,
     within: 2000,
     every: 100,
     look: async (bed) => {
@@ -149,7 +149,7 @@ export function vipCheck(lab: Lab, service: Service): CheckSpec {
           frames,
           frames.filter((f) => !may.includes(f.mac)),
         ),
-        seen: `${macs.map((m) => bed.nameOfMac(m)).join(' and ') || 'no node'} answered; the active director is ${director.name}`,
+        seen: `${macs.map((m) => bed.nameOfMac(m)).join(' and ') || 'no node'} replied; the active director is ${director.name}`,
         evidence: evidenceOf([bed.segmentTowards(from, service.vip)], service.vip),
       };
     },

@@ -48,7 +48,7 @@ export function nodesCheck(lab: Lab, subject: string): CheckSpec {
   return {
     id: 'nodes.config',
     subject,
-    promise: `links, addresses, routes, sysctls, programs and configurations of ${nodes.map((n) => n.name).join(', ') || 'no node'} are as in the lab file${free.length > 0 ? `; ${free.join(', ')}: set by the user's own script, not checked` : ''}`,
+    promise: `links, addresses, routes, sysctls, programs and configuration files match the lab file on ${nodes.map((n) => n.name).join(', ') || '0 nodes'}${free.length > 0 ? `; skipped ${free.join(', ')} (configured by a custom script)` : ''}`,
     within: SETTLES_MS,
     every: 250,
     look: (bed) =>
@@ -76,7 +76,7 @@ async function differences(bed: Bed, node: LabNode): Promise<readonly string[]> 
   );
   const [links = '', programs = '', ...rest] = output.split(`${MARKER}\n`);
   if (rest.length !== node.routes.length + sysctls.length + 1)
-    throw new CannotObserve(`${node.name} does not report its state`);
+    throw new CannotObserve(`could not read the state of ${node.name}`);
   const states = JSON.parse(links) as LinkState[];
   const words = [
     ...(kernelHas.cards || kernelHas.addresses ? node.interfaces : []).flatMap((i) => cardWords(node, i, states)),
@@ -86,7 +86,7 @@ async function differences(bed: Bed, node: LabNode): Promise<readonly string[]> 
         .filter(
           (a) => !stateOf(states, l.name)?.addr_info.some((s) => s.local === a.address && s.prefixlen === a.prefix),
         )
-        .map((a) => `${l.name} lacks ${a.address}/${a.prefix}`),
+        .map((a) => `${l.name} is missing ${a.address}/${a.prefix}`),
     ),
     ...unexpectedOn(bed.lab, node, states),
     ...(kernelHas.addresses ? node.routes.flatMap((r, i) => routeWords(r, rest[i] ?? '')) : []),
@@ -96,7 +96,7 @@ async function differences(bed: Bed, node: LabNode): Promise<readonly string[]> 
       const seen = (rest[node.routes.length + i] ?? '').trim().replaceAll(/\s+/g, ' ');
       return seen === String(value).trim().replaceAll(/\s+/g, ' ')
         ? []
-        : [`${name} is ${seen || 'missing'}, not ${value}`];
+        : [`${name} is ${seen || 'missing'}, expected ${value}`];
     }),
     ...files.flatMap(([path, file]) =>
       rest.at(-1)?.includes(`${digestOf(file)}  ${path}\n`) ? [] : [`${path} has changed`],
@@ -120,7 +120,7 @@ function unexpectedOn(lab: Lab, node: LabNode, states: readonly LinkState[]): re
   const others = new Set(lab.nodes.flatMap((n) => [...addressesMeant(lab, n)]).filter((a) => !own.has(a)));
   return states.flatMap((s) =>
     s.addr_info.flatMap(({ local = '' }) =>
-      others.has(local) ? [`${s.ifname} has ${local}, which is not its own`] : [],
+      others.has(local) ? [`${s.ifname} has ${local}, which belongs to another node`] : [],
     ),
   );
 }
@@ -152,25 +152,25 @@ function stateOf(states: readonly LinkState[], name: string): LinkState | undefi
 /** Returns what is wrong with a program, from its line `NAME STATE [PROCESS or EXIT CODE]`. */
 function programWords(line: string): readonly string[] {
   const [name, state, code] = line.split(' ');
-  if (state === 'ended') return [`${name} has ended with ${code}`];
+  if (state === 'ended') return [`${name} exited with code ${code}`];
   return state === 'stopped' || state === 'paused' ? [`${name} is ${state}`] : [];
 }
 
 function cardWords(node: LabNode, card: Interface, states: readonly LinkState[]): readonly string[] {
   const state = stateOf(states, card.name);
-  if (!state) return [`no ${card.name}`];
+  if (!state) return [`${card.name} is missing`];
   // A bond overwrites the MAC addresses of its member interfaces.
   const under = node.devices.some((d) => 'over' in d && d.over.includes(card.name));
   return [
     ...(state.flags.includes('UP') ? [] : [`${card.name} is down`]),
     ...(state.mtu === cardMtu(node, card) ? [] : [`${card.name} has MTU ${state.mtu}`]),
-    ...(under || state.address === card.mac ? [] : [`${card.name} has the MAC address ${state.address}`]),
+    ...(under || state.address === card.mac ? [] : [`${card.name} has MAC address ${state.address}`]),
   ];
 }
 
 function deviceWords({ name, mtu }: Device, states: readonly LinkState[]): readonly string[] {
   const state = stateOf(states, name);
-  if (!state) return [`no ${name}`];
+  if (!state) return [`${name} is missing`];
   return mtu === undefined || state.mtu === mtu ? [] : [`${name} has MTU ${state.mtu}`];
 }
 

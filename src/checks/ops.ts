@@ -22,7 +22,7 @@ export function opsTrials(service: Service): readonly CheckSpec[] {
     {
       id: 'scheduler.ops',
       subject: service.name,
-      promise: `${count} datagrams from one port of the client are scheduled one by one: each of ${takers.map(realName).join(', ')} gets some`,
+      promise: `${count} datagrams from one client port are scheduled individually and spread over ${takers.map(realName).join(', ')}`,
       within: 0,
       every: 0,
       look: async (bed) => {

@@ -45,7 +45,7 @@ const UNSPECIFIED: readonly string[] = ['0.0.0.0', '::'];
 export function answersCheck(service: Service, traffic: GetTraffic): CheckSpec {
   const names = service.reals.map(realName);
   const { namesServer, oneWay } = appOf(service);
-  const promise = `${REQUESTS} ${service.protocol === 'udp' ? 'datagrams' : 'connections'} to ${askedWords(service)}, and as many more as it takes to reach every real server, ${oneWay ? 'reach' : 'are answered by'} ${names.join(' and ')}`;
+  const promise = `${REQUESTS} ${service.protocol === 'udp' ? 'datagrams' : 'connections'} to ${askedWords(service)} (more if needed to reach every real server) ${oneWay ? 'are received by' : 'are served by'} ${names.join(' and ')}`;
   const check = judged('service.responds', service, promise, traffic, (_bed, t) => {
     const good = t.requests.filter((r) => r.status === 200 && (!namesServer || names.includes(r.server)));
     const bad = t.requests
@@ -56,7 +56,7 @@ export function answersCheck(service: Service, traffic: GetTraffic): CheckSpec {
       });
     return {
       ok: t.stretches[0].requests.length === REQUESTS && bad.length === 0,
-      seen: `${good.length} ${oneWay ? 'received' : 'answered'} (${namesServer ? tally(good.map((r) => r.server)) : 'a banner'})${bad.length > 0 ? `, ${tally(bad)}` : ''}`,
+      seen: `${good.length} ${oneWay ? 'received' : 'succeeded'} (${namesServer ? tally(good.map((r) => r.server)) : 'banner only'})${bad.length > 0 ? `, ${tally(bad)}` : ''}`,
       evidence: t.evidence,
     };
   });
@@ -127,7 +127,7 @@ export function sourceCheck(lab: Lab, service: Service, traffic: GetTraffic, rul
         (p) =>
           `${p.src} to ${p.dst}${p.outer ? ` inside ${p.outer.kind}${p.outer.checksum ? ' with a checksum' : ''} ${p.outer.src} to ${p.outer.dst}` : ''} from ${bed.nameOfMac(p.srcMac)}`,
       ),
-      ...own.map(({ opening, node }) => `${opening.src} to ${opening.dst} kept by ${node} itself`),
+      ...own.map(({ opening, node }) => `${opening.src} to ${opening.dst} served locally by ${node}`),
     ];
     const fromOthers = t.requests.filter(
       (r) =>

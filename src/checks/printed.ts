@@ -83,7 +83,7 @@ export function differenceOf(expected: readonly string[], printed: readonly stri
   ];
   return {
     same: parts.length === 0,
-    words: parts.length === 0 ? `${counted(printed.length, 'line')}, all as in the document` : parts.join('; '),
+    words: parts.length === 0 ? `${counted(printed.length, 'line')}, all matching the document` : parts.join('; '),
     diff: [...both.map((l) => `  ${l}`), ...missing.map((l) => `- ${l}`), ...more.map((l) => `+ ${l}`), ''].join('\n'),
   };
 }
@@ -94,5 +94,5 @@ function some(lines: readonly string[]): string {
   const own = lines.filter((l) => !all.has(l.slice(0, Math.max(0, l.lastIndexOf(BELOW)))));
   const rest = own.length - SHOWN;
   const first = own.slice(0, SHOWN).map((l) => `"${l}"`);
-  return `${first.join(', ')}${rest > 0 ? ` and ${counted(rest, 'line')} more` : ''}`;
+  return `${first.join(', ')}${rest > 0 ? ` and ${counted(rest, 'more line')}` : ''}`;
 }

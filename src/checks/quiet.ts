@@ -74,7 +74,7 @@ export function quietChecks(
       ...once,
       id: 'traffic.errors',
       promise:
-        'no unexpected ICMP error, redirect or reset on any wire during the test (expected: resets that end a health check or a banner probe, resets after both sides have closed, IPv6 redirects)',
+        'no ICMP errors, redirects or resets on any segment during the test (except IPv6 redirects, resets that end a health check or banner probe, and resets after both sides have closed)',
       look: async (bed) => {
         const { packets } = await traffic();
         const earlier = asked === undefined ? [] : redirectsIn(await bed.packetsSince(asked), packets);
@@ -95,7 +95,7 @@ export function quietChecks(
     {
       ...once,
       id: 'traffic.retransmissions',
-      promise: `no ${overSctp ? 'SCTP' : 'TCP'} retransmission during the test, or none in one of ${STRETCHES - 1} repetitions (a director’s own health checks aside)`,
+      promise: `no ${overSctp ? 'SCTP' : 'TCP'} retransmissions in at least one of ${STRETCHES} request batches (ignoring health checks)`,
       look: async (bed) => {
         const least = RETRANSMITS_MS[overSctp ? 'sctp' : 'tcp'];
         const tallies: string[] = [];
@@ -109,7 +109,7 @@ export function quietChecks(
             ({ packet: p }) => `${packetWords(p)} retransmitted by ${bed.nameOfMac(p.srcMac)} on ${p.segment}`,
           );
           const ok = words.length === 0 && packets.length > 0;
-          tallies.push(words.length > 0 ? tally(words) : `none of ${packets.length} packets`);
+          tallies.push(words.length > 0 ? tally(words) : `none in ${packets.length} packets`);
           const stall = ok ? undefined : await bed.stalls.since(from, { least });
           const excused = stall !== undefined && twice.every((t) => isExplained(bed, t, least));
           if (excused) stalled = stall;
@@ -201,7 +201,7 @@ function icmpWords(bed: Bed, p: IcmpPacket): readonly string[] {
   const what = TROUBLE[p.family][p.type];
   if (what === undefined || (p.family === 6 && what === 'redirect')) return [];
   return [
-    `ICMP ${what}${p.mtu === undefined ? '' : ` (${p.mtu} bytes fit)`} from ${bed.nameOfMac(p.srcMac)} (${p.src}) to ${p.dst}`,
+    `ICMP ${what}${p.mtu === undefined ? '' : ` (MTU ${p.mtu})`} from ${bed.nameOfMac(p.srcMac)} (${p.src}) to ${p.dst}`,
   ];
 }
 

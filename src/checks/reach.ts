@@ -56,7 +56,7 @@ export async function toEveryServer(bed: Bed, service: Service, name: string): P
   if (missing().length > 0 && clientDecides(service))
     await withAddresses(bed, service, clients(service), async (sources) => {
       const asking = { sources, count: sources.length };
-      const words = `from ${sources.length} more client addresses`;
+      const words = `from ${sources.length} extra client addresses`;
       if (sources.length > 0) more.push(await drive(bed, service, `${name}-clients`, asking, words));
     });
   for (const real of missing()) {
@@ -77,7 +77,7 @@ async function alone(bed: Bed, service: Service, real: Real, name: string): Prom
     });
   if (!standing(real)) return undefined;
   const others = service.reals.filter((r) => r !== real && r.weight > 0 && standing(r));
-  const words = `with ${realName(real)} briefly the only server in the table of ${names.join(' and ')}`;
+  const words = `with only ${realName(real)} in the table on ${names.join(' and ')}`;
   return without(bed, service, others, 'removed', () =>
     drive(bed, service, `${name}-${realName(real).replace(':', '-')}`, { count: ALONE }, words),
   );
@@ -93,8 +93,8 @@ export function reachCheck(lab: Lab, service: Service, traffic: () => Promise<Tr
     subject: service.name,
     promise: [
       `connections reach ${names.join(' and ') || 'no real server'}`,
-      ...idle.map((r) => `${realName(r)} has weight 0 and gets no connection`),
-      ...(sorry ? [`${sorry.node} is the sorry server and gets no connection while the service has its quorum`] : []),
+      ...idle.map((r) => `${realName(r)} has weight 0 and gets none`),
+      ...(sorry ? [`sorry server ${sorry.node} gets none while the service has quorum`] : []),
     ].join('; '),
     within: 0,
     every: 0,
@@ -107,7 +107,7 @@ export function reachCheck(lab: Lab, service: Service, traffic: () => Promise<Tr
         seen: [
           ...t.stretches.map((s) => `${s.words}: ${stretchWords(service, s)}`),
           ...missing.map((r) => `no request reached ${realName(r)}`),
-          ...wrong.map((r) => `${realName(r)} was reached`),
+          ...wrong.map((r) => `${realName(r)} received connections`),
         ].join('; '),
         evidence: t.evidence,
       };
@@ -118,5 +118,5 @@ export function reachCheck(lab: Lab, service: Service, traffic: () => Promise<Tr
 /** Describes which servers responded. A server that only sends a banner does not identify itself. */
 function stretchWords(service: Service, { requests }: Stretch): string {
   const answered = servers(requests);
-  return `${appOf(service).namesServer ? tally(answered) : `${answered.length} answered`} of ${requests.length}`;
+  return `${appOf(service).namesServer ? tally(answered) : `${answered.length} succeeded`} out of ${requests.length}`;
 }

@@ -37,7 +37,7 @@ const BFD_PEERS = z.array(
  */
 function read<T>(shape: z.ZodType<T[]>, router: string, text: string): T[] {
   const list = text.trim() === '' ? [] : readSaid(shape, text);
-  if (!list) throw new CannotObserve(`${router} lists its routes in a form that is not understood`);
+  if (!list) throw new CannotObserve(`could not parse the routes of ${router}`);
   return list;
 }
 
@@ -99,7 +99,7 @@ export function joining(domain: Domain): Budget {
   const elects = domain.shared.length > 0;
   return {
     ms: 2 * hello + 2 * again + (elects ? domain.dead : 0),
-    words: `2 × hello ${formatMs(hello)} + 2 × retransmission ${formatMs(again)}${elects ? ` + dead interval ${formatMs(domain.dead)}, in which a designated router is elected` : ''}`,
+    words: `2 × hello ${formatMs(hello)} + 2 × retransmission ${formatMs(again)}${elects ? ` + dead interval ${formatMs(domain.dead)} for the designated router election` : ''}`,
   };
 }
 
@@ -109,7 +109,7 @@ export function joining(domain: Domain): Budget {
  */
 export function spreading(domain: Domain): Budget {
   return isBgp(domain)
-    ? { ms: 0, words: 'BGP tells at once' }
+    ? { ms: 0, words: 'immediate BGP update' }
     : { ms: 2 * domain.throttle, words: `LSA and SPF throttle 2 × ${formatMs(domain.throttle)}` };
 }
 
@@ -148,7 +148,7 @@ export function nextHopsCheck(
   return {
     id,
     subject: domain.name,
-    promise: `${domain.routers.join(' and ')} routes ${vips.join(' and ')} to ${members.join(' and ') || 'none'} within ${formatMs(budget.ms)} (${budget.words}), margin ${formatMs(SCHEDULING_MARGIN_MS)}`,
+    promise: `${domain.routers.join(' and ')} ${domain.routers.length > 1 ? 'route' : 'routes'} ${vips.join(' and ')} to ${members.join(' and ') || 'no director'} within ${formatMs(budget.ms)} (${budget.words}), margin ${formatMs(SCHEDULING_MARGIN_MS)}`,
     within: within + (domain.bfd ? watchedAgain(domain.bfd) : 0),
     every: 50,
     look: async (bed) => {
@@ -189,7 +189,7 @@ async function holdsBack(bed: Bed, node: string, domain: Domain): Promise<number
   const shown = async (of: string) => await bed.run(node, ['vtysh', '-c', `show ${of}`]);
   if (isBgp(domain)) {
     const neighbours = readSaid(BGP_NEIGHBOURS, await shown('bgp neighbors json'));
-    if (!neighbours) throw new CannotObserve(`${node} lists its BGP neighbours in a form that is not understood`);
+    if (!neighbours) throw new CannotObserve(`could not parse the BGP neighbours of ${node}`);
     const own = Object.entries(neighbours).filter(([address]) => familyOf(address) === domain.family);
     return Math.max(0, ...own.map(([, n]) => n.minBtwnAdvertisementRunsTimerMsecs));
   }
@@ -197,7 +197,7 @@ async function holdsBack(bed: Bed, node: string, domain: Domain): Promise<number
   const times =
     /(?:Initial SPF scheduling delay|Maximum hold time between consecutive SPFs|LSA minimum interval) (\d+)/g;
   const found = [...text.matchAll(times)].map(([, ms]) => Number(ms));
-  if (found.length < 2) throw new CannotObserve(`${node} tells the timers of OSPF in a form that is not understood`);
+  if (found.length < 2) throw new CannotObserve(`could not parse the OSPF timers of ${node}`);
   return Math.max(...found);
 }
 
@@ -212,7 +212,7 @@ export function paceChecks(lab: Lab, domain: Domain): readonly CheckSpec[] {
     {
       id: `${protocolOf(domain)}.pace`,
       subject: domain.name,
-      promise: `${nodes.join(' and ')} ${isBgp(domain) ? 'tell their BGP neighbours a change at once' : `announce changes, and calculate routes, after at most ${formatMs(most)}`}`,
+      promise: `${nodes.join(' and ')} ${isBgp(domain) ? 'send BGP updates immediately' : `announce changes and recalculate routes within ${formatMs(most)}`}`,
       within: 0,
       every: 0,
       look: async (bed) => {
@@ -231,12 +231,12 @@ export function bfdChecks(lab: Lab, domain: Domain): readonly CheckSpec[] {
   const { bfd, routers } = domain;
   const members = timedByLab(lab, domain.members);
   if (!bfd || members.length === 0) return [];
-  const meant = `every ${formatMs(bfd.every)}, ${bfd.misses} misses`;
+  const meant = `interval ${formatMs(bfd.every)}, multiplier ${bfd.misses}`;
   return [
     {
       id: `${protocolOf(domain)}.bfd`,
       subject: domain.name,
-      promise: `BFD of ${routers.join(' and ')} watches ${members.join(' and ')} as the lab file says: ${meant}`,
+      promise: `BFD on ${routers.join(' and ')} monitors ${members.join(' and ')} with the configured timers: ${meant}`,
       within: joining(domain).ms + watchedAgain(bfd) + SCHEDULING_MARGIN_MS,
       every: 100,
       look: async (bed) => {
@@ -244,7 +244,7 @@ export function bfdChecks(lab: Lab, domain: Domain): readonly CheckSpec[] {
           routers.map(async (router) =>
             (await bfdSessions(bed, router, domain)).map((session) => ({
               member: nodeAt(bed.lab, session.peer)?.name ?? session.peer,
-              seen: `every ${formatMs(heardEvery(session))}, ${session['remote-detect-multiplier']} misses`,
+              seen: `interval ${formatMs(heardEvery(session))}, multiplier ${session['remote-detect-multiplier']}`,
             })),
           ),
         );

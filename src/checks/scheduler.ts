@@ -43,8 +43,8 @@ export function schedulerChecks(lab: Lab, service: Service, traffic: () => Promi
       'scheduler.rr',
       service,
       counts
-        ? `${names} get equally many; ${slack} more or less may be ${oneWay ? "another client's" : 'of unfinished turns, as each worker has its own'}`
-        : `${names} ${takers(service).length === 1 ? 'gets every connection' : 'take turns'}; at most ${TOLERANCE} connection is out of turn`,
+        ? `${names} get equal shares, ±${slack} ${oneWay ? 'to allow for other clients' : 'because each worker schedules independently'}`
+        : `${names} ${takers(service).length === 1 ? 'gets every connection' : 'get connections in rotation'}, with at most ${TOLERANCE} out of order`,
       traffic,
       (bed, t) => {
         const order = servers(t.stretches[0].requests);
@@ -55,7 +55,7 @@ export function schedulerChecks(lab: Lab, service: Service, traffic: () => Promi
         const worst = Math.max(...byDirector(bed, service, t).map((own) => off(own, takers(service).length)));
         return {
           ok: all && worst <= slack,
-          seen: `${tally(order)}, ${worst} ${counts ? 'more at one than at another' : 'out of turn'}`,
+          seen: `${tally(order)}, ${counts ? `largest difference ${worst}` : `${worst} out of order`}`,
           evidence: t.evidence,
         };
       },
@@ -158,7 +158,7 @@ function counting(what: string, cost: (active: number, weight: number) => number
     ROUNDS * service.reals.reduce((sum, r) => sum + Math.max(1, Math.min(r.weight, 8)), 0);
   return {
     promise: (s, lab) =>
-      `${amount(s)} held connections are distributed by ${what}: ${[...foretell(s, amount(s), cost)].map(([node, n]) => `${node} ${n}`).join(', ')}, each ±${slackOf(lab)}`,
+      `${amount(s)} concurrent connections are distributed by ${what}: ${[...foretell(s, amount(s), cost)].map(([node, n]) => `${node} ${n}`).join(', ')}, each ±${slackOf(lab)}`,
     look: async (bed, service) => {
       const n = amount(service);
       const seen = await held(bed, service, n);
@@ -190,8 +190,7 @@ function overloaded({ reals }: Service, seen: readonly string[]): number {
 
 /** Locality: one destination stays with one server until that server has more connections than its weight. */
 const locality: Trial = {
-  promise: (s) =>
-    `connections to ${s.vip} stay with one server until it holds more than its weight, then another one is used too`,
+  promise: (s) => `connections to ${s.vip} go to one server until they exceed its weight, then spill over to another`,
   look: async (bed, service) => {
     const seen = await held(bed, service, overfull(service));
     const [first = ''] = seen;
@@ -200,7 +199,7 @@ const locality: Trial = {
     const { weight = 0 } = service.reals.find((r) => realName(r) === first) ?? {};
     return {
       ok: alone === (takers(service).length > 1 ? Math.min(weight + 1, seen.length) : seen.length),
-      seen: `${alone} to ${first}, whose weight is ${weight}, then ${tally(seen.slice(alone))}`,
+      seen: `${alone} to ${first} (weight ${weight}), then ${tally(seen.slice(alone))}`,
     };
   },
 };
@@ -209,11 +208,11 @@ const locality: Trial = {
  * Locality with replication: the kernel may already have several servers for a destination, and caches them for a day.
  */
 const replicated: Trial = {
-  promise: (s) => `a server of ${s.vip} that holds more than its weight gets no connection while another one is idle`,
+  promise: (s) => `a server for ${s.vip} with more connections than its weight gets no new ones while another is idle`,
   look: async (bed, service) => {
     const seen = await held(bed, service, overfull(service));
     const wrong = overloaded(service, seen);
-    return { ok: wrong === 0, seen: `${tally(seen)}; ${wrong} to a server that was full, beside an idle one` };
+    return { ok: wrong === 0, seen: `${tally(seen)}; ${wrong} went to an overloaded server while another was idle` };
   },
 };
 
@@ -235,7 +234,7 @@ function inTurn({ reals }: Service): readonly [readonly string[], readonly strin
 const failover: Trial = {
   promise: (s) => {
     const [first, second] = inTurn(s).map((names) => names.join(' or ') || 'no server');
-    return `all connections go to ${first}, which has the highest weight; without it all go to ${second}`;
+    return `all connections go to ${first} (highest weight), and to ${second} when it is drained`;
   },
   look: async (bed, service) => {
     const [first, second] = inTurn(service);
@@ -261,8 +260,8 @@ const overflow: Trial = {
   promise: (s) => {
     const [first, second] = inTurn(s).map((names) => names.join(' or ') || 'no server');
     return most(s) > MOST_HELD
-      ? `${MOST_HELD} held connections go to ${first}, which has the highest weight and is not full`
-      : `held connections go to ${first} until it holds more than its weight (${most(s)}), then to ${second}`;
+      ? `${MOST_HELD} concurrent connections go to ${first}, which has the highest weight and spare capacity`
+      : `concurrent connections go to ${first} until they exceed its weight (${most(s)}), then to ${second}`;
   },
   look: async (bed, service) => {
     const [first, second] = inTurn(service);
@@ -287,7 +286,7 @@ function most({ reals }: Service): number {
 
 const weighted: Trial = {
   promise: (s, lab) =>
-    `connections are shared by weight: in ${ROUNDS} rounds ${[...turnOf(s)].map(([node, n]) => `${node} ${ROUNDS * n}`).join(', ')}, each ±${slackOf(lab)}`,
+    `connections are distributed by weight over ${ROUNDS} cycles: ${[...turnOf(s)].map(([node, n]) => `${node} ${ROUNDS * n}`).join(', ')}, each ±${slackOf(lab)}`,
   look: async (bed, service) => {
     const turn = turnOf(service);
     const n = ROUNDS * roundOf(service);
@@ -303,7 +302,7 @@ const weighted: Trial = {
 
 const neverQueue: Trial = {
   promise: (s) =>
-    `no connection waits while a server is idle: the first ${takers(s).length} held ones go to ${takers(s).length} servers`,
+    `idle servers are used first: ${takers(s).length} concurrent connections go to ${takers(s).length} different servers`,
   look: async (bed, service) => {
     const seen = await held(bed, service, takers(service).length);
     return { ok: new Set(seen).size === takers(service).length, seen: seen.join(', ') };
@@ -313,7 +312,7 @@ const neverQueue: Trial = {
 const TRIALS: Readonly<Record<string, Trial>> = {
   wrr: weighted,
   lc: counting('least connections', (active) => active),
-  wlc: counting('least connections for their weight', (active, weight) => active / weight),
+  wlc: counting('weighted least connections', (active, weight) => active / weight),
   sed: counting('shortest expected delay', (active, weight) => (active + 1) / weight),
   nq: neverQueue,
   lblc: locality,

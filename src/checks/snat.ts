@@ -111,18 +111,18 @@ export function snatChecks(lab: Lab, rule: SnatRule, get: () => Promise<Exchange
   const answered = rule.protocols.map((protocol) =>
     once(
       `snat.${protocol}`,
-      `${EACH} ${NOUN[protocol]} from ${rule.inside} to ${rule.outside} are answered`,
+      `${EACH} ${NOUN[protocol]} from ${rule.inside} to ${rule.outside} get responses`,
       async (e, bed) => {
         const got = protocol === 'icmp' ? e.pings : (e.answers[protocol] ?? []).filter((r) => r.status === 200).length;
         const stall = got === EACH ? undefined : await bed.stalls.since(e.since, { atOnce: PING_MS / 2 });
-        return { ok: got === EACH, seen: `${got} answered`, stall };
+        return { ok: got === EACH, seen: `${got} succeeded`, stall };
       },
     ),
   );
   const { to } = rule;
   return [
     ...answered,
-    once('snat.out', `${rule.inside} sends packets for the outside to ${rule.director}`, (e, bed) => {
+    once('snat.out', `${rule.inside} sends outbound traffic through ${rule.director}`, (e, bed) => {
       const seen = e.packets.filter(
         (p): p is Question => isQuestion(p, rule) && p.src === e.insideAddress && macsOf(e.inside).includes(p.srcMac),
       );
@@ -139,7 +139,7 @@ export function snatChecks(lab: Lab, rule: SnatRule, get: () => Promise<Exchange
     }),
     once(
       'snat.source',
-      `${rule.outside} sees ${to} and no address of ${rule.from}, on the wire and in its own answers`,
+      `${rule.outside} sees source ${to} and never an address in ${rule.from}, according to both the capture and its responses`,
       (e) => {
         const seen = e.packets.filter(
           (p) => isQuestion(p, rule) && p.dst === e.outsideAddress && macsOf(e.outside).includes(p.dstMac),
@@ -154,11 +154,11 @@ export function snatChecks(lab: Lab, rule: SnatRule, get: () => Promise<Exchange
             seen,
             seen.filter((p) => p.src !== to),
           ),
-          seen: `${tally(seen.map((p) => p.src))} on the wire${strangers.length > 0 ? `, ${strangers.join(', ')} reported by ${rule.outside}` : ''}`,
+          seen: `${tally(seen.map((p) => p.src))} in the capture${strangers.length > 0 ? `, ${strangers.join(', ')} reported by ${rule.outside}` : ''}`,
         };
       },
     ),
-    once('snat.return', `replies come to ${rule.director} for ${to} and go on to ${rule.inside}`, (e, bed) => {
+    once('snat.return', `replies to ${to} reach ${rule.director} and are forwarded to ${rule.inside}`, (e, bed) => {
       const director = nodeOf(lab, rule.director);
       const back = e.packets.filter(
         (p): p is Packet & { src: string; dst: string } =>
@@ -172,7 +172,7 @@ export function snatChecks(lab: Lab, rule: SnatRule, get: () => Promise<Exchange
       return {
         ok: toDirector.length > 0 && toInside.length > 0,
         frames: framesOf([...toDirector, ...toInside]),
-        seen: `${toDirector.length} packets to ${to}, ${toInside.length} on to ${e.inside.name} (${tally(back.map((p) => `to ${p.dst} via ${bed.nameOfMac(p.dstMac)}`))})`,
+        seen: `${toDirector.length} packets to ${to}, ${toInside.length} forwarded to ${e.inside.name} (${tally(back.map((p) => `to ${p.dst} via ${bed.nameOfMac(p.dstMac)}`))})`,
       };
     }),
   ];

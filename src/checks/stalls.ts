@@ -82,7 +82,7 @@ export class Stalls {
     const silent = () => [...this.#pulses].filter(([, pulse]) => pulse.reported < now).map(([node]) => node);
     const allReported = () => (silent().length === 0 ? true : undefined);
     if (!(await eventually(allReported, { within: this.#longest, every: 20, signal: this.#hand.signal })))
-      return `${silent().join(' and ')} stalled, and did not resume within ${formatMs(this.#longest)}`;
+      return `${silent().join(' and ')} stalled and did not resume within ${formatMs(this.#longest)}`;
     const byNode = new Map<string, Stall[]>();
     for (const stall of this.#seen)
       if (stall.at > at) byNode.set(stall.node, [...(byNode.get(stall.node) ?? []), stall]);

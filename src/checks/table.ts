@@ -133,8 +133,8 @@ function moreWords(director: LabNode, wanted: string, seen: string): readonly st
     these.filter((entry) => !others.includes(entry)).join(', ');
   const [more, less] = [only(has, right), only(right, has)];
   return [
-    ...(more === '' ? [] : [`${director.name} has ${more}, which the lab does not have`]),
-    ...(less === '' ? [] : [`${director.name} lacks ${less}`]),
+    ...(more === '' ? [] : [`${director.name} has ${more}, which is not in the lab file`]),
+    ...(less === '' ? [] : [`${director.name} is missing ${less}`]),
   ];
 }
 
@@ -149,7 +149,7 @@ function flagWords({ flags }: { readonly flags: readonly string[] }): string {
 function limitWords({ upper, lower }: Pick<TableReal, 'upper' | 'lower'>): string {
   if (upper === undefined || lower === undefined) return 'unknown';
   if (upper === 0 && lower === 0) return 'none';
-  return `at most ${upper}, free again below ${lower === 0 ? 'three quarters of that' : lower}`;
+  return `upper ${upper}, lower ${lower === 0 ? '3/4 of upper' : lower}`;
 }
 
 function wholeMask({ vip }: Service): number {
@@ -158,13 +158,12 @@ function wholeMask({ vip }: Service): number {
 
 function persistenceWords(service: Service, persistence: Persistence | undefined): string {
   if (!persistence) return 'none';
-  const whose =
-    persistence.mask === wholeMask(service) ? '' : ` for clients that share ${persistence.mask} leading bits`;
+  const whose = persistence.mask === wholeMask(service) ? '' : ` per /${persistence.mask} client network`;
   return `${Math.ceil(persistence.time / 1000)} s${whose}`;
 }
 
 function timeoutWords({ tcp, fin, udp }: TableTimeouts): string {
-  return `tcp ${tcp} s, after a FIN ${fin} s, udp ${udp} s`;
+  return `tcp ${tcp} s, tcpfin ${fin} s, udp ${udp} s`;
 }
 
 /** Reports a missing entry and lists what the table has instead. */
@@ -209,7 +208,7 @@ function saysCheck(
   return {
     id,
     subject,
-    promise: `${what} on ${isOne(promised) ? `${names.join(' and ')}: ${promised[0]}` : eachWords(names, promised)}${judged ? '; a director without the VIP may have others' : ''}`,
+    promise: `${what} on ${isOne(promised) ? `${names.join(' and ')}: ${promised[0]}` : eachWords(names, promised)}${judged ? '; directors without the VIP may differ' : ''}`,
     within,
     every: 250,
     look: async (bed) => {
@@ -257,10 +256,10 @@ function servicesCheck(lab: Lab, subject: string, nodes: readonly LabNode[], wit
   const later = [...laterServices(lab, subject), ...moving];
   const { untested = [] } = lab;
   const beside = [
-    ...(untested.length === 0 ? [] : [`${untested.join(', ')}, untested`]),
-    ...(moving.length === 0 ? [] : [`${moving.map((s) => s.name).join(', ')}, which only a master has`]),
+    ...(untested.length === 0 ? [] : [`untested: ${untested.join(', ')}`]),
+    ...(moving.length === 0 ? [] : [`master-only: ${moving.map((s) => s.name).join(', ')}`]),
   ];
-  const what = beside.length === 0 ? 'services' : `services (beside ${beside.join('; ')})`;
+  const what = beside.length === 0 ? 'services' : `services (ignoring ${beside.join('; ')})`;
   const named = (services: readonly Service[]) => distinctEntries(services).map((s) => entryWords(entryName(s)));
   const wanted = (d: LabNode) =>
     sorted([
@@ -282,7 +281,7 @@ function servicesCheck(lab: Lab, subject: string, nodes: readonly LabNode[], wit
     const taken = takenBy(table);
     return table.services.flatMap((s) => {
       const others = taken(s).filter((own) => own !== entryWords(s));
-      return others.length > 0 ? [`${entryWords(s)} of ${director} takes ${others.join(', ')}`] : [];
+      return others.length > 0 ? [`${entryWords(s)} on ${director} covers ${others.join(', ')}`] : [];
     });
   };
   const check = saysCheck(subject, nodes, within, { id: 'table.services', what, listed: true, wanted, notes }, of);

@@ -63,7 +63,7 @@ export function takeoverCheck(
       const rivals = of([other, ...also, ...successors.filter((n) => n !== master)]);
       const first = adverts.find(of(successors));
       const evidence = [`${vrrp.segment}.pcap (vrrp)`];
-      if (!first) return { ok: false, seen: `no advert of ${namesOf(successors)}`, evidence };
+      if (!first) return { ok: false, seen: `no adverts from ${namesOf(successors)}`, evidence };
       const sent = silences ? all.findLast((p) => of([other])(p) && p.at < first.at) : undefined;
       const since = Math.max(at, Math.min(done, sent?.at ?? at));
       const after = (first.at - since) / 1000;
@@ -80,10 +80,10 @@ export function takeoverCheck(
       return {
         ok: !late && !early && silent,
         final: late || early,
-        seen: `first advert of ${master.name} after ${formatMs(after)}${took}${last ? `, and ${nameOf(last)} still sent ${formatMs(both)} later` : ''}${early ? `: it does not wait for ${formatMs(notBefore)}` : ''}`,
+        seen: `first advert from ${master.name} after ${formatMs(after)}${took}${last ? `, and ${nameOf(last)} was still sending ${formatMs(both)} later` : ''}${early ? `: it should have waited ${formatMs(notBefore)}` : ''}`,
         evidence,
         stall: unknown
-          ? `this machine took up to ${formatMs((done - since) / 1000)} until the change had effect`
+          ? `the change took up to ${formatMs((done - since) / 1000)} to take effect on this machine`
           : undefined,
         figures: { firstAdvertMs: after },
         frames: framesOf([...(sent ? [sent] : []), first, ...(last ? [last] : [])], late && last ? [last] : []),
@@ -108,7 +108,7 @@ export function keepsCheck(id: string, move: Move, { at, done }: Span): CheckSpe
   return {
     id,
     subject: vrrp.name,
-    promise: `${namesOf(successors)} stays master when ${from.name} is back (${tieWords(vrrp)}), for ${formatMs(watch)}`,
+    promise: `${namesOf(successors)} stays master for ${formatMs(watch)} after ${from.name} recovers (${tieWords(vrrp)})`,
     within: watch + SCHEDULING_MARGIN_MS,
     every: 50,
     // An advert is due after one interval and times out after three, so it takes a stall of at least two.
@@ -130,7 +130,7 @@ export function keepsCheck(id: string, move: Move, { at, done }: Span): CheckSpe
                 .filter((n) => kept && sends(vrrp, n, kept))
                 .map((n) => n.name)
                 .join() || 'no director'
-            } is master for ${seconds}`,
+            } was master for ${seconds}`,
         evidence: [`${vrrp.segment}.pcap (vrrp)`],
       };
     },

@@ -22,7 +22,7 @@ export function ttlCheck(lab: Lab, service: Service, traffic: () => Promise<Traf
   return judged(
     `${service.mode}.ttl`,
     service,
-    `the director ${hop ? 'lowers the TTL of the inner packet by one' : 'keeps the TTL of the inner packet'}; the outer packet starts with a TTL of its own`,
+    `the director ${hop ? 'decrements' : 'preserves'} the inner packet's TTL; the outer packet has its own TTL`,
     traffic,
     (_bed, t) => {
       const sent = t.packets.filter(
@@ -36,7 +36,7 @@ export function ttlCheck(lab: Lab, service: Service, traffic: () => Promise<Traf
       const before = first && 'ttl' in first ? first.ttl : undefined;
       const seen = arrivals(lab, service, t.packets);
       const fits = (p: (typeof seen)[number]) => p.ttl === (before ?? 0) - (hop ? 1 : 0) && p.outer !== undefined;
-      const words = seen.map((p) => `${before ?? '?'} to ${p.ttl} inside, ${p.outer?.ttl ?? 'none'} outside`);
+      const words = seen.map((p) => `inner TTL ${before ?? '?'} to ${p.ttl}, outer TTL ${p.outer?.ttl ?? 'none'}`);
       return {
         ok: before !== undefined && (seen.length > 0 || kept(lab, service, t).length > 0) && seen.every(fits),
         seen: tally(words),
@@ -65,7 +65,7 @@ export function mtuCheck(lab: Lab, service: Service): CheckSpec {
   return {
     id: `${service.mode}.mtu`,
     subject: service.name,
-    promise: `a POST and an answer of ${big} bytes arrive whole; the director tells the client the path MTU, and no packet is larger than its wire`,
+    promise: `a ${big}-byte POST and response arrive intact; the director reports the path MTU to the client, and no packet exceeds its link's MTU`,
     within: 0,
     every: 0,
     look: async (bed) => {
@@ -73,7 +73,7 @@ export function mtuCheck(lab: Lab, service: Service): CheckSpec {
       const [posted] = await ask(bed, service, { count: 1, post: big, timeout: WHOLE_MS });
       const [got] = await ask(bed, service, { count: 1, path: '/big', timeout: WHOLE_MS });
       const packets = await bed.packetsSince(from + 1);
-      if (packets.length === 0) throw new CannotObserve('no packet was captured');
+      if (packets.length === 0) throw new CannotObserve('no packets were captured');
       const wrapped = packets.flatMap((p) =>
         'outer' in p && p.outer ? [{ ...p.outer, segment: p.segment, header: p.outer.length - p.length }] : [],
       );
@@ -96,11 +96,7 @@ export function mtuCheck(lab: Lab, service: Service): CheckSpec {
       const full = tooLarge.length === 0 && (narrow || largest > fits - 100);
       return {
         ok: whole && (toClients.length > 0 || narrow || knows) && full,
-        seen: `POST ${posted?.status === 200 && posted.unsent === 0 ? 'whole' : `stuck with ${posted?.unsent || 'all'} bytes unacknowledged`}, answer of ${got?.bytes ?? 0} bytes; ${
-          toClients.length > 0
-            ? `path MTU told: ${[...new Set(toClients.map((p) => `${p.mtu} bytes by ${p.src}`))].join(', ')}`
-            : `no path MTU told to the client${narrow || knows ? ', whose packets fit' : ''}`
-        }; the largest outer packet that fits had ${largest} bytes${tooLarge.length > 0 ? `, and ${tally(tooLarge.map((p) => `${p.length} on ${p.segment}`))} did not fit` : ''}`,
+        seen: `POST ${posted?.status === 200 && posted.unsent === 0 ? 'complete' : `stuck with ${posted?.unsent || 'all'} bytes unacknowledged`}, ${got?.bytes ?? 0}-byte response; ${toClients.length > 0 ? `path MTU reported: ${[...new Set(toClients.map((p) => `${p.mtu} bytes by ${p.src}`))].join(', ')}` : `no path MTU reported to the client${narrow || knows ? ' (its packets already fit)' : ''}`}; the largest outer packet within the MTU was ${largest} bytes${tooLarge.length > 0 ? `; too large: ${tally(tooLarge.map((p) => `${p.length} on ${p.segment}`))}` : ''}`,
         evidence: lab.segments.map((s) => `${s.name}.pcap (${WRAPPED} || icmp.type == 3)`),
       };
     },

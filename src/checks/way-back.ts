@@ -56,7 +56,7 @@ export function returnCheck(
 }
 
 function silentWords(silent: readonly string[]): string {
-  return silent.map((n) => `, ${n} was asked and sent nothing`).join('');
+  return silent.map((n) => `, ${n} received requests but did not reply`).join('');
 }
 
 /**
@@ -113,7 +113,7 @@ function gatewayCheck(lab: Lab, service: Service, traffic: GetTraffic, behind: r
   return judged(
     `${service.mode}.return`,
     service,
-    `real servers reply from ${service.vip} to the client through the director that is their gateway: ${each}`,
+    `real servers reply from ${service.vip} to the client through their gateway director: ${each}`,
     traffic,
     (bed, t) => {
       const seen = sentBy(lab, behind, replies(lab, service, t));
@@ -169,9 +169,9 @@ export function replyCheck(lab: Lab, service: Service, traffic: GetTraffic, from
 function senderWords(lab: Lab, service: Service): string {
   const { behind, free } = byGateway(lab, service);
   const own = service.reals.filter((r) => nodeOf(lab, r.node).kind === 'director').map((r) => r.node);
-  if (free.length === 0) return 'sent by the director that is the gateway of its real server';
+  if (free.length === 0) return "sent by the real server's gateway director";
   const but = [
-    ...(own.length > 0 ? ['itself as the real server'] : []),
+    ...(own.length > 0 ? ['as a real server itself'] : []),
     ...(behind.length > 0 ? [`as the gateway of ${behind.map((r) => r.node).join(' and ')}`] : []),
   ];
   return `and none is sent by a director${but.length > 0 ? `, except ${but.join(' or ')}` : ''}`;
@@ -188,7 +188,7 @@ async function lostWords(bed: Bed, service: Service, t: Traffic): Promise<readon
       const given = sent.filter((p) => macsOf(director, lab).includes(p.dstMac));
       if (given.length === 0 || given.some((p) => reached.includes(endpoint(p.dst, p.dstPort)))) continue;
       const why = await dropsBecause(bed, service, director, real);
-      words.push(`${director.name} does not pass on the replies of ${real.node}${why.length > 0 ? `: ${why}` : ''}`);
+      words.push(`${director.name} does not forward replies from ${real.node}${why.length > 0 ? `: ${why}` : ''}`);
     }
   }
   return words;
@@ -212,9 +212,11 @@ async function dropsBecause(bed: Bed, service: Service, director: LabNode, real:
   if (family === 6) return why.join(', ');
   const local = [await of('ipv4/conf/*/accept_local', 'all'), await of('ipv4/conf/*/accept_local', dev)];
   if (local.every((value) => value === 0))
-    why.push(`net.ipv4.conf.${dev}.accept_local is 0, so a packet from its own address ${service.vip} is a martian`);
+    why.push(
+      `net.ipv4.conf.${dev}.accept_local is 0, so packets from its own address ${service.vip} are dropped as martians`,
+    );
   const strict = [await of('ipv4/conf/*/rp_filter', 'all'), await of('ipv4/conf/*/rp_filter', dev)];
   if (Math.max(...strict.map((value) => value ?? 0)) === 1)
-    why.push(`rp_filter is 1 on ${dev}, which takes ${service.vip} for a forged source`);
+    why.push(`rp_filter is 1 on ${dev}, so source ${service.vip} is treated as spoofed`);
   return why.join(', ');
 }

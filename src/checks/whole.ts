@@ -24,7 +24,7 @@ export function wholeCheck(lab: Lab, service: Service): CheckSpec {
   return {
     id: 'service.integrity',
     subject: service.name,
-    promise: `POSTs and answers of ${big} bytes arrive whole${inOrder ? `, and no packet of them is lost, except in one of ${ROUNDS} rounds` : ''}`,
+    promise: `${big}-byte POSTs and responses arrive intact${inOrder ? `, with packet loss in at most one of ${ROUNDS} rounds` : ''}`,
     within: 0,
     every: 0,
     look: async (bed) => {
@@ -60,7 +60,7 @@ export function isWhole({ parts }: Large): boolean {
 }
 
 function lossWords({ count, lost }: Large): string {
-  return lost === 0 ? 'no packet lost' : `packets of ${lost} of ${count} requests lost`;
+  return lost === 0 ? 'no packet loss' : `packet loss in ${lost} of ${count} requests`;
 }
 
 /** Downloads and uploads large payloads. */
@@ -116,5 +116,5 @@ export interface Part {
 }
 
 function sizeWords(what: string, count: number, whole: number): Part {
-  return { ok: whole === count, words: `${whole} of ${count} ${what} whole` };
+  return { ok: whole === count, words: `${whole} of ${count} ${what} intact` };
 }

@@ -98,7 +98,7 @@ export function upTo(lab: Lab, check: string): Lab {
 /** Returns the options that resume an interrupted bisection. */
 function goOn(judged: ReadonlyMap<string, Judged['verdict']>, options: BisectOptions): string {
   const last = (verdict: 'good' | 'bad') => [...judged].findLast(([, is]) => is === verdict)?.[0] ?? options[verdict];
-  return `to go on from here: --good ${last('good')} --bad ${last('bad')}`;
+  return `to resume, use: --good ${last('good')} --bad ${last('bad')}`;
 }
 
 /**
@@ -113,7 +113,7 @@ async function tell(
   next: () => Promise<Judged['verdict']>,
 ): Promise<number> {
   if (first === undefined) {
-    print(`the commit with which ${check} begins to fail is among those that were skipped`);
+    print(`the first commit that fails ${check} is one of the skipped commits`);
     return EXIT.environment;
   }
   const ends = [
@@ -124,11 +124,11 @@ async function tell(
     repository.visit(revision);
     const is = await next();
     if (is === said) continue;
-    const seen = is === 'skip' ? 'cannot be judged' : is === 'good' ? 'passes' : 'fails';
-    print(`no commit is found: ${check} ${seen} with --${said} ${revision}`);
+    const seen = is === 'skip' ? 'cannot be evaluated' : is === 'good' ? 'passes' : 'fails';
+    print(`no commit found: ${check} ${seen} at --${said} ${revision}`);
     return EXIT.environment;
   }
-  print(`${check} fails from this commit on: ${visibleLine(repository.describe(first))}`);
+  print(`first commit that fails ${check}: ${visibleLine(repository.describe(first))}`);
   return EXIT.ok;
 }
 
@@ -165,7 +165,7 @@ export function judgedBy(
 ): Judged {
   const because = visibleLine((error ?? '').split('\n')[0] ?? '');
   if (check === UP) {
-    if (error === undefined) return { verdict: 'good', why: 'the lab came up' };
+    if (error === undefined) return { verdict: 'good', why: 'the lab started' };
     return { verdict: ending === 'failed' ? 'bad' : 'skip', why: because };
   }
   const own = results.filter((r) => r.id === check);
@@ -174,7 +174,7 @@ export function judgedBy(
   const open = own.find((r) => r.verdict !== 'passed');
   if (open) return { verdict: 'skip', why: `${check} is ${open.verdict}: ${visibleLine(open.actual)}` };
   if (own.length > 0) return { verdict: 'good', why: `${check} passed` };
-  return { verdict: 'skip', why: `the lab did not come to ${check}${because === '' ? '' : `: ${because}`}` };
+  return { verdict: 'skip', why: `the test did not reach ${check}${because === '' ? '' : `: ${because}`}` };
 }
 
 /** Runs the user's build command with its output on stderr. Returns an error message if the build fails. */
@@ -185,9 +185,9 @@ async function build(
 ): Promise<string | undefined> {
   const child = spawn(program, args, { cwd: folder, stdio: ['ignore', 2, 2], signal });
   return new Promise((ended) => {
-    child.once('error', (error) => ended(`${program} cannot be run: ${error.message}`));
+    child.once('error', (error) => ended(`cannot run ${program}: ${error.message}`));
     child.once('close', (code, killed) =>
-      ended(code === 0 ? undefined : `${program} ended with ${code ?? killed}, so there is no build`),
+      ended(code === 0 ? undefined : `build failed: ${program} exited with ${code ?? killed}`),
     );
   });
 }

@@ -4,29 +4,26 @@ const { driver: _, ...flags } = common.lab();
 
 export const bisect = verb({
   name: 'bisect',
-  summary: 'find the commit of a program with which a check of a lab begins to fail',
+  summary: 'Find the commit of a program that broke a check',
   arguments: {
-    lab: one('<lab>', 'folder of labs/, or path to a lab file', 'lab'),
-    command: several('<command...>', 'the command that builds the program, after --', 'command'),
+    lab: one('<lab>', 'Lab name (a folder in labs/) or path to a lab file', 'lab'),
+    command: several('<command...>', 'Command that builds the program (after --)', 'command'),
   },
   flags: {
-    check: required(
-      '--check <id>',
-      'ID of the check that passes with one commit and fails with another; `up`: that the lab comes up',
-    ),
-    good: required('--good <revision>', 'a commit with which it passes'),
-    bad: required('--bad <revision>', 'a later one with which it fails'),
-    repo: text('--repo <dir>', 'the program’s git repository (default: this folder)', 'folder'),
-    firstParent: given('--first-parent', 'of a merge, try the merge alone, and none of the commits that it brought'),
+    check: required('--check <id>', 'ID of the check to bisect, or `up` to test whether the lab starts'),
+    good: required('--good <revision>', 'Commit at which the check passes'),
+    bad: required('--bad <revision>', 'Later commit at which the check fails'),
+    repo: text('--repo <dir>', 'Git repository of the program (default: current folder)', 'folder'),
+    firstParent: given('--first-parent', 'Follow only the first parent of merge commits'),
     ...flags,
     allowOutside: common.allowOutside(),
     timeout: common.timeout(),
   },
   notes: [
-    'The command runs in the repository, once for each commit that is tried. If it fails, or the check can be judged',
-    'neither passed nor failed, git skips the commit. The repository must have no changes; those that a build makes in its',
-    'files are undone, and afterwards it is as it was. After an interruption, the last line says with which commits to go on.',
-    'Exit codes: 0 the commit is found; 3 it is not; 2 wrong usage; 130 interrupted.',
+    'The build command runs in the repository once per commit. A commit is skipped if the build fails or the check neither',
+    'passes nor fails. The repository must have no uncommitted changes. Changes that a build makes to tracked files are',
+    'discarded, and the original checkout is restored at the end. If interrupted, the last line shows how to resume.',
+    'Exit codes: 0 commit found; 2 usage error; 3 commit not found; 130 interrupted.',
   ],
   examples: [
     'lab bisect vrrp --check failover.outage --good v2.2.8 --bad master --repo ~/keepalived --keepalived ~/keepalived/bin/keepalived -- make -j4',

@@ -2,15 +2,19 @@ import { count, one, several, text, verb } from './verb.ts';
 
 export const capture = verb({
   name: 'capture',
-  summary: 'show packets as they pass, or write them to a pcap file',
+  summary: 'Capture packets and print them or write them to a pcap file',
   arguments: {
-    lab: one('<lab>', 'name of a running lab', 'running lab'),
-    where: one('<where>', 'a node, NODE:DEVICE (a card, a segment, tunl0, bond1), or a segment', 'place'),
-    filter: several('[filter...]', 'a filter in tcpdump’s syntax (default: all packets)'),
+    lab: one('<lab>', 'Name of a running lab', 'running lab'),
+    where: one(
+      '<where>',
+      'Node, segment, or NODE:DEVICE (DEVICE is an interface, a segment, tunl0, bond1, ...)',
+      'place',
+    ),
+    filter: several('[filter...]', 'Filter expression in tcpdump syntax (default: all packets)'),
   },
   flags: {
-    write: text('-w, --write <file>', 'write pcap to this file, or - for stdout', 'file'),
-    count: count('-c, --count <n>', 'stop after n packets'),
+    write: text('-w, --write <file>', 'Write pcap to a file (- for stdout)', 'file'),
+    count: count('-c, --count <n>', 'Stop after n packets'),
   },
   passThrough: true,
   examples: [

@@ -40,7 +40,7 @@ export function summarise(reports: readonly Report[], file: string | undefined):
     appendFileSync(path, `${summaryMarkdown(reports)}\n`);
     return undefined;
   } catch (error) {
-    return `the summary cannot be written to ${path}: ${(error as Error).message}`;
+    return `cannot write the summary to ${path}: ${(error as Error).message}`;
   }
 }
 

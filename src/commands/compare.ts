@@ -46,7 +46,7 @@ function compareText(
   const rows = changes.map((c) => [
     c.direction === 'other' ? 'changed' : c.direction,
     c.lab,
-    c.kind === 'lab' ? 'the whole lab' : c.check,
+    c.kind === 'lab' ? 'entire lab' : c.check,
     describeChange(c),
   ]);
   return [
@@ -57,11 +57,11 @@ function compareText(
     ...setup,
     ...(rows.length > 0 ? ['', table(rows)] : []),
     '',
-    `${counted(same, 'check')} as before, ${changes.filter((c) => c.kind === 'verdict').length} not`,
-    `${counted(judged, 'figure')} compared by ranks (Wilcoxon, Mann, Whitney); a change that is none is told in ${CHANCE * 100} of 100 comparisons at most`,
+    `${counted(same, 'check')} unchanged, ${changes.filter((c) => c.kind === 'verdict').length} changed`,
+    `${counted(judged, 'metric')} compared (Wilcoxon-Mann-Whitney rank-sum test, false positive rate at most ${CHANCE * 100}%)`,
     ...(unjudged > 0
       ? [
-          `${counted(unjudged, 'figure')} not compared: too few runs to tell a change from chance; \`lab measure --runs 20 --report DIR\` makes more`,
+          `${counted(unjudged, 'metric')} not compared: too few runs for a significant result; collect more with \`lab measure --runs 20 --report DIR\``,
         ]
       : []),
   ].join('\n');
@@ -72,7 +72,7 @@ function labWords({ before, after }: LabChange): string {
 }
 
 function verdictWords({ before, after, actual: seen }: VerdictChange): string {
-  const gone = after === undefined ? `${before}, now not there` : `${before ?? 'not there'}, now ${after}`;
+  const gone = after === undefined ? `${before}, now absent` : `${before ?? 'absent'}, now ${after}`;
   return after === undefined || after === 'passed' ? gone : `${gone}: ${seen}`;
 }
 
@@ -88,5 +88,5 @@ function figureWords({
   const value = (n: number) => (unit === 'ms' ? formatMs(n) : String(n));
   const noise = error > 0 ? `, each ± ${formatMs(error)}` : '';
   const p = chance < 1e-4 ? 'p < 0.0001' : `p = ${chance.toFixed(4)}`;
-  return `${figure}: median ${value(before)} of ${counted(runs[0], 'run')}, now ${value(after)} of ${runs[1]} (${p}${noise})`;
+  return `${figure}: median ${value(before)} over ${counted(runs[0], 'run')}, now ${value(after)} over ${runs[1]} (${p}${noise})`;
 }

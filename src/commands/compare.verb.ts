@@ -2,14 +2,14 @@ import { common, one, verb } from './verb.ts';
 
 export const compareVerb = verb({
   name: 'compare',
-  summary: 'compare the reports of two versions: verdicts and figures that changed',
+  summary: 'Compare the verdicts and metrics of two sets of reports',
   arguments: {
     before: one(
       '<before>',
-      'a folder of reports (`lab test --report`, `lab measure --report`), or a file of `--json`',
+      'Baseline: a report folder (`lab test --report`, `lab measure --report`) or saved `--json` output',
       'file',
     ),
-    after: one('<after>', 'the same, of the other version', 'file'),
+    after: one('<after>', 'Report folder or saved `--json` output to compare with the baseline', 'file'),
   },
   flags: { json: common.json() },
   examples: ['lab compare ./before ./after', 'lab compare ./keepalived-2.2.7 ./keepalived-2.3.3 --json'],

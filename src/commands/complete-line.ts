@@ -38,7 +38,7 @@ export function wantedAt(words: readonly string[], verbs: readonly (Verb | Group
   return verb ? inVerb(verb, more) : NOTHING;
 }
 
-const HELP: readonly Candidate[] = [{ word: '--help', help: 'shows how to use it' }];
+const HELP: readonly Candidate[] = [{ word: '--help', help: 'Show help' }];
 
 function named({ name, summary }: Verb | Group): Candidate {
   return { word: name, help: summary };

@@ -28,7 +28,7 @@ export function faultsOf(lab: Lab, typed: string): readonly Candidate[] {
 export function commandOf(lab: Lab, node: string, before: readonly string[]): readonly Candidate[] {
   const found = lab.nodes.find((n) => n.name === node);
   if (!found) return [];
-  if (before.length === 0) return [{ word: 'svc', help: 'manages the programs of the node' }];
+  if (before.length === 0) return [{ word: 'svc', help: 'Manage the programs on the node' }];
   if (before[0] !== 'svc') return [];
   if (before.length === 1) return ['status', 'start', 'stop'].map((word) => ({ word, help: '' }));
   return before[1] === 'status' ? [] : programsOn(lab, found).map((word) => ({ word, help: 'program' }));

@@ -47,9 +47,9 @@ function add(shell: Shell, script: string, loader: string | undefined): readonly
   const has = before.includes(BEGIN);
   if (loader !== undefined && !has) writeFileSync(loader, `${lined(before)}${BEGIN}\n. ${quoted(script)}\n${END}\n`);
   return [
-    `${script} completes lab in ${shell}`,
-    ...(loader === undefined ? [] : [`${loader} ${has ? 'loads it already' : 'loads it, by the lines at its end'}`]),
-    'a new shell has it; `lab completion install --uninstall` removes it',
+    `installed ${shell} completion in ${script}`,
+    ...(loader === undefined ? [] : [has ? `${loader} already loads it` : `updated ${loader} to load it`]),
+    'start a new shell to use it; to remove it, run `lab completion install --uninstall`',
   ];
 }
 
@@ -59,8 +59,8 @@ function remove(script: string, loader: string | undefined): readonly string[] {
   const had = existsSync(script) || left !== text;
   rmSync(script, { force: true });
   if (loader !== undefined && left !== text) writeFileSync(loader, left);
-  if (!had) return ['nothing is installed'];
-  return [`removed ${script}`, ...(left === text ? [] : [`removed the lines in ${loader}`])];
+  if (!had) return ['completion is not installed'];
+  return [`removed ${script}`, ...(left === text ? [] : [`removed the completion lines from ${loader}`])];
 }
 
 function textOf(path: string): string {

@@ -4,7 +4,7 @@ import { choice, given, type Verb, verb } from './verb.ts';
 function printing(shell: Shell, example: string): Verb {
   return verb({
     name: shell,
-    summary: `print the completion script for ${shell}`,
+    summary: `Print the completion script for ${shell}`,
     arguments: {},
     flags: {},
     examples: [example],
@@ -14,11 +14,11 @@ function printing(shell: Shell, example: string): Verb {
 
 const install = verb({
   name: 'install',
-  summary: 'install completion for your shell: a script, and for bash and zsh lines in .bashrc or .zshrc that load it',
+  summary: 'Install completion for your shell (edits .bashrc or .zshrc for bash and zsh)',
   arguments: {},
   flags: {
-    shell: choice('--shell <shell>', 'the shell (default: $SHELL)', SHELLS),
-    uninstall: given('--uninstall', 'remove what it installed'),
+    shell: choice('--shell <shell>', 'Shell to install completion for (default: $SHELL)', SHELLS),
+    uninstall: given('--uninstall', 'Remove the installed completion'),
   },
   examples: ['lab completion install', 'lab completion install --shell zsh', 'lab completion install --uninstall'],
   run: async (_, options) => (await import('./completion.ts')).install(options),

@@ -79,8 +79,8 @@ export async function set(given: string, value: string): Promise<number> {
   const why = refusal(name, kept);
   if (why !== undefined) throw new Failure('bad-setting', { name, why });
   writeSettings({ ...readSettings(), [name]: kept });
-  const over = other ? `; here $${env} goes before it` : '';
-  print(`${name} is ${kept} (${configFile()})${over}`);
+  const over = other ? `; currently overridden by $${env}` : '';
+  print(`${name} set to ${kept} (${configFile()})${over}`);
   return EXIT.ok;
 }
 

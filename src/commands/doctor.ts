@@ -94,12 +94,12 @@ export async function doctor(options: { json?: boolean; refresh?: boolean; dpvs?
             `kernel ${k.name}${k.driver === STANDARD_DRIVER ? '' : ` with ${k.driver}`}`,
             `${k.usable ? 'usable' : 'not usable'}${k.version && k.usable ? ` (${k.version})` : ''}: ${k.why}`,
           ]),
-        ...found.builds.map((b) => [`build of ${b.driver}`, b.missing === undefined ? b.from : `none: ${b.missing}`]),
+        ...found.builds.map((b) => [`${b.driver} build`, b.missing === undefined ? b.from : `none: ${b.missing}`]),
         [
           'User-Mode Linux',
-          found.umlPackage === undefined ? 'not known: the image is missing' : `package ${found.umlPackage}`,
+          found.umlPackage === undefined ? 'unknown: the image is missing' : `package ${found.umlPackage}`,
         ],
-        ...(refused ? [] : [['kernel auto', found.auto ?? 'no kernel here can run a director']]),
+        ...(refused ? [] : [['kernel auto', found.auto ?? 'no available kernel can run a director']]),
         ...found.images.map((i) => [
           `image ${i.name}`,
           i.present ? `${i.tag}, ${Math.round(i.bytes / 1e6)} MB` : `${i.tag} is missing`,

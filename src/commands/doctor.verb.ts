@@ -3,13 +3,13 @@ import { choice, common, given, maybe, verb } from './verb.ts';
 
 export const doctor = verb({
   name: 'doctor',
-  summary: 'show what this machine and its engine can do',
-  arguments: { lab: maybe('[lab]', 'a lab: which kernel each of its nodes gets here, and why', 'lab') },
+  summary: 'Check what this host and its container engine support',
+  arguments: { lab: maybe('[lab]', 'Show which kernel each node of this lab would use, and why', 'lab') },
   flags: {
     json: common.json(),
-    refresh: given('--refresh', 'probe the kernels again'),
+    refresh: given('--refresh', 'Probe the kernels again instead of using cached results'),
     dpvs: common.dpvs(),
-    kernel: choice('--kernel <kernel>', 'with a lab: kernel for the nodes that need their own', KERNEL_CHOICES),
+    kernel: choice('--kernel <kernel>', 'With a lab: kernel for nodes that need their own', KERNEL_CHOICES),
   },
   examples: ['lab doctor', 'lab doctor dr-one-arm', 'lab doctor --json', 'lab doctor --dpvs ./dpvs/bin'],
   run: async ({ lab }, options) => {

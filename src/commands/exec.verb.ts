@@ -1,15 +1,14 @@
 import { one, several, verb } from './verb.ts';
 
 const node = {
-  lab: one('<lab>', 'name of a running lab', 'running lab'),
-  node: one('<node>', 'name of a node', 'node'),
+  lab: one('<lab>', 'Name of a running lab', 'running lab'),
+  node: one('<node>', 'Node name', 'node'),
 };
 
 export const exec = verb({
   name: 'exec',
-  summary:
-    'run a command in a node (in its own kernel if it has one); output is passed through unchanged, control characters included',
-  arguments: { ...node, command: several('<command...>', 'the command, after --', 'command') },
+  summary: 'Run a command in a node or its guest kernel (control characters in the output are not filtered)',
+  arguments: { ...node, command: several('<command...>', 'Command to run (after --)', 'command') },
   flags: {},
   passThrough: true,
   examples: [
@@ -22,8 +21,7 @@ export const exec = verb({
 
 export const shell = verb({
   name: 'shell',
-  summary:
-    'open a shell in a node (in its own kernel if it has one); output is passed through unchanged, control characters included',
+  summary: 'Open a shell in a node or its guest kernel (control characters in the output are not filtered)',
   arguments: node,
   flags: {},
   examples: ['lab shell fnat-keepalived lb1'],

@@ -2,10 +2,14 @@ import { common, maybe, one, verb } from './verb.ts';
 
 export const explain = verb({
   name: 'explain',
-  summary: 'explain how a packet travels in a lab, hop by hop, why, and which check proves it',
+  summary: 'Explain the path of a packet hop by hop, with the checks that verify it',
   arguments: {
-    lab: one('<lab>', 'a folder of labs/, a path to a lab file, or the name of a running lab', 'lab or running lab'),
-    service: maybe('[service]', 'a service, or an SNAT rule (default: all of the lab)', 'service'),
+    lab: one(
+      '<lab>',
+      'Lab name (a folder in labs/), path to a lab file, or name of a running lab',
+      'lab or running lab',
+    ),
+    service: maybe('[service]', 'Service or SNAT rule (default: all)', 'service'),
   },
   flags: {
     driver: common.lab().driver,

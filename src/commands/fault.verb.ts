@@ -2,10 +2,10 @@ import { common, maybe, one, verb } from './verb.ts';
 
 export const fault = verb({
   name: 'fault',
-  summary: 'inject a fault into a running lab; it stays active until `lab heal`',
+  summary: 'Inject a fault into a running lab (undo it with `lab heal`)',
   arguments: {
-    lab: maybe('[lab]', 'name of a running lab; without it, every kind of fault is listed', 'running lab'),
-    fault: maybe('[fault]', 'the fault, such as kill:lb1; without it, active faults are listed', 'fault'),
+    lab: maybe('[lab]', 'Name of a running lab (omit to list all fault kinds)', 'running lab'),
+    fault: maybe('[fault]', 'Fault to inject, such as kill:lb1 (omit to list active faults)', 'fault'),
   },
   flags: {},
   examples: [
@@ -19,10 +19,10 @@ export const fault = verb({
 
 export const heal = verb({
   name: 'heal',
-  summary: 'heal active faults, and undo what an aborted test left changed; a killed node comes back with its wires',
+  summary: 'Heal active faults, restore killed nodes, and undo changes left by an aborted test',
   arguments: {
-    lab: one('<lab>', 'name of a running lab', 'running lab'),
-    fault: maybe('[fault]', 'the fault to heal; without it, all active faults', 'fault'),
+    lab: one('<lab>', 'Name of a running lab', 'running lab'),
+    fault: maybe('[fault]', 'Fault to heal (default: all active faults)', 'fault'),
   },
   flags: { timeout: common.timeout() },
   examples: ['lab heal fnat-keepalived', 'lab heal fnat-keepalived kill:lb1'],

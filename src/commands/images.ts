@@ -57,7 +57,7 @@ export function madeLater(states: readonly ImageState[]): readonly string[] {
   const names = states.filter((image) => !image.present).map((image) => image.name);
   return names.length === 0
     ? []
-    : [`made when first needed: ${names.join(', ')}; \`lab images build --all\` makes them now, for use offline`];
+    : [`built on first use: ${names.join(', ')}; run \`lab images build --all\` to build them now for offline use`];
 }
 
 /** `lab images list`: lists the images and whether the engine has their current version. */
@@ -75,7 +75,7 @@ export async function list(options: { json?: boolean }): Promise<number> {
           s.tag,
           s.present ? 'present' : 'missing',
           s.present ? megabytes(s.bytes) : '',
-          s.custom ? 'yours: not pushed or saved' : '',
+          s.custom ? 'custom (never pushed or saved)' : '',
         ]),
       ]),
     );
@@ -87,9 +87,8 @@ async function present(engine: Engine, note: (text: string) => void): Promise<re
   const tags: string[] = [];
   for (const tag of sharedTags())
     if (await engine.hasImage(tag)) tags.push(tag);
-    else note(`${tag} is left out: the engine does not have it; \`lab images build --all\` makes it`);
-  for (const image of availableImages().filter(isOwn))
-    note(`${imageTag(image)} is left out: programs of yours are part of it`);
+    else note(`skipping ${tag}: not found on the engine; build it with \`lab images build --all\``);
+  for (const image of availableImages().filter(isOwn)) note(`skipping ${imageTag(image)}: it contains custom programs`);
   if (tags.length === 0) throw new Failure('no-images', {});
   return tags;
 }
@@ -117,7 +116,7 @@ export function pull(options: { registry?: string }): Promise<number> {
       else reasons.push(`${tag}: ${why}`);
     }
     if (reasons.length > 0) throw new Failure('images-not-pulled', { registry, reasons });
-    return `${counted(pulled, 'image')} pulled, the others were there`;
+    return `${counted(pulled, 'image')} pulled, the rest were already present`;
   });
 }
 
@@ -126,7 +125,7 @@ export function save(file: string): Promise<number> {
   return timed(async (engine, note) => {
     const tags = await present(engine, note);
     await saveImages(engine, tags, file);
-    return `${counted(tags.length, 'image')} saved in ${file}: ${tags.join(', ')}`;
+    return `${counted(tags.length, 'image')} saved to ${file}: ${tags.join(', ')}`;
   });
 }
 
@@ -145,9 +144,9 @@ export function prune(): Promise<number> {
     const { removed, kept } = await pruneImages(engine, tags);
     const stageBytes = await pruneStages(engine);
     for (const { tag, bytes } of removed) note(`${tag} removed, ${megabytes(bytes)}`);
-    for (const { tag, why } of kept) note(`${tag} stays: ${why}`);
-    if (stageBytes > 0) note(`stages of builds removed, ${megabytes(stageBytes)}`);
+    for (const { tag, why } of kept) note(`${tag} not removed: ${why}`);
+    if (stageBytes > 0) note(`intermediate build stages removed, ${megabytes(stageBytes)}`);
     const bytes = removed.reduce((sum, image) => sum + image.bytes, stageBytes);
-    return `${counted(removed.length, 'image')} removed, ${megabytes(bytes)} with what they shared`;
+    return `${counted(removed.length, 'image')} removed, ${megabytes(bytes)} including shared layers`;
   });
 }

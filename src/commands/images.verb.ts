@@ -1,16 +1,16 @@
 import { common, given, one, text, verb } from './verb.ts';
 
 const registry = () =>
-  text('--registry <registry>', 'registry that has the images: HOST[:PORT][/FOLDER] (default: $LAB_REGISTRY)');
+  text('--registry <registry>', 'Image registry, as HOST[:PORT][/FOLDER] (default: $LAB_REGISTRY)');
 
 const PROOF = [
-  'A pulled image is the one that was pushed: its digest is recorded in images/pushed.json ($LAB_PUSHED names another file).',
-  'A tag that holds another image is refused, and an image without a record is not taken.',
+  'Pulled images are verified against the digests recorded at push time in images/pushed.json (override with $LAB_PUSHED).',
+  'An image is rejected if its digest differs or was never recorded.',
 ];
 
 export const list = verb({
   name: 'list',
-  summary: 'list the images, and whether the engine has them',
+  summary: 'List images and whether the engine has them',
   arguments: {},
   flags: { json: common.json() },
   examples: ['lab images list'],
@@ -19,15 +19,15 @@ export const list = verb({
 
 export const build = verb({
   name: 'build',
-  summary: 'pull or build the images that are missing',
+  summary: 'Pull or build missing images',
   arguments: {},
   flags: {
-    all: given('--all', 'also those that few labs need: MariaDB, a stock kernel, what DPVS needs beside DPVS'),
-    verbose: given('--verbose', 'show every line of the build'),
+    all: given('--all', 'Include rarely used images: MariaDB, a stock kernel and the DPVS dependencies'),
+    verbose: given('--verbose', 'Show the full build output'),
     registry: registry(),
   },
   notes: [
-    'Without --all, the others are made when a lab first needs them. That takes a Debian mirror or a registry: before you go offline, make them all.',
+    'Without --all, the remaining images are built on first use, which needs a Debian mirror or a registry. Use --all before going offline.',
   ],
   examples: [
     'lab images build',
@@ -39,17 +39,17 @@ export const build = verb({
 
 export const push = verb({
   name: 'push',
-  summary: 'push the images to a registry, and record their digests',
+  summary: 'Push images to a registry and record their digests',
   arguments: {},
   flags: { registry: registry() },
-  notes: ['Images with programs or kernels of your own are not pushed; those that the engine lacks are told.'],
+  notes: ['Images with custom programs or kernels are not pushed. Missing images are reported and skipped.'],
   examples: ['lab images push --registry 127.0.0.1:5000'],
   run: async (_, options) => (await import('./images.ts')).push(options),
 });
 
 export const pull = verb({
   name: 'pull',
-  summary: 'pull the images that are missing from a registry',
+  summary: 'Pull missing images from a registry',
   arguments: {},
   flags: { registry: registry() },
   notes: PROOF,
@@ -59,21 +59,21 @@ export const pull = verb({
 
 export const save = verb({
   name: 'save',
-  summary: 'write the images to a file',
-  arguments: { file: one('<file>', 'a new file, as `docker save` writes it', 'file') },
+  summary: 'Save images to a tar archive',
+  arguments: { file: one('<file>', 'Archive to create, in `docker save` format', 'file') },
   flags: {},
-  notes: ['Images with programs or kernels of your own are not saved.'],
+  notes: ['Images with custom programs or kernels are not saved.'],
   examples: ['lab images save images.tar'],
   run: async ({ file }) => (await import('./images.ts')).save(file),
 });
 
 export const load = verb({
   name: 'load',
-  summary: 'load the images of a file that `lab images save` wrote',
-  arguments: { file: one('<file>', 'the file', 'file') },
+  summary: 'Load images from an archive created by `lab images save`',
+  arguments: { file: one('<file>', 'Archive to load', 'file') },
   flags: {},
   notes: [
-    'A file with other images, or of another version, is refused. Load only files whose writer you trust: they decide what runs in nodes.',
+    'Archives with unrelated images or from another version are rejected. Load only archives you trust: their contents run in the nodes.',
   ],
   examples: ['lab images load images.tar'],
   run: async ({ file }) => (await import('./images.ts')).load(file),
@@ -81,12 +81,12 @@ export const load = verb({
 
 export const prune = verb({
   name: 'prune',
-  summary: 'remove images of other versions that no container uses',
+  summary: 'Remove unused images from other lvslab versions',
   arguments: {},
   flags: {},
   notes: [
-    'Only images that `lab` made are removed: their name and label say so; and what builds left that were ended by force.',
-    'A build that goes on in another process would lose its stages.',
+    'Removes only images created by `lab` (identified by name and label) and stages left over from killed builds.',
+    'Do not run this during a build: the build would lose its intermediate stages.',
   ],
   examples: ['lab images prune'],
   run: async () => (await import('./images.ts')).prune(),

@@ -47,14 +47,14 @@ export async function importConfs(
   makeFolder(options.dir, modes.folder);
   writeFileSync(file, yaml, { mode: modes.file & 0o644, flag: 'wx' });
   print(`wrote ${file}: ${counted(directors, 'director')}, ${counted(services, 'service')}`);
-  if (guesses.length > 0) print(`\nguesses (${guesses.length}); correct them in the lab file:`);
+  if (guesses.length > 0) print(`\nassumptions (${guesses.length}); review them in the lab file:`);
   for (const { line, text } of guesses) print(`  ${file}:${line} ${text}`);
-  if (lost.length > 0) print('\nnot carried over, or not judged:');
+  if (lost.length > 0) print('\nnot imported or not checked:');
   for (const { place, text } of lost) print(`  ${place ? `${placeText(place)} ` : ''}${text}`);
   const read = readLabFile(file);
   const advice = read.ok ? adviceOn(read.value) : [];
   if (advice.length > 0) print(`\n${adviceText(advice)}`);
-  print(`\n  lab up ${file}     brings it up\n  lab test ${file}   proves it`);
+  print(`\n  lab up ${file}     start the lab\n  lab test ${file}   test the lab`);
   return EXIT.ok;
 }
 

@@ -2,19 +2,16 @@ import { common, required, several, text, verb } from './verb.ts';
 
 export const importVerb = verb({
   name: 'import',
-  summary: 'write a lab from real configurations: keepalived.conf, or rules of ipvsadm',
+  summary: 'Create a lab from keepalived.conf files or ipvsadm rules',
   arguments: {
-    confs: several('<confs...>', 'keepalived.conf of each director, or the output of ipvsadm-save -n', 'file'),
+    confs: several('<confs...>', 'One keepalived.conf per director, or the output of ipvsadm-save -n', 'file'),
   },
   flags: {
-    dir: required('--dir <dir>', 'folder to write to; it must not have a lab.yaml yet', 'folder'),
-    role: text(
-      '--role <confs>',
-      'the configurations in the order of their roles, with commas: master.conf,backup.conf',
-    ),
+    dir: required('--dir <dir>', 'Output folder (must not already contain a lab.yaml)', 'folder'),
+    role: text('--role <confs>', 'Comma-separated config files in role order, such as master.conf,backup.conf'),
     facts: text(
       '--facts <dir>',
-      'folder with outputs of ip addr, ip route and iptables-save of the machines',
+      'Folder with the output of ip addr, ip route and iptables-save from each host',
       'folder',
     ),
     allowOutside: common.allowOutside(),

@@ -21,6 +21,6 @@ export async function init(name: string, options: Omit<Template, 'name'> & { dir
   const made = readLab(file);
   if (!made.ok) throw new Error(`the new lab is invalid: ${made.error.map(formatDiagnostic).join('\n')}`);
   const shown = options.dir === undefined ? name : file;
-  print(`wrote ${file}\n  lab up ${shown}     brings it up\n  lab test ${shown}   proves it`);
+  print(`wrote ${file}\n  lab up ${shown}     start the lab\n  lab test ${shown}   test the lab`);
   return 0;
 }

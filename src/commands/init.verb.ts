@@ -4,19 +4,21 @@ import { choice, one, text, verb } from './verb.ts';
 
 export const init = verb({
   name: 'init',
-  summary: 'write a new lab from a few choices',
-  arguments: { name: one('<name>', 'the new lab’s name') },
+  summary: 'Create a lab from a template',
+  arguments: { name: one('<name>', 'Name of the new lab') },
   flags: {
-    mode: choice('--mode <mode>', 'forwarding mode', TEMPLATE_MODES).standard(STANDARD_MODE),
+    mode: choice('--mode <mode>', 'Forwarding mode', TEMPLATE_MODES).standard(STANDARD_MODE),
     arm: choice(
       '--arm <arm>',
-      'one-arm (one segment for all) or two-arm (the director between two)',
+      'Topology: one-arm (a single segment) or two-arm (director between two segments)',
       TEMPLATE_ARMS,
     ).standard('two'),
-    family: choice('--family <family>', 'IPv4 or IPv6', TEMPLATE_FAMILIES).standard('4'),
-    protocol: choice('--protocol <protocol>', 'transport protocol of the services', TEMPLATE_PROTOCOLS).standard('tcp'),
-    ha: choice('--ha <ha>', 'one director, or two that share the VIP', TEMPLATE_HA).standard('none'),
-    dir: text('--dir <dir>', 'folder to write to (default: labs/NAME)', 'folder'),
+    family: choice('--family <family>', 'IP version', TEMPLATE_FAMILIES).standard('4'),
+    protocol: choice('--protocol <protocol>', 'Transport protocol of the services', TEMPLATE_PROTOCOLS).standard('tcp'),
+    ha: choice('--ha <ha>', 'High availability: a single director, or two that share the VIP', TEMPLATE_HA).standard(
+      'none',
+    ),
+    dir: text('--dir <dir>', 'Output folder (default: labs/NAME)', 'folder'),
   },
   examples: [
     'lab init mine',

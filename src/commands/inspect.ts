@@ -135,7 +135,7 @@ async function brokenWires(engine: Engine, running: RunningLab): Promise<readonl
   const up = lab.nodes.filter((n) => nodes.get(n.name)?.running);
   return verifyWiring(up, stdout).map((what) => ({
     problem: what,
-    fix: `\`lab heal ${name}\` if a fault is active, else \`${upCommand(running)} --recreate\``,
+    fix: `run \`lab heal ${name}\` if a fault is active, otherwise \`${upCommand(running)} --recreate\``,
   }));
 }
 
@@ -199,7 +199,7 @@ async function look(
   if (!container.running) return containerView(container);
   return lookInto(engine, running, node, container, heard).catch((error: unknown) => {
     // The node has just exited or is frozen.
-    if (error instanceof Refusal) return { ...containerView(container), state: 'not answering' };
+    if (error instanceof Refusal) return { ...containerView(container), state: 'not responding' };
     throw error;
   });
 }

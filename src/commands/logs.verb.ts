@@ -2,16 +2,16 @@ import { count, given, maybe, one, verb } from './verb.ts';
 
 export const logs = verb({
   name: 'logs',
-  summary: 'show the output of nodes and their programs; on a terminal, control characters are shown as escapes',
+  summary: 'Show node logs (control characters are escaped on a terminal)',
   arguments: {
-    lab: one('<lab>', 'name of a running lab', 'running lab'),
-    node: maybe('[node]', 'name of a node (default: all)', 'node'),
+    lab: one('<lab>', 'Name of a running lab', 'running lab'),
+    node: maybe('[node]', 'Node name (default: all)', 'node'),
   },
   flags: {
-    follow: given('-f, --follow', 'keep printing new lines'),
-    timestamps: given('--timestamps', 'begin each line with its time stamp'),
-    tail: count('--tail <lines>', 'only the last lines'),
-    raw: given('--raw', 'pass control characters through to the terminal'),
+    follow: given('-f, --follow', 'Follow log output'),
+    timestamps: given('--timestamps', 'Show timestamps'),
+    tail: count('--tail <lines>', 'Number of lines to show from the end of the logs'),
+    raw: given('--raw', 'Do not escape control characters'),
   },
   examples: ['lab logs fnat-keepalived lb1', 'lab logs fnat-keepalived -f --timestamps'],
   run: async ({ lab, node }, options) => (await import('./logs.ts')).logs(lab, node, options),

@@ -19,11 +19,13 @@ const any = (are: string): Values => ({ are, allow: () => true });
 const AXES = {
   kernel: oneOf([...KERNELS, ...STOCK_KERNELS]),
   driver: oneOf(DRIVERS),
-  qemu: any('a version that Debian carries, such as 6.1, or a folder with a kernel'),
+  qemu: any('a version packaged by Debian, such as 6.1, or a folder containing a kernel'),
   keepalived: any(
-    '`image` for the image’s own, a version that Debian carries, such as 2.2.7, or a program or its folder',
+    '`image` for the bundled version, a version packaged by Debian, such as 2.2.7, or the path to a binary or its folder',
   ),
-  frr: any('`image` for the image’s own, a version that Debian carries, such as 8.4.4, or a folder with a build'),
+  frr: any(
+    '`image` for the bundled version, a version packaged by Debian, such as 8.4.4, or a folder containing a build',
+  ),
 } as const satisfies Readonly<Record<string, Values>>;
 
 type AxisName = keyof typeof AXES;
@@ -50,11 +52,11 @@ export interface Cell {
 export function parseAxis(written: string): Axis | string {
   const [name = '', listed] = written.split(/=(.*)/s, 2);
   if (!(Object.keys(AXES) as string[]).includes(name))
-    return `expected AXIS=VALUE,VALUE with one of ${Object.keys(AXES).join(', ')}, such as qemu=5.10,6.1`;
+    return `expected AXIS=VALUE,VALUE, such as qemu=5.10,6.1, where AXIS is one of ${Object.keys(AXES).join(', ')}`;
   const axis = name as AxisName;
   const { are, allow }: Values = AXES[axis];
   const values = [...new Set((listed ?? '').split(','))];
-  return values.every((v) => v !== '' && allow(v)) ? { name: axis, values } : `each value of ${axis} is ${are}`;
+  return values.every((v) => v !== '' && allow(v)) ? { name: axis, values } : `each value of ${axis} must be ${are}`;
 }
 
 /**

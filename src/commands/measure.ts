@@ -81,7 +81,7 @@ function measureText(
   const runs = (outage?.distribution.runs ?? 0) / summary.clients.length;
   const who = summary.clients.length > 1 ? `${summary.clients.join(' and ')}, clients` : 'clients';
   return [
-    `${summary.lab}, ${summary.fault}, ${counted(runs, 'run')}, seen by ${who} of ${summary.service}`,
+    `${summary.lab}, ${summary.fault}, ${counted(runs, 'run')}, as observed by ${who} of ${summary.service}`,
     table([['', 'min', 'median', 'p95', 'max', 'budget'], ...rows]),
     `each ± ${formatMs(summary.uncertaintyMs)} (a connection every ${Probe.everyMs} ms, plus the longest delay of the probe itself)`,
     ...(outage ? ['', 'outage', ...bars(outage.distribution)] : []),

@@ -2,22 +2,26 @@ import { common, count, given, one, required, text, texts, verb } from './verb.t
 
 export const measure = verb({
   name: 'measure',
-  summary: 'inject a fault and heal it many times, and measure its impact on clients',
+  summary: 'Measure the impact of a fault on clients over repeated runs',
   arguments: {
-    lab: one('<lab>', 'a folder of labs/, a path to a lab file, or the name of a running lab', 'lab or running lab'),
+    lab: one(
+      '<lab>',
+      'Lab name (a folder in labs/), path to a lab file, or name of a running lab',
+      'lab or running lab',
+    ),
   },
   flags: {
-    fault: required('--fault <fault>', 'the fault, such as kill:lb1; `lab fault` lists every kind', 'fault'),
-    runs: count('--runs <n>', 'number of runs').standard(20),
-    service: text('--service <service>', 'service to measure (default: the first)', 'service'),
-    clients: texts('--clients <client...>', 'clients that probe it (default: the first)', 'client'),
-    flows: count('--flows <n>', 'connections that each client holds open').standard(1),
+    fault: required('--fault <fault>', 'Fault to inject, such as kill:lb1 (see `lab fault`)', 'fault'),
+    runs: count('--runs <n>', 'Number of runs').standard(20),
+    service: text('--service <service>', 'Service to measure (default: the first)', 'service'),
+    clients: texts('--clients <client...>', 'Clients that probe the service (default: the first)', 'client'),
+    flows: count('--flows <n>', 'Number of connections each client keeps open').standard(1),
     ...common.lab(),
     allowOutside: common.allowOutside(),
     json: common.json(),
     timeout: common.timeout(),
-    report: text('--report <dir>', 'keep every run’s results, packets, samples and logs in this folder', 'folder'),
-    keep: given('--keep', 'leave the lab running afterwards'),
+    report: text('--report <dir>', 'Save results, captures, samples and logs to this folder', 'folder'),
+    keep: given('--keep', 'Leave the lab running afterwards'),
   },
   examples: [
     'lab measure fnat-keepalived --fault kill:lb1 --runs 20',

@@ -45,7 +45,7 @@ export async function testOn(place: Place, wanted: readonly Wanted[], options: T
   if (place === 'array') {
     printJson(job);
     complain(
-      `${counted(job.tasks.length, 'task')}, from 0 to ${job.tasks.length - 1}: each is \`lab task\` with this file’s name in LAB_JOB and its number in LAB_TASK;\n\`lab report merge OUTPUT... --out DIR\` makes the report of what they print`,
+      `${counted(job.tasks.length, 'task')}, numbered 0 to ${job.tasks.length - 1}: run \`lab task\` for each, with LAB_JOB set to this file and LAB_TASK to the task number;\nthen create the report from their output with \`lab report merge OUTPUT... --out DIR\``,
     );
     return EXIT.ok;
   }
@@ -63,7 +63,7 @@ export async function testOn(place: Place, wanted: readonly Wanted[], options: T
     if (atOnce === 0) throw new Failure('no-room', room);
     await run.start(atOnce, room);
     note(
-      `job ${job.id}: ${counted(job.tasks.length, 'task')} on ${counted(nodes.length, 'machine')}, ${atOnce} at once; \`lab test --attach ${job.id}\` takes it up`,
+      `job ${job.id}: ${counted(job.tasks.length, 'task')} on ${counted(nodes.length, 'machine')}, ${atOnce} in parallel; reattach with \`lab test --attach ${job.id}\``,
     );
     return { run, job };
   });
@@ -87,21 +87,21 @@ async function onCluster(
   if (!image) throw new Failure('image-not-pushed-for-tasks', { image: imageTag(LAB), registry });
   const atOnce = options.jobs || job.tasks.length;
   const indexed = indexedJob(job, { image, engine: options.engine ?? 'sidecar', room, atOnce, captures });
-  const takesUp = `\`lab test --on kubernetes --attach ${job.id}\` takes it up`;
+  const takesUp = `attach with \`lab test --on kubernetes --attach ${job.id}\``;
   const count = counted(job.tasks.length, 'task');
   if (options.dryRun) {
     print(stringify(indexed, { aliasDuplicateObjects: false, lineWidth: 0 }));
     const secret = captures.store
       ? `; it reads ${Object.keys(captures.store).join(', ')} from Secret ${storeOf(job.id)}`
       : '';
-    complain(`job ${job.id} of ${count}: \`kubectl create -f FILE\` starts it, ${takesUp}${secret}`);
+    complain(`job ${job.id} (${count}): start it with \`kubectl create -f FILE\`, then ${takesUp}${secret}`);
     return EXIT.ok;
   }
   return withCluster((cluster) =>
     followed(options, async (_, note) => {
       const run = new KubernetesRun(cluster, job, indexed, note);
       await run.start(captures.store);
-      note(`job ${job.id}: ${count}, ${atOnce} at once; ${takesUp}`);
+      note(`job ${job.id}: ${count}, ${atOnce} in parallel; ${takesUp}`);
       return { run, job };
     }),
   );
@@ -164,7 +164,7 @@ async function followed(
       try {
         why = await run.follow(collector, signal);
       } catch (error) {
-        note(`job ${job.id} is cancelled: its tasks take their labs down`);
+        note(`job ${job.id} is cancelled; its tasks are removing their labs`);
         for (const trouble of await ended({ run, job }, { brokenOff: true })) note(trouble);
         throw error;
       }
@@ -186,7 +186,7 @@ async function ended({ run, job }: Started, how: { readonly brokenOff: boolean }
   try {
     return await run.end(how);
   } catch (error) {
-    return [`job ${job.id} could not be removed, and --attach ${job.id} takes it up: ${(error as Error).message}`];
+    return [`cannot remove job ${job.id} (reattach with --attach ${job.id}): ${(error as Error).message}`];
   }
 }
 
@@ -207,7 +207,7 @@ function concluded(
       : writeMerged(options.report, merged);
   const notes = [...merged.notes];
   const trouble = options.matrix ? undefined : remember(resolve(), runsIn(byLab(reports)));
-  if (trouble !== undefined) notes.push(`--last-failed will not know of this: ${trouble}`);
+  if (trouble !== undefined) notes.push(`cannot record this run for --last-failed: ${trouble}`);
   for (const text of notes) emit({ type: 'note', text });
   if (options.json) printJson(reports);
   else print((options.matrix ? matrixText : allText)(reports, sumCounts(reports.map((r) => r.counts)), ms));

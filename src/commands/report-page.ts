@@ -11,6 +11,6 @@ export function pageOrTrouble(folder: string | undefined, emit: Emit): string | 
     emit({ type: 'note', text: `page: ${writeHtml(folder)}` });
     return undefined;
   } catch (error) {
-    return `report.html is not written: ${(error as Error).message}`;
+    return `cannot write report.html: ${(error as Error).message}`;
   }
 }

@@ -25,7 +25,10 @@ export async function mergeReports(
   if (files.length === 0) return write(readMerged(given), out, summary);
   const [other] = given.filter((path) => !files.includes(path));
   if (other !== undefined)
-    throw new Failure('no-report', { path: other, why: 'beside files with the output of tasks, it must be one, too' });
+    throw new Failure('no-report', {
+      path: other,
+      why: 'not a file; task output files cannot be mixed with report folders',
+    });
   const folder = mkdtempSync(join(tmpdir(), 'lvslab-outputs-'));
   try {
     return write(await readOutputs(files, folder), out, summary);
@@ -49,7 +52,7 @@ function write(merged: Merged, out: string, summary: string | undefined): number
 export async function openReport(folder: string): Promise<number> {
   const page = join(resolve(folder), 'report.html');
   if (!statSync(folder, { throwIfNoEntry: false })?.isDirectory())
-    throw new Failure('no-report', { path: folder, why: 'there is no such folder' });
+    throw new Failure('no-report', { path: folder, why: 'no such folder' });
   if (!statSync(page, { throwIfNoEntry: false })?.isFile()) throw new Failure('no-page', { folder });
   return openPage(page);
 }

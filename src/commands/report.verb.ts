@@ -2,28 +2,24 @@ import { one, required, several, text, verb } from './verb.ts';
 
 export const merge = verb({
   name: 'merge',
-  summary: 'merge reports, such as those of shards from several machines, into one',
+  summary: 'Merge several reports, such as those of shards, into one',
   arguments: {
-    folders: several(
-      '<folders...>',
-      'folders of reports, or folders that hold several of them; or files with the outputs of `lab task`',
-      'folder',
-    ),
+    folders: several('<folders...>', 'Report folders, their parent folders, or files with `lab task` output', 'folder'),
   },
   flags: {
-    out: required('--out <dir>', 'the folder of the merged report; empty, or not there yet', 'folder'),
+    out: required('--out <dir>', 'Output folder (must be empty or not exist)', 'folder'),
     summary: text(
       '--summary <file>',
-      'append a summary in Markdown to this file (default: $GITHUB_STEP_SUMMARY, if set)',
+      'Append a Markdown summary to this file (default: $GITHUB_STEP_SUMMARY, if set)',
       'file',
     ),
   },
   notes: [
-    'A lab that was tested in several folders counts once: the test that started last, with all its runs; it is called',
-    'flaky if one of them passed and another failed. Every lab of every shard must be there.',
-    'Of the outputs of `lab task`, a task that was run twice counts once, by its first verdict; every task must be there.',
-    'Exit codes are those of `lab test`: 0, 1 or 3, as if one machine had tested everything; 3 also if a shard or a lab',
-    'is missing, and 2 if the shards do not belong together.',
+    'If a lab appears in several folders, its most recent test is used, with all its runs. It is marked flaky if one',
+    'passed and another failed. Every lab of every shard must be present.',
+    'In `lab task` output, a task that ran twice counts once, with its first verdict. Every task must be present.',
+    'Exit codes: 0, 1 or 3 as for a single `lab test` run of all the labs; 3 also if a shard or lab is missing;',
+    '2 if the shards do not belong together.',
   ],
   examples: [
     'lab report merge ./shard-1 ./shard-2 --out ./report',
@@ -35,8 +31,8 @@ export const merge = verb({
 
 export const open = verb({
   name: 'open',
-  summary: 'open the page of a report, report.html, in the browser; without a terminal, print its address',
-  arguments: { folder: one('<folder>', 'the folder of a report', 'folder') },
+  summary: 'Open an HTML report in a browser (prints the URL if there is no terminal)',
+  arguments: { folder: one('<folder>', 'Report folder', 'folder') },
   flags: {},
   examples: ['lab report open ./report'],
   run: async ({ folder }) => (await import('./report.ts')).openReport(folder),

@@ -2,7 +2,7 @@ import { maybe, verb } from './verb.ts';
 
 export const task = verb({
   name: 'task',
-  summary: 'do one task of a job (`lab test --on`), as a scheduler calls it, and print what comes of it',
+  summary: 'Run one task of a `lab test --on` job (called by a scheduler)',
   arguments: {
     work: maybe(
       '[work]',
@@ -11,12 +11,12 @@ export const task = verb({
   },
   flags: {},
   notes: [
-    'LAB_JOB holds the job that `lab test --on array` prints, or names a file with it. Which task it is, from 0, is in',
-    'LAB_TASK, JOB_COMPLETION_INDEX (Kubernetes), SLURM_ARRAY_TASK_ID or NOMAD_ALLOC_INDEX; with GitLab’s `parallel`,',
-    'CI_NODE_INDEX of CI_NODE_TOTAL. LAB_CAPTURES names a folder in which whole captures are kept,',
+    'LAB_JOB is the job printed by `lab test --on array`, or the path to a file containing it. The zero-based task index is read from',
+    "LAB_TASK, JOB_COMPLETION_INDEX (Kubernetes), SLURM_ARRAY_TASK_ID or NOMAD_ALLOC_INDEX. With GitLab's `parallel`,",
+    'CI_NODE_INDEX and CI_NODE_TOTAL are used. LAB_CAPTURES sets where full captures are saved: a folder,',
     'or an S3-compatible store: s3://BUCKET/PREFIX, with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_ENDPOINT_URL.',
-    'It prints a line of JSON for each thing that happens; `lab report merge` makes a report of the outputs of all tasks.',
-    'Exit codes: 0 if the task has a verdict, whatever it is; 2 or 3 if it has none, 130 if it was interrupted.',
+    'The output is one JSON line per event. Use `lab report merge` to combine the output of all tasks into a report.',
+    'Exit codes: 0 the task reached a verdict (even a failing one); 2 or 3 no verdict; 130 interrupted.',
   ],
   examples: ['lab task', 'lab task preflight', 'lab task cleanup'],
   run: async ({ work }) => (await import('./task.ts')).task(work),

@@ -110,7 +110,7 @@ export async function findLab(
   if (late.length > 0)
     emit({
       type: 'note',
-      text: `${name} runs already, and ${late.join(' and ')} counts when a lab starts: \`lab down ${name}\` first, or start a copy with --name`,
+      text: `${name} is already running, ignoring ${late.join(' and ')}; run \`lab down ${name}\` first, or start a copy with --name`,
     });
   return { lab: running.lab, runs: true };
 }

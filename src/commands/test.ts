@@ -61,7 +61,8 @@ export async function test(given: readonly string[], options: TestOptions): Prom
     const reports = tested.map((t) => t.report);
     // Matrix instances cannot be rerun by name, so they are not recorded.
     const trouble = options.matrix ? undefined : remember(resolve(), runsIn(byLab(reports)));
-    if (trouble !== undefined) session.emit({ type: 'note', text: `--last-failed will not know of this: ${trouble}` });
+    if (trouble !== undefined)
+      session.emit({ type: 'note', text: `cannot record this run for --last-failed: ${trouble}` });
     const unpaged = reports.length > 0 ? pageOrTrouble(options.report, session.emit) : undefined;
     github?.annotate(reports);
     const unwritten = [unpaged, summarise(reports, options.summary)].flatMap((text) => text ?? []);
@@ -90,9 +91,7 @@ function nothing({ json, report }: TestOptions, divided: Divided | undefined): n
   if (json) printJson([]);
   else if (divided) {
     const { shard, all } = divided;
-    print(
-      `shard ${shard.index} of ${shard.of} has no lab: there ${all.length === 1 ? 'is' : 'are'} ${all.length} in all`,
-    );
+    print(`shard ${shard.index} of ${shard.of} has no labs (${all.length} in total)`);
   } else print('nothing to test: every lab passed when it was last tested');
   return EXIT.ok;
 }

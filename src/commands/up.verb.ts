@@ -2,14 +2,14 @@ import { common, given, one, unless, verb } from './verb.ts';
 
 export const up = verb({
   name: 'up',
-  summary: 'bring a lab up, or start those of its parts that are missing',
-  arguments: { lab: one('<lab>', 'a folder of labs/, or a path to a lab file', 'lab') },
+  summary: 'Start a lab, or any parts of it that are not running',
+  arguments: { lab: one('<lab>', 'Lab name (a folder in labs/) or path to a lab file', 'lab') },
   flags: {
     ...common.lab(),
     allowOutside: common.allowOutside(),
-    recreate: given('--recreate', 'remove the lab and start over, even if it is running'),
-    wait: unless('--no-wait', 'return when nodes are ready, before services answer'),
-    dryRun: given('--dry-run', 'print the plan, change nothing'),
+    recreate: given('--recreate', 'Remove and recreate the lab, even if it is running'),
+    wait: unless('--no-wait', 'Return when the nodes are ready, without waiting for services to respond'),
+    dryRun: given('--dry-run', 'Print the plan without changing anything'),
     timeout: common.timeout(),
   },
   examples: [

@@ -78,7 +78,9 @@ export function count(form: string, help: string, most = Number.POSITIVE_INFINIT
     new Option(form, help).argParser((written: string) => {
       const n = Number(written);
       if (!Number.isInteger(n) || n < 0 || n > most)
-        throw new InvalidArgumentError(`expected a whole number${Number.isFinite(most) ? `, ${most} at most` : ''}`);
+        throw new InvalidArgumentError(
+          Number.isFinite(most) ? `expected an integer from 0 to ${most}` : 'expected a non-negative integer',
+        );
       return n;
     }),
   );
@@ -88,7 +90,7 @@ export function positive(form: string, help: string): Flag<number | undefined> {
   return new Flag(
     new Option(form, help).argParser((written: string) => {
       const n = Number(written);
-      if (!Number.isInteger(n) || n < 1) throw new InvalidArgumentError('expected a whole number, 1 or more');
+      if (!Number.isInteger(n) || n < 1) throw new InvalidArgumentError('expected a positive integer');
       return n;
     }),
   );
@@ -112,7 +114,7 @@ export function part(form: string, help: string): Flag<Shard | undefined> {
   return new Flag(
     new Option(form, help).argParser((written: string) => {
       const shard = parseShard(written);
-      if (!shard) throw new InvalidArgumentError('expected a part of all, such as 1/4: from 1/4 to 4/4');
+      if (!shard) throw new InvalidArgumentError('expected INDEX/TOTAL with INDEX from 1 to TOTAL, such as 1/4');
       return shard;
     }),
   );
@@ -138,7 +140,7 @@ function duration(form: string, help: string): Flag<number | undefined> {
   return new Flag(
     new Option(form, help).argParser((written: string) => {
       const ms = parseDuration(written);
-      if (ms === undefined || ms <= 0) throw new InvalidArgumentError('expected a time such as 500ms, 3s or 2m');
+      if (ms === undefined || ms <= 0) throw new InvalidArgumentError('expected a duration such as 500ms, 3s or 2m');
       return ms;
     }),
   );
@@ -146,44 +148,43 @@ function duration(form: string, help: string): Flag<number | undefined> {
 
 /** Flags shared by several commands. These are factories so that each command gets its own instances. */
 export const common = {
-  json: () => given('--json', 'print JSON'),
-  allowOutside: () =>
-    given('--allow-outside', 'allow files from outside the lab’s folder; use it only for labs that you trust'),
+  json: () => given('--json', 'Output JSON'),
+  allowOutside: () => given('--allow-outside', 'Allow files outside the lab folder (only for labs you trust)'),
   dpvs: () =>
     text(
       '--dpvs <dir|image>',
-      'your own build of DPVS: its bin folder, or an image of the engine that has it (default: $LAB_DPVS, or /opt/dpvs/bin)',
+      'Custom DPVS build: its bin folder or a local image (default: $LAB_DPVS, or /opt/dpvs/bin)',
       'folder',
     ),
   timeout: () =>
-    duration('--timeout <time>', 'time limit for nodes to come up; nodes under QEMU have at least 5m').standard(
+    duration('--timeout <time>', 'Time to wait for nodes to start (at least 5m for QEMU nodes)').standard(
       60_000,
       '60s',
     ),
   /** Flags that override or supplement the lab file. */
   lab: () => ({
-    name: text('--name <name>', 'run it under another name, as a second copy'),
-    kernel: choice('--kernel <kernel>', 'kernel for the nodes that need their own', KERNEL_CHOICES),
-    driver: choice('--driver <driver>', 'load balancer for directors without `driver:`', DRIVERS),
+    name: text('--name <name>', 'Run a copy of the lab under this name'),
+    kernel: choice('--kernel <kernel>', 'Kernel for nodes that need their own', KERNEL_CHOICES),
+    driver: choice('--driver <driver>', 'Load balancer for directors without `driver:`', DRIVERS),
     dpvs: common.dpvs(),
     dpvsPorts: choice(
       '--dpvs-ports <ports>',
-      'cards of directors with DPVS without `ports:`: by packet sockets (af_packet, the default), or virtio cards of a virtual machine',
+      'Port type for DPVS directors without `ports:`: packet sockets (af_packet, the default) or virtio NICs in a virtual machine',
       PORTS,
     ),
     keepalived: text(
       '--keepalived <path|version>',
-      'another keepalived for directors of kernel LVS: the program that you have built, or its folder, with libraries that it needs, or a version that Debian carries, such as 2.2.7 (default: $LAB_KEEPALIVED)',
+      'Custom keepalived for kernel LVS directors: a binary, a folder with the binary and its libraries, or a version packaged by Debian, such as 2.2.7 (default: $LAB_KEEPALIVED)',
       'file',
     ),
     qemu: text(
       '--qemu <version|dir>',
-      'stock kernel of the nodes that need their own, unless --kernel names another kind: 5.10, 6.1 or 6.12 of Debian, or a folder with your own bzImage and lib/modules (default of `kernel: qemu`: $LAB_QEMU, or 6.12)',
+      'QEMU guest kernel: 5.10, 6.1 or 6.12 from Debian, or a folder with bzImage and lib/modules; implies --kernel qemu unless --kernel is set (default: $LAB_QEMU, or 6.12)',
       'folder',
     ),
     frr: text(
       '--frr <dir|version>',
-      'another FRR for nodes that run OSPF or BGP: the folder in which you have built or installed it, or a version that Debian carries, such as 10.3 (default: $LAB_FRR)',
+      'Custom FRR for OSPF and BGP nodes: a build or install folder, or a version packaged by Debian, such as 10.3 (default: $LAB_FRR)',
       'folder',
     ),
   }),

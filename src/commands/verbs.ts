@@ -54,7 +54,7 @@ export const verbs: readonly (Verb | Group)[] = [
   measure,
   compareVerb,
   bisect,
-  { name: 'report', summary: 'reports of `lab test`', verbs: [report.merge, report.open] },
+  { name: 'report', summary: 'Manage test reports', verbs: [report.merge, report.open] },
   validate,
   init,
   importVerb,
@@ -63,13 +63,13 @@ export const verbs: readonly (Verb | Group)[] = [
   doctor,
   {
     name: 'config',
-    summary: 'what is set once for all calls',
+    summary: 'Manage settings',
     verbs: [config.list, config.get, config.set, config.unset],
   },
-  { name: 'completion', summary: 'completion for bash, zsh and fish', verbs: completions },
+  { name: 'completion', summary: 'Set up shell completion for bash, zsh or fish', verbs: completions },
   {
     name: 'images',
-    summary: 'the images that nodes run',
+    summary: 'Manage node images',
     verbs: [images.list, images.build, images.push, images.pull, images.save, images.load, images.prune],
   },
 ];

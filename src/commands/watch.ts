@@ -69,9 +69,9 @@ export function screenText(
   const { name, up, trouble, nodes, masters, active, tables, probe } = state;
   const down = nodes.filter((n) => n.state !== 'running');
   return [
-    `${name}  ${up}, ${nodes.length - down.length} of ${counted(nodes.length, 'node')} run`,
-    ...(trouble === undefined ? [] : [`wrong: ${trouble}`]),
-    ...down.map((n) => `wrong: ${n.name} is ${n.state}`),
+    `${name}  ${up}, ${nodes.length - down.length} of ${counted(nodes.length, 'node')} running`,
+    ...(trouble === undefined ? [] : [`problem: ${trouble}`]),
+    ...down.map((n) => `problem: ${n.name} is ${n.state}`),
     `active faults: ${active.join(', ') || 'none'}`,
     ...masters.map((m) => masterWords(m.instance, m.nodes)),
     '',

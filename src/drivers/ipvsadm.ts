@@ -16,7 +16,7 @@ import type {
 function whole(text: string | undefined): number {
   const number = /^\d+$/.test(text ?? '') ? Number(text) : Number.NaN;
   if (!Number.isSafeInteger(number))
-    throw new CannotObserve(`ipvsadm printed "${(text ?? '').slice(0, 60)}" where a whole number was expected`);
+    throw new CannotObserve(`ipvsadm printed "${(text ?? '').slice(0, 60)}" where an integer was expected`);
   return number;
 }
 

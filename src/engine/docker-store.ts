@@ -90,7 +90,7 @@ export class DockerStore implements ImageStore {
       bytes(event);
       digest = event.aux?.Digest ?? digest;
     });
-    if (digest === undefined) throw new Error(`the engine does not tell the digest of ${reference}`);
+    if (digest === undefined) throw new Error(`the container engine did not report the digest of ${reference}`);
     return digest;
   }
 

@@ -58,7 +58,7 @@ export class Execs {
     const { within } = options;
     if (within === undefined) return this.#exec(id, command, options);
     const late = new AbortController();
-    const timer = setTimeout(() => late.abort(new Overrun(`did not end within ${within / 1000} s`)), within);
+    const timer = setTimeout(() => late.abort(new Overrun(`timed out after ${within / 1000} s`)), within);
     const signal = options.signal ? AbortSignal.any([options.signal, late.signal]) : late.signal;
     try {
       return await this.#exec(id, command, { ...options, signal });
@@ -200,7 +200,8 @@ export class Execs {
 /** Adapts a command-server command to ExecStream. Its stdin can be closed but not written to. */
 function streamOf({ stdout, stderr, exit, release }: Command): ExecStream {
   const stdin = new Writable({
-    write: (_chunk, _encoding, done) => done(new Error('a command of a lane reads nothing')),
+    write: (_chunk, _encoding, done) =>
+      done(new Error('cannot write to the stdin of a command that runs on a command server')),
     final: (done) => {
       release();
       done();

@@ -55,7 +55,7 @@ function address(): { readonly socketPath: string } | { readonly host: string; r
   const { address: host = 'unix:///var/run/docker.sock' } = whereIs(process.env);
   if (host.startsWith('unix://')) return { socketPath: host.slice('unix://'.length) };
   const { hostname, port, protocol } = new URL(host);
-  if (protocol !== 'tcp:') throw new Error('it is not asked without its library');
+  if (protocol !== 'tcp:') throw new Error('unsupported engine protocol for shell completion');
   return { host: hostname, port };
 }
 
@@ -64,7 +64,7 @@ async function text(answer: IncomingMessage): Promise<string> {
   let size = 0;
   for await (const chunk of answer as AsyncIterable<Buffer>) {
     size += chunk.length;
-    if (size > MOST_BYTES) throw new Error('the list is too long');
+    if (size > MOST_BYTES) throw new Error('the container list is too large');
     chunks.push(chunk);
   }
   return Buffer.concat(chunks).toString('utf8');

@@ -107,7 +107,7 @@ export async function buildBase(engine: Engine, note: Note, detail: Note): Promi
     return;
   } catch (error) {
     if (error instanceof Failure && !(error instanceof Refusal)) throw error;
-    note('no registry answers; building the base image from the Debian mirror with mmdebstrap');
+    note('no registry is reachable; building the base image from the Debian mirror with mmdebstrap');
   }
   const folder = mkdtempSync(join(tmpdir(), 'lvslab-base-'));
   try {

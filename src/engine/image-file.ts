@@ -37,11 +37,11 @@ export async function loadImages(engine: Engine, tags: readonly string[], file: 
   if (wrong) {
     const [tag, says] = wrong;
     const why = tags.includes(tag)
-      ? `its image ${tag} is another one: its label ${LABEL.digest} is ${says ?? 'missing'}`
-      : `it has ${tag}, which is no image of this version; it needs ${tags.join(', ')}`;
+      ? `image ${tag} does not match its tag: label ${LABEL.digest} is ${says ?? 'missing'}`
+      : `it contains ${tag}, which does not belong to this version of lvslab; expected ${tags.join(', ')}`;
     throw new Failure('image-file', { file, why });
   }
-  if (found.size === 0) throw new Failure('image-file', { file, why: 'it has no images' });
+  if (found.size === 0) throw new Failure('image-file', { file, why: 'it contains no images' });
   await engine.store.load(createReadStream(file));
   return [...found.keys()];
 }
@@ -75,7 +75,7 @@ async function labelsIn(file: string): Promise<ReadonlyMap<string, string | unde
   });
   await pipeline(createReadStream(file), tar);
   const described = JSON.parse(texts.get('manifest.json') ?? 'null') as readonly Described[] | null;
-  if (described === null) throw new Error('it is no file of `lab images save`: it has no manifest.json');
+  if (described === null) throw new Error('it was not created by `lab images save`: manifest.json is missing');
   return new Map(
     described.flatMap(({ Config: name, RepoTags: named }) => {
       const config = JSON.parse(texts.get(name) ?? 'null') as {

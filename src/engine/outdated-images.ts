@@ -32,9 +32,9 @@ export async function pruneImages(engine: Engine, tags: readonly string[]): Prom
   for (const image of [...all].sort((a, b) => b.created - a.created)) {
     const tag = image.labels[LABEL.digest] ?? '';
     if (!image.tags.includes(tag) || isCurrent(image, current, all)) continue;
-    if (used.has(image.id)) kept.push({ tag, why: 'a container uses it' });
+    if (used.has(image.id)) kept.push({ tag, why: 'in use by a container' });
     else if (await engine.store.remove(tag)) removed.push({ tag, bytes: image.bytes });
-    else kept.push({ tag, why: 'the engine needs it for another image or container' });
+    else kept.push({ tag, why: 'required by another image or container' });
   }
   return { removed, kept };
 }

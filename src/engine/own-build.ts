@@ -17,8 +17,8 @@ export interface Named {
 export function ownNamed(variable: string, flag: string, inLab: string | undefined): Named | undefined {
   const value = process.env[variable];
   if (value === '') return undefined;
-  if (value !== undefined) return { value, by: `${variable} or ${flag} names` };
-  return inLab === undefined ? undefined : { value: inLab, by: 'the lab file names' };
+  if (value !== undefined) return { value, by: `${variable} or ${flag} specifies` };
+  return inLab === undefined ? undefined : { value: inLab, by: 'the lab file specifies' };
 }
 
 /** A replacement for a bundled program: the absolute path of a custom build, or a Debian package version. */

@@ -47,11 +47,11 @@ const making = new Map<string, Promise<void>>();
 async function fromRegistry(engine: Engine, tag: string, registry: string, note: Note): Promise<boolean> {
   try {
     const why = await pullImage(engine, tag, registry, note);
-    if (why !== undefined) note(`${tag} is not taken from ${registry}: ${why}`);
+    if (why !== undefined) note(`cannot pull ${tag} from ${registry}: ${why}`);
     return why === undefined;
   } catch (error) {
     if (!(error instanceof Failure) || error.reason !== 'image-refused') throw error;
-    note(`${error.message}; it is made here`);
+    note(`${error.message}; building it locally`);
     return false;
   }
 }

@@ -47,7 +47,7 @@ export function recorded(): Readonly<Record<string, string>> {
   } catch {
     // Reported below.
   }
-  throw new Failure('no-image-record', { file, why: 'it is no list of tags and digests (sha256:...)' });
+  throw new Failure('no-image-record', { file, why: 'expected a map of tags to digests (sha256:...)' });
 }
 
 /** Records the digest of a pushed image, replacing any earlier entry for the same repository and architecture. */
@@ -110,27 +110,26 @@ export async function pullImage(
 ): Promise<string | undefined> {
   const name = await nameThere(engine, tag);
   const wanted = recorded()[name];
-  if (wanted === undefined)
-    return `${recordFile()} has no digest of ${name}, so nothing tells whether it would be the right one`;
+  if (wanted === undefined) return `${recordFile()} has no digest for ${name}, so the image cannot be verified`;
   let held: string | undefined;
   try {
     held = await engine.store.held(`${registry}/${name}`);
   } catch (error) {
-    return `the registry does not answer: ${(error as Error).message.trim()}`;
+    return `the registry did not respond: ${(error as Error).message.trim()}`;
   }
-  if (held === undefined) return 'the registry does not have it';
+  if (held === undefined) return 'image not found in the registry';
   const refuse = (why: string) => new Failure('image-refused', { image: `${registry}/${name}`, why });
-  if (held !== wanted) throw refuse(`its digest is ${held}, and ${recordFile()} has ${wanted}`);
+  if (held !== wanted) throw refuse(`its digest is ${held}, but ${recordFile()} expects ${wanted}`);
   const there = `${registry}/${nameOf(tag)}@${wanted}`;
   note(`pulling ${registry}/${name}`);
   try {
     await engine.store.pull(there, steps(`pulling ${tag}`, note));
   } catch (error) {
-    return `the registry does not give it: ${(error as Error).message.trim()}`;
+    return `the download failed: ${(error as Error).message.trim()}`;
   }
   try {
     const [image, { arch }] = [await engine.image(there), await engine.info()];
-    if (image?.arch !== arch) return `it is for ${image?.arch}, and the engine's machine is ${arch}`;
+    if (image?.arch !== arch) return `the image is for ${image?.arch}, but the engine runs on ${arch}`;
     const says = image.labels[LABEL.digest];
     if (tag !== BASE_TAG && says !== tag) throw refuse(`its label ${LABEL.digest} is ${says ?? 'missing'}`);
     await engine.store.tag(there, tag);

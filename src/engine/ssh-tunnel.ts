@@ -72,7 +72,7 @@ export class SshTunnel {
       return;
     }
     child.kill();
-    throw new Failure('no-ssh', { address: href, said: said.trim().split('\n').at(-1) || 'ssh does not connect' });
+    throw new Failure('no-ssh', { address: href, said: said.trim().split('\n').at(-1) || 'ssh failed to connect' });
   }
 
   close(): void {

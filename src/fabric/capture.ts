@@ -78,12 +78,14 @@ export class Wire {
       signal,
       lane: LOOK,
     });
-    if (code !== 0) return `no marker frame can be sent on the wires: ${stderr.trim()}`;
+    if (code !== 0) return `cannot send a marker frame on the segments: ${stderr.trim()}`;
     const late = () => this.#segments.filter((s) => (this.#newestMark.get(s) ?? 0) < number);
     const look = () => (this.#flooded || late().length === 0 ? true : undefined);
     await eventually(look, { within, every: 5, signal });
-    if (this.#flooded) return `the captures ended after ${this.#most} packets; does the lab have a loop?`;
-    if (late().length > 0) return `the capture of ${late().join(' and ')} does not keep up; does the lab have a loop?`;
+    if (this.#flooded)
+      return `packet capture stopped after ${this.#most} packets; does the lab have a forwarding loop?`;
+    if (late().length > 0)
+      return `packet capture on ${late().join(' and ')} cannot keep up; does the lab have a forwarding loop?`;
     return undefined;
   }
 

@@ -126,10 +126,11 @@ export function verifyWiring(nodes: readonly LabNode[], json: string): readonly 
     node.interfaces.flatMap((iface, i) => {
       const link = links.get(portName(node.name, i));
       const what = `${node.name}:${iface.name}`;
-      if (!link) return [`${what} has no wire`];
+      if (!link) return [`${what} is not connected`];
       if (link.master !== iface.segment)
         return [`${what} is connected to ${link.master ?? 'nothing'}, not to ${iface.segment}`];
-      if (!link.flags.includes('LOWER_UP')) return [`${what} is on ${iface.segment}, but its end in the node is down`];
+      if (!link.flags.includes('LOWER_UP'))
+        return [`${what} is connected to ${iface.segment}, but the interface is down`];
       return [];
     }),
   );

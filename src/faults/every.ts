@@ -28,7 +28,7 @@ export function missesProgram(lab: Lab, { kind, node: name, program }: Fault): s
   // Only supervised programs can be stopped gracefully.
   if (kind !== 'stop' && (node.setup !== undefined || isCommanded(node, lab.scenario))) return undefined;
   const there = own.length === 0 ? 'none' : own.join(', ');
-  return `the lab starts no program "${program}" on ${name}${didYouMean(program, own) || `; there: ${there}`}`;
+  return `the lab does not start a program "${program}" on ${name}${didYouMean(program, own) || `; available programs: ${there}`}`;
 }
 
 /**

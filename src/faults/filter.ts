@@ -20,7 +20,7 @@ export async function filter(hand: Hand, { kind, node, text }: Fault, what: What
   const tc = await by('tc');
   if (tc.code !== 0)
     throw new CannotObserve(
-      `the kernel of ${node} supports neither nftables (${firstLine(nft.stderr)}) nor traffic control (${firstLine(tc.stderr)}), one of which ${text} needs`,
+      `${text} requires nftables or traffic control, but the kernel of ${node} supports neither (nft: ${firstLine(nft.stderr)}; tc: ${firstLine(tc.stderr)})`,
     );
   return tc.at;
 }

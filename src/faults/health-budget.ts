@@ -19,7 +19,7 @@ export function keepsDeadClients(lab: Lab, { health, persistence }: Service): bo
 
 /** Returns how long a health check may take to remove a server that refuses connections. */
 export function refusedBudget(health: HealthTimes): Budget {
-  const words = `every ${formatMs(health.every)} + ${counted(health.retry, 'retry')} × ${formatMs(health.pause)}`;
+  const words = `interval ${formatMs(health.every)} + ${counted(health.retry, 'retry')} × ${formatMs(health.pause)}`;
   return { ms: removalBudget(health), words };
 }
 

@@ -35,7 +35,7 @@ export async function putHop(hand: Hand, node: LabNode, card: Interface, netem: 
   const [hop] = [...runningKernels(hand.running).values()].flatMap((name) => kernels[name].hop ?? []);
   if (!hop)
     throw new CannotObserve(
-      `the kernel of ${node.name} has no netem, and no other node of the lab has its own kernel to run netem in a hop`,
+      `the kernel of ${node.name} does not support netem, and the lab has no guest kernel that could run it instead`,
     );
   await takeHop(hand, node, card);
   const { port, bridge, nodeEnd, segmentEnd, folder } = namesOf(hand, node, card);

@@ -16,8 +16,8 @@ export function shaping({ summary, amount, word, netem }: Shaping): FaultStory {
     amount,
     summary,
     words: (f) => [
-      `what ${f.node} sends on ${f.segments.join(' and ')} ${word.replace('%', f.amount ?? '')}`,
-      `what ${f.node} sends on ${f.segments.join(' and ')} is no longer shaped`,
+      `traffic from ${f.node} on ${f.segments.join(' and ')} ${word.replace('%', f.amount ?? '')}`,
+      `traffic from ${f.node} on ${f.segments.join(' and ')} is no longer shaped`,
     ],
     adverts: () => 'go on',
     routing: () => 'stays',

@@ -21,7 +21,7 @@ export async function byEngine<T>(node: string, work: () => Promise<T>): Promise
   try {
     return await work();
   } catch (error) {
-    throw isStatus(error, 500) ? new CannotObserve(`the fault cannot reach ${node}: ${error.message}`) : error;
+    throw isStatus(error, 500) ? new CannotObserve(`cannot inject the fault on ${node}: ${error.message}`) : error;
   }
 }
 
@@ -45,7 +45,7 @@ export async function killNode(hand: Hand, node: string): Promise<Stamp> {
   if (await ended()) return Number(stdout.trim()) || before;
   const at = await hand.now();
   await hand.engine.kill(container);
-  if (!(await ended())) throw new CannotObserve(`${node} was killed and is still running`);
+  if (!(await ended())) throw new CannotObserve(`${node} is still running after being killed`);
   return at;
 }
 

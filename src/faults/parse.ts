@@ -40,16 +40,17 @@ export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | '
   const { nodes, services } = lab;
   const [, kind = '', name = '', other, program, segment, amount] = TEXT.exec(text) ?? [];
   const kinds = Object.keys(faults) as FaultKind[];
-  if (kind === '') return fail(`invalid fault "${text}"; a fault is written as ${formOf('kill')}`);
+  if (kind === '') return fail(`invalid fault "${text}"; expected a form such as ${formOf('kill')}`);
   const known = kinds.find((k) => k === kind);
-  if (!known) return fail(`there is no fault "${kind}"${didYouMean(kind, kinds) || `; there are ${kinds.join(', ')}`}`);
+  if (!known)
+    return fail(`unknown fault "${kind}"${didYouMean(kind, kinds) || `; available faults: ${kinds.join(', ')}`}`);
   const story = faults[known];
-  const written = `write ${formOf(known)}`;
+  const written = `use ${formOf(known)}`;
   const node = nodes.find((n) => n.name === name);
   const missing = [name, ...(other === undefined ? [] : [other])].find((n) => !nodes.some((o) => o.name === n));
   if (!node || missing !== undefined)
     return fail(
-      `there is no node "${missing ?? name}"${didYouMean(
+      `unknown node "${missing ?? name}"${didYouMean(
         missing ?? name,
         nodes.map((n) => n.name),
       )}`,
@@ -65,19 +66,21 @@ export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | '
     announcer: !has.program && !has.segment && !has.other,
     'server or announcer': !has.program && !has.segment && !has.other,
   };
-  if (!fits[story.aim]) return fail(`invalid form of ${known}: "${text}"; ${written}`);
+  if (!fits[story.aim]) return fail(`invalid ${known} fault "${text}"; ${written}`);
   const { programs } = story;
   if (programs && (node.kind !== 'director' || !programs.includes(program ?? '')))
-    return fail(`${known} is for ${programs.join(' and ')} of a director; write ${known}:DIRECTOR/${programs[0]}`);
+    return fail(
+      `${known} only applies to ${programs.join(' and ')} on a director; use ${known}:DIRECTOR/${programs[0]}`,
+    );
   const own = [...new Set(node.interfaces.map((i) => i.segment))];
   if (segment !== undefined && !own.includes(segment))
-    return fail(`"${name}" has no card on segment "${segment}"${didYouMean(segment, own)}`);
+    return fail(`"${name}" has no interface on segment "${segment}"${didYouMean(segment, own)}`);
   const announces = announcedBy(lab, name).length > 0;
-  if (story.aim === 'announcer' && !announces) return fail(`"${name}" announces no VIP by OSPF or BGP`);
+  if (story.aim === 'announcer' && !announces) return fail(`"${name}" does not announce any VIP over OSPF or BGP`);
   const serves = services.some((s) => s.reals.some((r) => r.node === name));
   if ((story.aim === 'server' && !serves) || (story.aim === 'server or announcer' && !serves && !announces))
-    return fail(`"${name}" is a real server of no service`);
-  if (amount !== undefined && !story.amount) return fail(`${known} takes no amount; ${written}`);
+    return fail(`"${name}" is not a real server of any service`);
+  if (amount !== undefined && !story.amount) return fail(`${known} does not take a value; ${written}`);
   const much = amount ?? story.amount?.standard;
   if (story.amount && (much === undefined || !story.amount.fits(much)))
     return fail(`${known} needs ${story.amount.expects} after "="; ${written}`);
@@ -93,7 +96,7 @@ export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | '
   };
   if (node.container !== undefined && (program !== undefined || story.node(fault) === 'stalls'))
     return fail(
-      `"${name}" is a container of yours, whose programs ${known} does not reach; do it to the container itself`,
+      `${known} cannot affect the programs of "${name}" because it is your own container; act on the container directly`,
     );
   return ok(fault);
 }

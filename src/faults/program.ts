@@ -29,7 +29,7 @@ export async function goOn(hand: Hand, { node, program: name = '' }: Fault): Pro
 }
 
 function noKernel(node: string): CannotObserve {
-  return new CannotObserve(`${node} has no kernel of its own`);
+  return new CannotObserve(`${node} does not run a guest kernel`);
 }
 
 function kernelOf(hand: Hand, node: string): string | undefined {
@@ -76,7 +76,7 @@ export async function signalTo(
     },
     { within: DEADLINE_MS, every: 20, signal: hand.signal },
   );
-  if (!shown) throw new CannotObserve(`${name} on ${node} does not react to ${signal}`);
+  if (!shown) throw new CannotObserve(`${name} on ${node} did not react to SIG${signal}`);
   return at;
 }
 
@@ -92,8 +92,7 @@ export async function again(hand: Hand, fault: Fault, _: readonly Standing[], bo
   if (isWholeNode(fault)) return revive(hand, bootDeadline);
   const start = script('restart-program', fault.program ?? '');
   const { at, code, stderr } = await hand.tryTimed(fault.node, start);
-  if (code !== 0 && !stderr.includes(ENDED))
-    throw new CannotObserve(`${target(fault)} cannot be started: ${stderr.trim()}`);
+  if (code !== 0 && !stderr.includes(ENDED)) throw new CannotObserve(`cannot start ${target(fault)}: ${stderr.trim()}`);
   return at;
 }
 
@@ -102,6 +101,6 @@ export async function endedAgain(hand: Hand, fault: Fault): Promise<string | und
   if (isWholeNode(fault)) return undefined;
   const { stdout } = await hand.tryRun(fault.node, ['svc', 'status', fault.program ?? '']);
   return / ended/.test(stdout)
-    ? `${target(fault)} ended again; \`lab logs ${hand.running.name} ${fault.node}\` shows why`
+    ? `${target(fault)} exited again; see \`lab logs ${hand.running.name} ${fault.node}\``
     : undefined;
 }

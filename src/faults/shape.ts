@@ -45,7 +45,7 @@ async function shapeInside(hand: Hand, node: string, { name }: Interface, netem:
   const put = shell('modprobe -q sch_netem || true; tc qdisc replace dev $1 root $2', name, netem);
   if ((await hand.tryRun(node, put)).code !== 0) return false;
   const shown = await hand.run(node, ['tc', 'qdisc', 'show', 'dev', name]);
-  if (!shown.includes('netem')) throw new CannotObserve(`${name} of ${node} has no netem queue`);
+  if (!shown.includes('netem')) throw new CannotObserve(`${name} on ${node} has no netem qdisc`);
   return true;
 }
 

@@ -42,7 +42,7 @@ export async function wires(
     .trim()
     .split('\n')
     .map((flags) => (Number(flags) & 1) === 1);
-  if (up.some((u) => u !== (to === 'mended'))) throw new CannotObserve(`the wires of ${node} are not ${to}`);
+  if (up.some((u) => u !== (to === 'mended'))) throw new CannotObserve(`failed to set the links of ${node} ${state}`);
   // A link is not restored until the guest has carrier, even if the fabric port is up.
   const each = own.map((e) => plugged.find((p) => p.end === e)?.at ?? at);
   return to === 'mended' ? Math.min(...each) : at;
@@ -79,7 +79,7 @@ export async function rules(hand: Hand, fault: Fault, lines: readonly string[]):
   const { at } = await hand.timedInFabric(shell('printf %s "$1" | nft -f -', nft));
   const shown = await hand.runInFabric(['nft', 'list', 'table', 'bridge', table]);
   if ((shown.match(/counter/g) ?? []).length !== lines.length)
-    throw new CannotObserve(`the fabric lacks the rules of ${fault.text}`);
+    throw new CannotObserve(`the nftables rules for ${fault.text} are missing from the fabric`);
   return at;
 }
 

@@ -57,7 +57,7 @@ export function placeIn(given: Environment, machine: string): Place | undefined 
   return {
     of: (lab) => {
       const path = join(where, lab);
-      return volume ? `${relative(CAPTURES, path)} in volume ${volume} of ${machine}` : `${path} on ${machine}`;
+      return volume ? `${relative(CAPTURES, path)} in volume ${volume} on ${machine}` : `${path} on ${machine}`;
     },
     keep: async (folder, name, lab) => {
       try {
@@ -92,10 +92,10 @@ export async function keepCaptures(
   const until = AbortSignal.any([signal, AbortSignal.timeout(within)]);
   try {
     for (const name of names) await place.keep(folder, name, lab, until);
-    return { text: `whole captures of ${lab}: ${place.of(lab)}`, refused: false };
+    return { text: `full captures of ${lab}: ${place.of(lab)}`, refused: false };
   } catch (error) {
     if (!(error instanceof Failure)) throw error;
     const hint = error.hint === undefined ? '' : `; ${error.hint}`;
-    return { text: `whole captures of ${lab} are not kept: ${error.message}${hint}`, refused: true };
+    return { text: `could not save the full captures of ${lab}: ${error.message}${hint}`, refused: true };
   }
 }

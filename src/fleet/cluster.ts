@@ -138,7 +138,7 @@ export class Cluster {
     } finally {
       clearTimeout(late);
     }
-    throw new Error((await said).trim() || '`kubectl proxy` ended');
+    throw new Error((await said).trim() || '`kubectl proxy` exited');
   }
 
   #path(kind: Kind): string {

@@ -138,7 +138,7 @@ export class Collector {
     }
     if (before) {
       this.#notes.push(
-        `${report.lab} was tested on ${before.machine} and again on ${one.machine}: the first verdict counts`,
+        `${report.lab} was tested on ${before.machine} and again on ${one.machine}; using the first verdict`,
       );
       return undefined;
     }

@@ -35,7 +35,7 @@ const CANCEL_MS = 120_000;
 
 /** Prefix of the labels that give a pod's Job and index. */
 const BATCH = 'batch.kubernetes.io';
-const NO_VERDICT = 'its task ended without a verdict';
+const NO_VERDICT = 'the task exited without a verdict';
 
 interface Found extends IndexedJob {
   readonly status?: { readonly failedIndexes?: string };
@@ -198,7 +198,7 @@ export class KubernetesRun implements Run {
   #lose(task: number, why: string, { again }: { readonly again: boolean }, { given }: Following): void {
     const name = this.#job.tasks[task]?.name ?? '';
     this.#lost = true;
-    this.#note(again ? `${name} is tried again: ${why}` : `${name} has no verdict: ${why}`);
+    this.#note(again ? `retrying ${name}: ${why}` : `${name} has no verdict: ${why}`);
     if (again) this.#retried.set(task, why);
     else given.set(task, why);
   }
@@ -257,7 +257,7 @@ export class KubernetesRun implements Run {
         return;
       } catch (error) {
         if (error instanceof Refused && error.status === 404) return; // the pod is gone
-        if (error instanceof Refused) this.#noteOnce(`what ${name} prints cannot be read: ${error.message}`);
+        if (error instanceof Refused) this.#noteOnce(`cannot read the logs of ${name}: ${error.message}`);
       }
       await delay(this.#patience.poll, undefined, { signal }).catch(() => undefined);
     }
@@ -274,7 +274,7 @@ export class KubernetesRun implements Run {
         for (const task of part.tasks)
           this.#note(movedText(this.#job.tasks[task]?.name ?? '', collector.refusals(task)));
       } catch (error) {
-        this.#note(`no other machine can be asked: ${(error as Error).message}`);
+        this.#note(`cannot reschedule on another machine: ${(error as Error).message}`);
         for (const task of part.tasks) collector.skip(task);
       }
     }
@@ -299,7 +299,7 @@ export class KubernetesRun implements Run {
     const none = async () => ((await there()).length === 0 ? true : undefined);
     if (await eventually(none, { within: CANCEL_MS, every: this.#patience.poll })) return [];
     return (await there()).map(
-      (p) => `${machineOf(p)}: pod ${p.metadata.name} still runs after ${formatMs(CANCEL_MS)}`,
+      (p) => `${machineOf(p)}: pod ${p.metadata.name} is still running after ${formatMs(CANCEL_MS)}`,
     );
   }
 

@@ -139,10 +139,11 @@ export class SwarmRun implements Run {
     }
     const wrong = nodes.flatMap(({ id, name }) => {
       const heard = said.get(name);
-      if (heard?.type === 'machine') return heard.lacks.length > 0 ? [`${name} lacks ${heard.lacks.join(', ')}`] : [];
+      if (heard?.type === 'machine')
+        return heard.lacks.length > 0 ? [`${name} is missing ${heard.lacks.join(', ')}`] : [];
       if (heard?.type === 'unable') return [`${name}: ${heard.why}`];
       const why = tasks?.find((t) => t.node === id && failed(t))?.why;
-      return [`${name}: ${why || 'its task printed nothing'}`];
+      return [`${name}: ${why || 'the task produced no output'}`];
     });
     return [...wrong, ...busy];
   }
@@ -239,7 +240,7 @@ export class SwarmRun implements Run {
     collector: Collector,
     given: Map<number, string>,
   ): Promise<void> {
-    const nameOf = (id: string | undefined) => nodes.find((n) => n.id === id)?.name ?? 'a machine that is gone';
+    const nameOf = (id: string | undefined) => nodes.find((n) => n.id === id)?.name ?? 'a removed machine';
     const lost: { readonly task: number; readonly node: string | undefined; readonly why: string }[] = [];
     const refused: number[] = [];
     for (const t of tasks) {
@@ -260,7 +261,7 @@ export class SwarmRun implements Run {
       this.#lost.add(t.id);
       const why = down
         ? 'the machine went down'
-        : t.why || collector.unable.get(task) || 'its task ended without a verdict';
+        : t.why || collector.unable.get(task) || 'the task exited without a verdict';
       lost.push({ task, node: t.node, why: `${nameOf(t.node)}: ${why}` });
     }
     await this.#elsewhere(refused, collector, nodes);
@@ -270,9 +271,9 @@ export class SwarmRun implements Run {
       const name = this.#job.tasks[task]?.name ?? '';
       if ((this.#tries.get(task) ?? 0) >= TRIES) {
         given.set(task, why);
-        this.#note(`${name} has no verdict after ${TRIES} tries: ${why}`);
+        this.#note(`${name} has no verdict after ${TRIES} attempts: ${why}`);
       } else {
-        this.#note(`${name} is given again: ${why}`);
+        this.#note(`retrying ${name}: ${why}`);
         again.push(task);
       }
     }
@@ -342,7 +343,7 @@ export class SwarmRun implements Run {
     };
     const ended = async () => ((await busy()).length === 0 ? true : undefined);
     if (await eventually(ended, { within: CANCEL_MS, every: POLL_MS })) return [];
-    return (await busy()).map((n) => `${n.name}: tasks of the job still run after ${formatMs(CANCEL_MS)}`);
+    return (await busy()).map((n) => `${n.name}: tasks are still running after ${formatMs(CANCEL_MS)}`);
   }
 }
 

@@ -24,8 +24,8 @@ export async function readOutputs(files: readonly string[], folder: string): Pro
       throw new Failure('no-report', { path: file, why: (error as Error).message });
     }
     if (!has) {
-      const of = collector.job === undefined ? 'a job' : `job ${collector.job}`;
-      throw new Failure('no-report', { path: file, why: `it has no output of a task of ${of}` });
+      const of = collector.job === undefined ? 'any job' : `job ${collector.job}`;
+      throw new Failure('no-report', { path: file, why: `it contains no task output from ${of}` });
     }
   }
   for (const task of collector.names.keys()) collector.skip(task);
@@ -34,7 +34,7 @@ export async function readOutputs(files: readonly string[], folder: string): Pro
     return [
       unreported(
         collector.names[task] ?? `task-${task}`,
-        collector.unable.get(task) ?? 'no output has a verdict of its task',
+        collector.unable.get(task) ?? 'no output file contains a verdict for this task',
       ),
     ];
   });

@@ -35,14 +35,14 @@ export function isStranded({ metadata: { deletionTimestamp: by }, status }: Pod,
 /** Returns why a pod has ended, as far as the cluster knows. */
 export function endingOf({ metadata, status }: Pod): string | undefined {
   return (
-    status.message ?? status.reason ?? (metadata.deletionTimestamp === undefined ? undefined : 'its pod was ended')
+    status.message ?? status.reason ?? (metadata.deletionTimestamp === undefined ? undefined : 'the pod was terminated')
   );
 }
 
 /** Returns what a pending pod is waiting for: to be scheduled, or a dependency such as its image. */
 export function waitsFor({ status }: Pod): { readonly room: string } | { readonly part: string } | undefined {
   const scheduled = status.conditions?.find((c) => c.type === 'PodScheduled');
-  if (scheduled?.status === 'False') return { room: scheduled.message ?? 'no machine takes it' };
+  if (scheduled?.status === 'False') return { room: scheduled.message ?? 'no node is available' };
   const parts = [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])];
   const part = parts.map((c) => c.state?.waiting?.message).find((message) => message !== undefined);
   return part === undefined ? undefined : { part };

@@ -54,5 +54,5 @@ export function stillWithout(given: ReadonlyMap<number, string>, { settled }: Co
 /** Describes why a task is moving to another machine. */
 export function movedText(name: string, refusals: ReadonlyMap<string, string>): string {
   const [machine, why] = [...refusals].at(-1) ?? [];
-  return `${name} goes to another machine: ${machine}: ${why}`;
+  return `moving ${name} to another machine: ${machine}: ${why}`;
 }

@@ -113,7 +113,7 @@ function walk(lab: Lab, service: Service, real: Real, { standing, promised }: Kn
       ...strip(asked),
       name: 'request',
       direction: 'there',
-      action: `${client.name} asks ${vip}${holdWords(lab, service, director)}`,
+      action: `${client.name} sends a request to ${vip}${holdWords(lab, service, director)}`,
       checks: of('vip.arp', 'ospf.nexthops', 'bgp.nexthops', 'ospf.spread', 'bgp.spread', 'service.responds'),
     },
     {
@@ -121,7 +121,7 @@ function walk(lab: Lab, service: Service, real: Real, { standing, promised }: Kn
       name: 'forwarded',
       direction: 'there',
       action: local
-        ? `${director.name} is itself the real server, and answers`
+        ? `${director.name} is also the real server and handles the request locally`
         : forwardWords(service, director, sources, wire),
       checks: of('.source', '.ttl', '.toa', '.uoa', '.localnode'),
     },
@@ -133,7 +133,7 @@ function walk(lab: Lab, service: Service, real: Real, { standing, promised }: Kn
       name: 'reply',
       direction: 'back',
       action: past
-        ? `${server.name} replies to ${back} past ${director.name}, which cannot put back ${vip}: ${client.name} never asked ${seen} and refuses the packet`
+        ? `${server.name} replies to ${back}, bypassing ${director.name}, so the source is not rewritten to ${vip}: ${client.name} has no connection to ${seen} and rejects the packet`
         : replyWords(service, server, real, wire, back),
       checks: of('.return', '.bypass', '.lip', ...(wire.reply === 'others' ? ['.reply'] : [])),
     });
@@ -142,7 +142,7 @@ function walk(lab: Lab, service: Service, real: Real, { standing, promised }: Kn
       ...strip(answered),
       name: 'answer',
       direction: 'back',
-      action: local ? `${director.name} answers under ${vip}` : restoreWords(director, vip, wire),
+      action: local ? `${director.name} responds from ${vip}` : restoreWords(director, vip, wire),
       checks: of('.reply'),
     });
   return { title: headOf(service, real), legs, real };
@@ -184,12 +184,12 @@ function forwardWords(
   { source, target, outer }: Wire,
 ): string {
   const by = `${director.name} (${driverOf(director).name}, ${service.scheduler}) chooses a real server and `;
-  if (outer !== 'none') return `${by}wraps the packet, unchanged, in another one to it`;
+  if (outer !== 'none') return `${by}encapsulates the unchanged packet in a tunnel to it`;
   if (target === 'vip') return `${by}changes only the MAC addresses of the frame`;
-  const to = 'replaces the VIP by its address';
-  if (source === 'client') return `${by}${to}; the client’s address stays`;
-  const whose = source === 'lip' ? `its LIP ${sources.lip}` : `its own ${sources.director} (MASQUERADE)`;
-  return `${by}${to}, and the client’s address by ${whose}`;
+  const to = "rewrites the destination from the VIP to that server's address";
+  if (source === 'client') return `${by}${to}; the source address is unchanged`;
+  const whose = source === 'lip' ? `its LIP ${sources.lip}` : `its own address ${sources.director} (MASQUERADE)`;
+  return `${by}${to}, and the source to ${whose}`;
 }
 
 /** Describes why a real server accepts the packet and where it replies. */
@@ -197,7 +197,7 @@ function replyWords(service: Service, server: LabNode, real: Real, { target, bac
   const device = vipDevice(service);
   const takes =
     target === 'vip'
-      ? `${server.name} holds ${service.vip} on ${device} without announcing it, takes the packet`
+      ? `${server.name} has ${service.vip} on ${device} without announcing it, so it accepts the packet`
       : `${server.name} listens on ${endpoint(real.address, real.port)}`;
   const whom = { client: `to the client, ${to}`, lip: `to the LIP, ${to}`, director: `to the director, ${to}` }[back];
   const action = `${takes} and replies ${whom}`;
@@ -207,6 +207,6 @@ function replyWords(service: Service, server: LabNode, real: Real, { target, bac
 }
 
 function restoreWords(director: LabNode, vip: string, { back }: Wire): string {
-  const both = back === 'client' ? '' : ', and the client’s address as destination';
-  return `${director.name} knows the connection, and puts back ${vip} as source${both}`;
+  const both = back === 'client' ? '' : " and the client's address as the destination";
+  return `${director.name} looks up the connection and restores ${vip} as the source${both}`;
 }

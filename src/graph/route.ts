@@ -78,7 +78,7 @@ export function follow(
       return {
         hops,
         end: at,
-        open: `how ${at.name} reaches ${to} is not in the lab file, but perhaps in a setup script`,
+        open: `the lab file does not define how ${at.name} reaches ${to}; a setup script may add the route`,
         ...(linkTowards(at, to) ? {} : { unrouted: { node: at.name, to } }),
       };
     const { link, node, address, why } = next;
@@ -105,7 +105,7 @@ export function follow(
     });
     at = node;
   }
-  return { hops, end: at, open: `the way to ${to} does not end: ${at.name} leads back` };
+  return { hops, end: at, open: `routing loop at ${at.name} on the path to ${to}` };
 }
 
 /** Returns the node that has an address. Among several candidates, prefers the active director, then the first. */
@@ -140,7 +140,8 @@ function nextOf(lab: Lab, standing: Standing, at: LabNode, to: string): Next | u
   const node = holderOf(lab, standing, address, at);
   if (!node || node.name === at.name) return undefined;
   const asks = familyOf(address) === 4 ? 'ARP' : 'neighbour discovery';
-  const holds = 'remote' in link ? `${node.name} is at the other end` : `${node.name} answers ${asks} for ${address}`;
+  const holds =
+    'remote' in link ? `${node.name} is the remote end of the tunnel` : `${node.name} answers ${asks} for ${address}`;
   if (near) return { node, link, address, why: `${to} is directly connected; ${holds}` };
   const why =
     route?.via === undefined
@@ -165,8 +166,8 @@ function byProtocol(lab: Lab, { active, vip }: Standing, at: LabNode, to: string
   let protocol = 'BGP';
   if (!('as' in domain)) protocol = domain.family === 4 ? 'OSPF' : 'OSPFv3';
   const others = domain.members.filter((m) => m !== active.name);
-  const one = others.length === 0 ? '' : `, one of ${domain.members.join(', ')} by its hash`;
-  return { node: active, link, address, why: `${active.name} announces ${to} by ${protocol}${one}` };
+  const one = others.length === 0 ? '' : `; the router picks one of ${domain.members.join(', ')} by hash`;
+  return { node: active, link, address, why: `${active.name} announces ${to} via ${protocol}${one}` };
 }
 
 /**

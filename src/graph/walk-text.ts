@@ -65,8 +65,8 @@ function words({ legs }: Walk): readonly string[] {
       ];
     }),
     ...(leg.open === undefined ? [] : [`     ${leg.open}`]),
-    ...(leg.checks.length === 0 ? ['     proved by no check of the contract'] : []),
-    ...leg.checks.map(({ id, expected: promised }) => `     proved by ${id}: ${promised}`),
+    ...(leg.checks.length === 0 ? ['     not verified by any contract check'] : []),
+    ...leg.checks.map(({ id, expected: promised }) => `     verified by ${id}: ${promised}`),
     '',
   ]);
 }

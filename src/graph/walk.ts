@@ -59,13 +59,13 @@ export function snatWalk(lab: Lab, rule: SnatRule): Walk {
     legs: [
       leg(
         'request',
-        `${inside.name} asks ${outside.name}; its way leads over ${director.name}`,
+        `${inside.name} sends a request to ${outside.name}, routed through ${director.name}`,
         upTo(out, director.name),
         ['snat.out'],
       ),
       leg(
         'translated',
-        `${director.name} replaces the source by ${rule.to}`,
+        `${director.name} rewrites the source to ${rule.to}`,
         follow(lab, standing, director, to, { src: rule.to, dst: to }),
         ['snat.source'],
       ),
@@ -74,7 +74,7 @@ export function snatWalk(lab: Lab, rule: SnatRule): Walk {
       ]),
       leg(
         'answer',
-        `${director.name} knows the connection, and puts back ${from} as destination`,
+        `${director.name} looks up the connection and restores ${from} as the destination`,
         follow(lab, standing, director, from, { src: to, dst: from }),
         ['snat.return', ...answers],
       ),

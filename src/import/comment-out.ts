@@ -36,7 +36,7 @@ function commented(bytes: Buffer, omissions: readonly Omission[], notes: Notes):
   for (const [text, same] of done) {
     const [first] = same.values();
     const more = same.size === 1 ? '' : ` (and ${same.size - 1} more in this file)`;
-    notes.lose(first?.place, `"${first?.words.join(' ')}"${more} is a comment in the lab’s copy: ${text}`);
+    notes.lose(first?.place, `"${first?.words.join(' ')}"${more} is commented out in the lab's copy: ${text}`);
   }
   return Buffer.from(lines.join('\n'), 'latin1');
 }

@@ -10,11 +10,11 @@ export function firstDropped(given: Given): Dropped {
   for (const { name, instance } of given.shared) {
     const why =
       instance.beyond ??
-      (instance.vips.length === 0 ? { place: instance.place, text: 'it moves no address' } : undefined);
+      (instance.vips.length === 0 ? { place: instance.place, text: 'it has no virtual addresses' } : undefined);
     if (why)
       dropped.set(keyOf({ kind: 'instance', name }), {
         place: why.place,
-        text: `instance "${instance.name}" is not carried over: ${why.text}`,
+        text: `instance "${instance.name}" was not imported: ${why.text}`,
       });
   }
   const lost = given.shared.filter((s) => dropped.has(keyOf({ kind: 'instance', name: s.name })));
@@ -28,21 +28,24 @@ export function firstDropped(given: Given): Dropped {
       (isLocalAlone(directors, virtual)
         ? {
             place: virtual.place,
-            text: 'each director gives it to another machine alone, probably to itself; a lab has the same real servers on all of them',
+            text: 'each director forwards it to a different single server, probably itself, but a lab requires the same real servers on all directors',
           }
         : undefined) ??
       failingCheck(virtual, given.programs) ??
       (mover && {
         place: virtual.place,
-        text: `instance "${mover.instance.name}", which moves its VIP, is not carried over`,
+        text: `its VIP belongs to instance "${mover.instance.name}", which was not imported`,
       }) ??
       (tunnelOf(virtual) === 'unknown'
-        ? { place: virtual.place, text: 'a lab file has one tunnel for a service: ipip, gre, or gue at port 6080' }
+        ? {
+            place: virtual.place,
+            text: 'a lab file supports one tunnel type per service: ipip, gre, or gue on port 6080',
+          }
         : undefined);
     if (why)
       dropped.set(keyOf({ kind: 'service', name }), {
         place: why.place,
-        text: `${serviceWords(virtual)} is not carried over: ${why.text}`,
+        text: `${serviceWords(virtual)} was not imported: ${why.text}`,
       });
   }
   return dropped;

@@ -43,7 +43,7 @@ export function readFacts(folder: string, notes: Notes): readonly Machine[] {
     if (marks.length + (found?.addresses.length ?? 0) + (found?.routes.length ?? 0) === 0)
       notes.lose(
         { file, line: 1 },
-        'no address, no route by a gateway and no mark for packets to an address is in this file (expected the output of ip addr, ip route, iptables-save or nft list ruleset)',
+        'this file contains no addresses, gateway routes or destination-based firewall marks (expected the output of ip addr, ip route, iptables-save or nft list ruleset)',
       );
     own.addresses.push(
       ...(found?.addresses ?? []).filter((f) => !own.addresses.some((o) => o.address.text === f.address.text)),

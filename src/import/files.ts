@@ -40,7 +40,7 @@ export function filesBeside(main: string, { allowOutside }: { readonly allowOuts
       const taken = takeFile(local, { within: allowOutside ? undefined : folder, most: IMPORT_LIMITS.bytes });
       return taken.ok ? ok(taken.value.bytes) : fail(outsideWords(taken.error));
     },
-    missing: (path) => `there is no such file at ${shownPath(localOf(path, folder))}; put it there to import it`,
+    missing: (path) => `file not found at ${shownPath(localOf(path, folder))}; copy it there to import it`,
   };
 }
 
@@ -56,9 +56,9 @@ export function filesOf({ keepalived, files }: Pick<LabNode, 'keepalived' | 'fil
     },
     take: ({ there }) => {
       const file = Object.hasOwn(held, there) ? held[there] : undefined;
-      return file ? ok(Buffer.from(file.base64, 'base64')) : fail('is not there');
+      return file ? ok(Buffer.from(file.base64, 'base64')) : fail('does not exist');
     },
-    missing: (path) => `the lab gives the node no file ${path}`,
+    missing: (path) => `the lab does not provide ${path} to the node`,
   };
 }
 
@@ -78,7 +78,7 @@ export function realFolder(file: string): string {
 
 function outsideWords(why: string): string {
   return why.startsWith('is outside the lab')
-    ? 'is outside the folder of the configuration; --allow-outside lifts that'
+    ? 'is outside the configuration folder; use --allow-outside to permit this'
     : why;
 }
 

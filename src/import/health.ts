@@ -55,9 +55,9 @@ export function unmet(
 ): string | undefined {
   if (check.beyond !== undefined) return check.beyond;
   if (check.kind === 'http' && asksOwnPort(check, real) && appOfChecks(service) !== undefined)
-    return 'HTTP_GET on a port that another check wants to speak TLS or DNS';
+    return 'HTTP_GET uses a port on which another check expects TLS or DNS';
   if (check.kind === 'misc' && !isThere(check.asks, given))
-    return `MISC_CHECK by ${programOf(check.asks)}, which is not beside the configuration`;
+    return `MISC_CHECK runs ${programOf(check.asks)}, which was not found next to the configuration`;
   return undefined;
 }
 
@@ -71,7 +71,7 @@ export function healthOf(service: Virtual, notes: Notes): string | undefined {
   const [check] = checks;
   if (!first || !check) return undefined;
   const own = (why: string) => {
-    notes.lose(check.at.place, `health check: ${why}; the lab says how long it takes, and does not judge what it asks`);
+    notes.lose(check.at.place, `health check: ${why}; only its timing was imported, and its requests are not verified`);
     return ownText(service, checks);
   };
   if (service.reals.some((r) => r.checkers.length === 0)) return own('some real servers have none');

@@ -80,7 +80,8 @@ function buildImportedLab(
     const out = linesOf(given.given, dropped, fresh);
     const { yaml, lines, guesses } = textOf(out);
     const excess = excessOf(yaml);
-    if (excess) return refused(request, dropped, `the lab would have ${excess.message}; import a part of it`);
+    if (excess)
+      return refused(request, dropped, `the lab would have ${excess.message}; import a subset of the configuration`);
     const mistakes = check(yaml, given.written);
     if (mistakes.length === 0) {
       for (const { place, text } of [...fresh.lost(), ...dropped.values()]) notes.lose(place, text);
@@ -100,7 +101,7 @@ function buildImportedLab(
     const before = dropped.size;
     for (const mistake of mistakes) drop(mistake, lines, given.given, dropped);
     if (dropped.size === before || round === MOST_ROUNDS)
-      return refused(request, dropped, `no valid lab can be made of this configuration: ${mistakes[0]?.message}`);
+      return refused(request, dropped, `cannot generate a valid lab from this configuration: ${mistakes[0]?.message}`);
   }
 }
 
@@ -135,7 +136,7 @@ function drop(
   const part = out.origin.part?.replace(/[:].*/, '');
   dropped.set(keyOf(out.origin), {
     place,
-    text: `${part === undefined ? what : `${part} of ${what}`} is not carried over: ${mistake.message}`,
+    text: `${part === undefined ? subject : `${part} of ${subject}`} was not imported: ${mistake.message}`,
   });
 }
 
@@ -224,7 +225,7 @@ function readAll(request: Reading, notes: Notes): Read | undefined {
   for (const { director } of directors.filter((s) => s.director.readBy))
     notes.lose(
       { file: director.file, line: 1 },
-      `this configuration is for ${director.readBy}; the lab’s directors get one that the lab generates`,
+      `this configuration requires ${director.readBy}; the lab's directors use a generated configuration instead`,
     );
   const shared = sharedOf(parties, notes);
   const own = parties.filter((p) => !isUnconfigured(p, parties)).map((p) => p.director);
@@ -287,13 +288,13 @@ function readOne(
   // The machines of a cluster often have copies of one file.
   const again = plain.hosts.filter((host) => earlier.has(host));
   if (again.length > 0)
-    notes.lose(plain.lines[0]?.place, `${again.join(' and ')} are as an earlier file has them, not as this one`);
+    notes.lose(plain.lines[0]?.place, `already configured by an earlier file, so ignored here: ${again.join(' and ')}`);
   const hosts = plain.hosts.filter((host) => host !== '' && !earlier.has(host));
   const called = nodeNames(hosts, [...earlier.values()]);
   for (const [host, name] of called)
     notes.lose(
       plain.lines[0]?.place,
-      `"${host}" is "${name}" in the lab and in its copies of the configuration: a node’s name has at most 12 lower-case letters, digits and hyphens`,
+      `renamed "${host}" to "${name}" in the lab and in the copied configuration: node names are limited to 12 lower-case letters, digits and hyphens`,
     );
   return hosts.map((host) => {
     const node = called.get(host) ?? host;
@@ -311,7 +312,7 @@ function sharing(sources: readonly Source[], notes: Notes): readonly Source[] {
   for (const { director } of others)
     notes.lose(
       { file: director.file, line: 1 },
-      'this director is not carried over: no vrrp_instance moves VIPs between it and the first one; if routers share them, add it to the lab with `ospf:` or `bgp:`',
+      'this director was not imported: it shares no vrrp_instance with the first one; if routers distribute the VIPs, add it to the lab with `ospf:` or `bgp:`',
     );
   return first ? [first] : [];
 }
@@ -351,11 +352,11 @@ function namedServices(directors: readonly Director[], notes: Notes): readonly N
       const key = serviceWords(virtual);
       const known = keys.get(key);
       if (known) {
-        const twin = i === 0 ? 'stands in the file already' : differs(known.virtual, virtual);
+        const twin = i === 0 ? 'is already defined in this file' : differs(known.virtual, virtual);
         if (twin !== undefined && !isLocalAlone(directors, virtual))
           notes.lose(
             virtual.place,
-            `${key} ${twin}; the lab says it as it is at ${basename(dirname(known.virtual.place.file))}/${basename(known.virtual.place.file)}:${known.virtual.place.line}`,
+            `${key} ${twin}; using the definition at ${basename(dirname(known.virtual.place.file))}/${basename(known.virtual.place.file)}:${known.virtual.place.line}`,
           );
         continue;
       }
@@ -379,8 +380,8 @@ function differs(a: Named['virtual'], b: Named['virtual']): string | undefined {
   const persistence = (v: typeof a) => `${v.persistence?.time} ${v.persistence?.mask}`;
   if (a.scheduler !== b.scheduler) return `has scheduler ${b.scheduler} here and ${a.scheduler} on another director`;
   if (a.mode !== b.mode) return `has mode ${b.mode} here and ${a.mode} on another director`;
-  if (persistence(a) !== persistence(b)) return 'has another persistence here than on another director';
+  if (persistence(a) !== persistence(b)) return 'has different persistence settings on another director';
   return reals(a) === reals(b)
     ? undefined
-    : 'has other real servers, weights or forwarding methods here than on another director';
+    : 'has different real servers, weights or forwarding methods on another director';
 }

@@ -171,15 +171,15 @@ export function reportWords(block: string, statements: readonly Statement[], not
       notes.refuse(
         'second',
         at.place,
-        `"${second}" stands on the line of ${word}: keepalived reads one word on a line, and passes it over`,
+        `"${second}" is on the same line as ${word}; keepalived reads one keyword per line and ignores it`,
       );
     if (words.unjudged.includes(word))
-      notes.lose(at.place, `${word} stays in the configuration; the lab does not say it, and no check judges it`);
+      notes.lose(at.place, `${word} remains in the configuration, but the lab does not model or verify it`);
     if (UNSAID_OF_DPVS.includes(word))
-      notes.lose(at.place, `${word} is a word of DPVS’s keepalived; the lab does not say it`);
+      notes.lose(at.place, `${word} is specific to DPVS's keepalived and has no lab file equivalent`);
     if ([...known, ...OF_DPVS, ...UNSAID_OF_DPVS].includes(word)) continue;
     const meant = CALLED[block]?.[word] ?? nearest(word, known);
-    const text = `"${word}" is no known word of ${block.replaceAll('_configuration', ' configuration')}${meant === undefined ? '' : `; did you mean "${meant}"?`}`;
+    const text = `unknown keyword "${word}" in ${block.replaceAll('_configuration', ' configuration')}${meant === undefined ? '' : `; did you mean "${meant}"?`}`;
     notes.complaints.push({ at, text });
     // Without a close match, the keyword may belong to another keepalived version.
     if (meant === undefined) notes.lose(at.place, text);

@@ -24,5 +24,5 @@ export const IMPORT_LIMITS = {
 
 /** Returns the message for an exceeded limit. */
 export function beyond(most: number, what: string): string {
-  return `more than ${most.toLocaleString('en')} ${what}; that is the limit for lab import`;
+  return `more than ${most.toLocaleString('en')} ${what}, which is the limit for lab import`;
 }

@@ -19,10 +19,10 @@ export interface MarkedPort extends Marked {
 
 /** Why an fwmark service is skipped when its firewall rules are unknown. */
 export const MARK_UNKNOWN =
-  'only rules of the firewall say which address and port it is; put the output of iptables-save or nft list ruleset into the folder of --facts (a rule for some clients alone does not count)';
+  'its address and port are defined only by firewall rules; add the output of iptables-save or nft list ruleset to the --facts folder (rules that match only some clients are ignored)';
 
 /** Why an fwmark service is skipped when no port can be determined. */
-export const MARKS_ALL = 'the firewall marks packets to every port, and neither a real server nor a check names one';
+export const MARKS_ALL = 'the firewall marks packets to all ports, and no real server or health check specifies a port';
 
 /**
  * Parses the rules that mark packets by destination address (MARK in iptables-extensions(8), `meta mark set` in
@@ -39,7 +39,7 @@ export function marksIn(text: string, lose: (line: number, why: string) => void)
     for (const { word } of named.filter((n) => n.ports.length === 0))
       lose(
         i + 1,
-        `ports ${word} of mark ${mark} are not carried over: ${/^\d/.test(word) ? beyond(IMPORT_LIMITS.range, 'ports in one range') : 'the import does not read what they are'}`,
+        `ports ${word} of mark ${mark} were not imported: ${/^\d/.test(word) ? beyond(IMPORT_LIMITS.range, 'ports in one range') : 'only numeric ports are supported'}`,
       );
     return vips.flatMap((vip) => named.flatMap((n) => n.ports).map((port) => ({ mark, vip, port, protocol })));
   });

@@ -24,8 +24,8 @@ export function omissionsIn({
         ...{ at, with: named },
         text:
           seeks === undefined
-            ? `${path} is neither beside the configuration nor in a node`
-            : `${seeks}, for which it looks, does not run on the lab’s directors`,
+            ? `${path} was not found next to the configuration or in the node image`
+            : `it checks for ${seeks}, which does not run on the lab's directors`,
       })),
   ];
 }
@@ -34,7 +34,7 @@ export function omissionsIn({
 type Placed = Pick<RealServer, 'address' | 'port' | 'mode'>;
 
 /** Why a second real server at the same address is skipped. */
-export const DUPLICATES = `two real servers on one address need ports of their own, which only ${modesThat((m) => m.mapsPorts, 'and')} have`;
+export const DUPLICATES = `two real servers at the same address need different ports, which only ${modesThat((m) => m.mapsPorts, 'and')} support`;
 
 /** Returns whether two real servers would be indistinguishable in the lab. */
 export function isDuplicate(a: Placed, b: Placed): boolean {

@@ -192,7 +192,7 @@ export function sharedOf(parties: readonly Party[], notes: Notes): readonly Shar
       const priority = first ? Math.max(1, instance.priority - step) : Math.min(254, instance.priority + step);
       const backupReason = instance.preempt ? 'starts as BACKUP' : 'has nopreempt';
       const start = instance.master ? 'starts as MASTER' : backupReason;
-      const guess = `${peer.name} has priority ${priority}: its configuration is not given, and this one ${start}`;
+      const guess = `${peer.name} has priority ${priority}: its configuration was not provided, and the imported director ${start}`;
       members.push({ party: peer.name, priority, instance, guess });
     }
   }
@@ -221,7 +221,7 @@ function reportDifferences(a: Instance, b: Instance, notes: Notes): void {
     if (one !== other)
       notes.lose(
         b.place,
-        `instance "${b.name}": ${what} differs between the directors (${String(one)} and ${String(other)}); the lab says the first`,
+        `instance "${b.name}": ${what} differs between the directors (${String(one)} and ${String(other)}); using ${String(one)}`,
       );
   };
   differ('advert_int', a.advert / 1000, b.advert / 1000);

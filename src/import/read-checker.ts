@@ -15,9 +15,9 @@ const KINDS: Readonly<Record<string, CheckerKind>> = {
 };
 /** Checkers that the lab's servers cannot pass, with the reason. */
 const OTHERS: Readonly<Record<string, string>> = {
-  SMTP_CHECK: 'no server of a lab speaks SMTP',
-  FILE_CHECK: 'a lab file cannot say what the tracked file contains',
-  BFD_CHECK: 'real servers of a lab speak no BFD',
+  SMTP_CHECK: 'lab servers do not support SMTP',
+  FILE_CHECK: 'a lab file cannot describe the contents of the tracked file',
+  BFD_CHECK: 'lab servers do not support BFD',
 };
 
 /** Default retry counts that differ from 1 (keepalived.conf(5)). */
@@ -100,9 +100,9 @@ function pagesOf(urls: readonly Statement[], host: string | undefined): readonly
 function beyondOf(block: readonly Statement[], address: string): string | undefined {
   const other = wordOf(block, 'connect_ip');
   if ((other !== undefined && other !== address) || last(block, 'host'))
-    return 'it connects to another address than the real server’s';
+    return "it connects to an address other than the real server's";
   if (last(block, 'require_reply', 'payload'))
-    return 'it wants a certain reply, which the lab’s own servers do not give';
+    return "it expects a specific reply, which the lab's servers do not send";
   return undefined;
 }
 

@@ -34,9 +34,9 @@ export function readDirector(conf: Conf, { host, marks }: Of, notes: Notes): Dir
   // Distributions ship a sample file that sets these to 0, which keepalived no longer accepts (global_parser.c).
   for (const at of all(globals, 'vrrp_garp_interval', 'vrrp_gna_interval'))
     if (Number(at.words[1]) === 0)
-      notes.complaints.push({ at, text: 'keepalived takes no 0 here; without the line there is no interval' });
+      notes.complaints.push({ at, text: 'keepalived does not accept 0 here; omitting the line disables the interval' });
   for (const at of [...all(tree, ...NAMESPACES), ...all(globals, ...NAMESPACES)])
-    notes.complaints.push({ at, text: 'a node of the lab is a network namespace of its own, and has no other' });
+    notes.complaints.push({ at, text: 'a lab node already runs in its own network namespace and has no others' });
   const strict = last(globals, 'vrrp_strict');
   const loose = all(tree, 'vrrp_instance').some(
     ({ block = [] }) => last(block, 'authentication') || wordOf(block, 'state') === 'MASTER',
@@ -44,7 +44,7 @@ export function readDirector(conf: Conf, { host, marks }: Of, notes: Notes): Dir
   if (strict && loose)
     notes.complaints.push({
       at: strict,
-      text: 'it allows neither authentication nor state MASTER, and an instance has one',
+      text: 'strict mode forbids authentication and state MASTER, but an instance uses one of them',
     });
   const vrrp = readVrrpGlobals(globals, notes);
   const sync = readSyncGroups(tree, notes);
@@ -58,7 +58,10 @@ export function readDirector(conf: Conf, { host, marks }: Of, notes: Notes): Dir
   const services = readServices(tree, marks, notes);
   const daemon = last(globals, 'lvs_sync_daemon');
   if (daemon && !instances.some((i) => i.syncDaemon))
-    notes.lose(daemon.place, 'lvs_sync_daemon is not carried over: no vrrp_instance is on its card, or has its name');
+    notes.lose(
+      daemon.place,
+      'lvs_sync_daemon was not imported: no vrrp_instance matches its interface or instance name',
+    );
   return {
     file: file?.local ?? '',
     host,

@@ -68,8 +68,8 @@ export function readRules(file: string, text: string, marks: readonly Marked[], 
     notes.lose(
       first.place,
       more.length === 0
-        ? `"${first.line.slice(0, 60)}" adds no service and no real server; it is passed over`
-        : `"${first.line.slice(0, 60)}" and ${counted(more.length, 'more line')} add no service and no real server; they are passed over`,
+        ? `ignored "${first.line.slice(0, 60)}": it does not add a service or real server`
+        : `ignored "${first.line.slice(0, 60)}" and ${counted(more.length, 'more line')}: they do not add a service or real server`,
     );
   return {
     file,
@@ -136,7 +136,7 @@ function addService(
   if (!found || points.length === 0) {
     const markReason = marks.some((m) => m.mark === Number(found?.at)) ? MARKS_ALL : MARK_UNKNOWN;
     const why = found?.protocol === 'mark' ? markReason : 'expected a numeric -t ADDRESS:PORT (use ipvsadm-save -n)';
-    notes.lose(place, `${words.join(' ')} is not carried over: ${why}`);
+    notes.lose(place, `${words.join(' ')} was not imported: ${why}`);
     return;
   }
   const persistent = words.findIndex((w) => w === '-p' || w === '--persistent');
@@ -145,8 +145,8 @@ function addService(
   const flags = (after(words, '-b', '--sched-flags') ?? '').split(',').filter((f) => f !== '');
   const has = (flag: string) => flags.some((f) => f === `sh-${flag}` || f === `mh-${flag}`);
   const other = flags.find((f) => !/^[sm]h-(port|fallback)$/.test(f));
-  if (other !== undefined) notes.lose(place, `${other} is not carried over: a lab file cannot say this flag yet`);
-  if (words.includes('--pe')) notes.lose(place, '--pe is not carried over: connections are told apart by addresses');
+  if (other !== undefined) notes.lose(place, `${other} was not imported: lab files do not support this flag yet`);
+  if (words.includes('--pe')) notes.lose(place, '--pe was not imported: the lab identifies connections by address');
   const common = {
     place,
     scheduler: after(words, '-s', '--scheduler') ?? 'wlc',
@@ -183,7 +183,7 @@ function addReal(words: readonly string[], place: Place, services: Services, not
   if (!all || !point) {
     notes.lose(
       place,
-      `${words.join(' ')}: ${all ? 'its real server is no address' : 'its service is not carried over'}`,
+      `${words.join(' ')}: ${all ? 'the real server is not an IP address' : 'its service was not imported'}`,
     );
     return;
   }
@@ -192,7 +192,7 @@ function addReal(words: readonly string[], place: Place, services: Services, not
     Number(w ?? 0),
   );
   const limit = limitOf(upper, lower);
-  if (upper && !limit) notes.lose(place, `-x ${upper} is not carried over: ${TOO_FEW}`);
+  if (upper && !limit) notes.lose(place, `-x ${upper} was not imported: ${TOO_FEW}`);
   const real = {
     at: { words, place, until: place.line },
     address: point.address,
@@ -210,7 +210,7 @@ function addReal(words: readonly string[], place: Place, services: Services, not
   };
   const portOf = (service: { readonly port: number }) => (point.port === 0 ? service.port : point.port);
   if (all.some((service) => service.reals.some((r) => isDuplicate(r, { ...real, port: portOf(service) })))) {
-    notes.lose(place, `${words.join(' ')} is not carried over: ${DUPLICATES} (${point.address.text})`);
+    notes.lose(place, `${words.join(' ')} was not imported: ${DUPLICATES} (${point.address.text})`);
     return;
   }
   for (const service of all) service.reals.push({ ...real, port: portOf(service) });

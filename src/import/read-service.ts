@@ -58,7 +58,7 @@ export function readServices(tree: readonly Statement[], marks: readonly Marked[
   if (first)
     notes.lose(
       first.place,
-      `this service and those after it are not carried over: ${beyond(IMPORT_LIMITS.services, 'services')}`,
+      `this service and the following ones were not imported: ${beyond(IMPORT_LIMITS.services, 'services')}`,
     );
   return services.slice(0, IMPORT_LIMITS.services);
 }
@@ -86,7 +86,10 @@ function readVirtual(statement: Statement, names: Names, notes: Notes): readonly
   const hysteresis = last(block, 'hysteresis');
   const protocol = wordOf(block, 'protocol')?.toLowerCase();
   if (protocol === undefined && points.some((p) => !p.marked))
-    notes.lose(place, 'this virtual_server has no protocol, and keepalived takes UDP; add protocol TCP if it is TCP');
+    notes.lose(
+      place,
+      'this virtual_server has no protocol, so keepalived defaults to UDP; add protocol TCP if it is a TCP service',
+    );
   const [up, down] = (['quorum_up', 'quorum_down'] as const).map((w) => last(block, w)?.words[1]);
   const sorry = last(block, 'sorry_server');
   const sorryAt = sorry && addressIn(sorry.words[1], sorry, notes);
@@ -105,7 +108,7 @@ function readVirtual(statement: Statement, names: Names, notes: Notes): readonly
   if (sorry && deaf)
     notes.lose(
       sorry.place,
-      `sorry_server ${sorryAt.text}: in ${mode.toUpperCase()} the kernel sends nothing to a loopback address, so no client gets an answer`,
+      `sorry_server ${sorryAt.text}: in ${mode.toUpperCase()} mode the kernel does not forward to a loopback address, so clients get no response`,
     );
   // In modes that do not map ports, keepalived uses the service port for the sorry server.
   const direct = !modes[mode].mapsPorts;
@@ -156,7 +159,7 @@ function schedulerIn(block: readonly Statement[], notes: Notes): string {
   notes.refuse(
     'unknown',
     said.place,
-    `"${name}" is no scheduler of keepalived, which takes ${STANDARD_SCHEDULER} instead${meant === undefined ? '' : `; did you mean "${meant}"?`}`,
+    `unknown scheduler "${name}", so keepalived uses ${STANDARD_SCHEDULER} instead${meant === undefined ? '' : `; did you mean "${meant}"?`}`,
   );
   return STANDARD_SCHEDULER;
 }
@@ -169,19 +172,20 @@ function beyondOf(
   const unknown = [block, ...reals.map((r) => r.at.block ?? [])]
     .flatMap((b) => last(b, ...METHOD) ?? [])
     .find(({ words: [, method] }) => method !== undefined && !modeNamed(method.toUpperCase()));
-  if (unknown) return { place: unknown.place, text: `"${unknown.words.join(' ')}" names no forwarding method` };
+  if (unknown)
+    return { place: unknown.place, text: `"${unknown.words.join(' ')}" does not specify a known forwarding method` };
   const self = reals.find((r) => isLoopback(r.address));
   return (
     self && {
       place: self.at.place,
-      text: `real_server ${self.address.text}: the director itself, whose own address is not known; give the outputs of ip addr by --facts`,
+      text: `real_server ${self.address.text} is the director itself, whose address is unknown; provide the output of ip addr with --facts`,
     }
   );
 }
 
 /** Tests would hit a lower limit: they open thousands of connections, and closed ones still count for two minutes. */
 const ENOUGH = 10_000;
-export const TOO_FEW = `closed connections count for two minutes, and the lab’s tests would exceed a limit below ${ENOUGH}`;
+export const TOO_FEW = `closed connections still count for two minutes, so the lab's tests would exceed a limit below ${ENOUGH}`;
 
 /** Converts thresholds to a lab connection limit. Returns undefined if the upper one is 0 (unlimited) or too low. */
 export function limitOf(upper = 0, lower = 0): Limit | undefined {
@@ -198,12 +202,12 @@ function unsupportedIn(block: readonly Statement[]): readonly Omission[] {
   return [
     ...all(block, 'flag-1', 'flag-2', 'flag-3').map((at) => ({
       at,
-      text: `${at.words[0]}: a lab file cannot say this flag yet`,
+      text: `${at.words[0]}: lab files do not support this flag yet`,
     })),
     // ip_vs_sip_fill_param in the kernel's ip_vs_pe_sip.c: a datagram without a Call-ID has no real server.
     ...all(block, 'persistence_engine').map((at) => ({
       at,
-      text: `${at.words.join(' ')}: the director forwards SIP messages only, and the lab’s clients send none`,
+      text: `${at.words.join(' ')}: the director would forward only SIP messages, which the lab's clients do not send`,
     })),
     ...limits.map((at) => ({
       at,
@@ -233,7 +237,7 @@ function methodIn(block: readonly Statement[], notes: Notes): Pick<OfService, 'm
     notes.refuse(
       'unknown',
       said.place,
-      `"${method}" is no forwarding method of keepalived, which takes ${STANDARD_MODE.toUpperCase()} instead; did you mean "${capitals}"?`,
+      `unknown forwarding method "${method}", so keepalived uses ${STANDARD_MODE.toUpperCase()} instead; did you mean "${capitals}"?`,
     );
   const after = (word: string) => (words.includes(word) ? words[words.indexOf(word) + 1] : undefined);
   const checksum = words.find((w) => w.endsWith('csum'));
@@ -279,13 +283,13 @@ function pointsOf(statement: Statement, { groups, marks }: Names, notes: Notes):
   const [, first = '', second] = words;
   if (first === 'fwmark') return pointsMarked(Number(second), { place, block }, marks, notes);
   if (first === 'match') {
-    notes.lose(place, 'virtual_server match is not carried over: a lab file says it under snat');
+    notes.lose(place, 'virtual_server match was not imported: define it under snat in the lab file');
     return [];
   }
   if (first !== 'group') return pointsIn([first, second], statement, notes);
   const group = groups.get(second ?? '');
   if (!group) {
-    notes.lose(place, `there is no virtual_server_group "${second ?? ''}"; the service is not carried over`);
+    notes.lose(place, `virtual_server_group "${second ?? ''}" is not defined; the service was not imported`);
     return [];
   }
   return (group.block ?? []).flatMap((s) =>
@@ -310,9 +314,9 @@ function pointsMarked(
   const points = portsMarked(marks, mark, { port, protocol: wordOf(block, 'protocol')?.toLowerCase() });
   const whole = marks.filter((m) => m.mark === mark && m.port === undefined);
   if (points.length === 0)
-    notes.lose(place, `fwmark ${mark} is not carried over: ${whole.length > 0 ? MARKS_ALL : MARK_UNKNOWN}`);
+    notes.lose(place, `fwmark ${mark} was not imported: ${whole.length > 0 ? MARKS_ALL : MARK_UNKNOWN}`);
   else if (whole.length > 0)
-    notes.lose(place, `fwmark ${mark} is for every port of ${whole[0]?.vip.text}; the lab has port ${port} of them`);
+    notes.lose(place, `fwmark ${mark} covers all ports of ${whole[0]?.vip.text}; the lab uses only port ${port}`);
   return points.map((marked) => ({ address: marked.vip, port: marked.port, marked }));
 }
 
@@ -330,13 +334,13 @@ function pointsIn(words: readonly (string | undefined)[], at: Statement, notes: 
     return [];
   };
   if (!/^\d+$/.test(port) || Number(port) > 65535)
-    return refuse(`"${port}" is not a port; the service is not carried over`);
+    return refuse(`"${port}" is not a port; the service was not imported`);
   const points = (addresses: readonly Address[]) => addresses.map((address) => ({ address, port: Number(port) }));
   if (single) return points([single]);
   const range = rangeOf(text);
-  if (range === undefined) return refuse(`"${text}" is not an address; the service is not carried over`);
+  if (range === undefined) return refuse(`"${text}" is not an address; the service was not imported`);
   if (range.last - range.first >= BigInt(IMPORT_LIMITS.range) || range.last < range.first) {
-    notes.lose(place, `range ${text} is not carried over: ${beyond(IMPORT_LIMITS.range, 'addresses in one range')}`);
+    notes.lose(place, `range ${text} was not imported: ${beyond(IMPORT_LIMITS.range, 'addresses in one range')}`);
     return [];
   }
   const addresses: Address[] = [];

@@ -50,7 +50,7 @@ export function readScripts(tree: readonly Statement[], notes: Notes): ReadonlyM
     const said = last(block, 'script');
     const command = said?.words.slice(1).join(' ') ?? '';
     if (command === '') {
-      notes.lose(place, `script "${words[1] ?? ''}" has no command; it is passed over`);
+      notes.lose(place, `ignored script "${words[1] ?? ''}": it has no command`);
       continue;
     }
     scripts.set(words[1] ?? '', {
@@ -91,7 +91,7 @@ export function readInstance(
   reportWords('vrrp_instance', block, notes);
   const id = numberOf(block, notes, 'virtual_router_id');
   if (id === undefined) {
-    notes.lose(place, `instance "${name}" has no virtual_router_id; it is not carried over`);
+    notes.lose(place, `instance "${name}" was not imported: it has no virtual_router_id`);
     return undefined;
   }
   const advertised = advertisedIn(block, notes);
@@ -151,7 +151,7 @@ function advertIn(block: readonly Statement[], fine: boolean, notes: Notes): num
   if (taken !== said)
     notes.lose(
       last(block, 'advert_int')?.place,
-      `advert_int ${said / 1000}: VRRP version 2 has whole seconds, and keepalived takes ${taken / 1000}; add vrrp_version 3 for shorter intervals`,
+      `advert_int ${said / 1000}: VRRP version 2 only supports whole seconds, so keepalived uses ${taken / 1000}; add vrrp_version 3 for shorter intervals`,
     );
   return taken;
 }
@@ -167,7 +167,7 @@ function advertisedIn(block: readonly Statement[], notes: Notes): readonly Held[
     const held = heldIn([at], notes);
     family ??= held[0]?.address.family;
     if (held.every((h) => h.address.family === family)) return held;
-    const text = `keepalived ignores this address, as the first one is of IPv${family}; write it into virtual_ipaddress_excluded`;
+    const text = `keepalived ignores this address because the first one is IPv${family}; move it to virtual_ipaddress_excluded`;
     notes.complaints.push({ at, text });
     return [];
   });
@@ -184,9 +184,9 @@ function excludedIn(block: readonly Statement[], advertised: readonly Held[], no
   return each.flatMap(({ at, held }) => {
     const speaks = others.some((o) => o.dev === held.dev && o.address.family === 6 && !isLinkLocal(o.address));
     if (speaks || held.address.family !== 6 || !isLinkLocal(held.address)) return held;
-    const text = 'a link-local address on a card that has no other address of IPv6';
+    const text = 'a link-local address on an interface with no other IPv6 address';
     notes.complaints.push({ at, text });
-    notes.lose(at.place, `${held.address.text}: ${text}; it is passed over`);
+    notes.lose(at.place, `ignored ${held.address.text}: ${text}`);
     return [];
   });
 }
@@ -204,12 +204,12 @@ function dropsOf(block: readonly Statement[], strict: Place | undefined): Place 
 function beyondOf(block: readonly Statement[], auth: readonly Statement[]): Instance['beyond'] {
   const mac = last(block, 'use_vmac');
   if (mac?.words.some((w) => /^([0-9a-f]{2}:){4,5}[0-9a-f]{2}$/i.test(w)))
-    return { place: mac.place, text: 'use_vmac with a MAC address of its own: a lab file cannot say it' };
+    return { place: mac.place, text: 'lab files do not support use_vmac with a custom MAC address' };
   const ah = last(auth, 'auth_type');
   return ah && isIpsec(auth) ? { place: ah.place, text: IPSEC } : undefined;
 }
 
-const IPSEC = 'auth_type AH: its adverts are packets of IPsec, which the lab does not read';
+const IPSEC = 'auth_type AH sends adverts as IPsec packets, which the lab cannot decode';
 
 function isIpsec(auth: readonly Statement[]): boolean {
   return wordOf(auth, 'auth_type')?.toUpperCase() === 'AH';
@@ -230,12 +230,9 @@ function passwordOf(auth: readonly Statement[], notes: Notes): string | undefine
   }
   const used = password.slice(0, 8);
   if (used !== password)
-    notes.lose(said.place, `auth_pass: keepalived uses its first 8 characters, and so does the lab`);
+    notes.lose(said.place, 'auth_pass: keepalived uses only the first 8 characters, and so does the lab');
   if (PASSWORD.test(used)) return used;
-  notes.lose(
-    said.place,
-    'auth_pass has characters that a lab file does not take in a password; the lab does not say it',
-  );
+  notes.lose(said.place, 'auth_pass was not imported: it contains characters that lab file passwords do not allow');
   return undefined;
 }
 
@@ -249,7 +246,7 @@ function trackedIn(
     .map((s): Tracked => {
       const at = s.words.indexOf('weight');
       const weight = at < 0 ? undefined : Number(s.words[at + 1]);
-      if (s.words.includes('reverse')) notes.lose(s.place, 'reverse is not carried over');
+      if (s.words.includes('reverse')) notes.lose(s.place, 'reverse was not imported');
       return {
         kind: word === 'track_script' ? 'script' : 'device',
         name: s.words[0] ?? '',

@@ -131,7 +131,8 @@ class Reader {
       if (item === undefined) return;
       if ('set' in item) for (const [name, value] of item.set) this.#variables.set(name, value);
       else for (const next of this.#one(trimmed(item.text), place, there, via).toReversed()) queue.push(next);
-      if (queue.length > IMPORT_LIMITS.lines) this.#stop(place, beyond(IMPORT_LIMITS.lines, 'lines by repetition'));
+      if (queue.length > IMPORT_LIMITS.lines)
+        this.#stop(place, beyond(IMPORT_LIMITS.lines, 'lines after expanding repetitions'));
     }
   }
 
@@ -164,7 +165,7 @@ class Reader {
     }
     const replaced = substituted(text, this.#variables);
     if (replaced === undefined) {
-      this.#stop(place, 'a parameter contains itself, or the line grows beyond its limit');
+      this.#stop(place, 'a parameter refers to itself, or the expanded line is too long');
       return [];
     }
     if (replaced !== text && (replaced.includes('\n') || /^[@~$]/.test(replaced)))
@@ -184,7 +185,7 @@ class Reader {
     this.#characters += characters;
     if (++this.#lines > IMPORT_LIMITS.lines) this.#stop(place, beyond(IMPORT_LIMITS.lines, 'lines'));
     else if (this.#characters > IMPORT_LIMITS.characters)
-      this.#stop(place, beyond(IMPORT_LIMITS.characters, 'characters with variables replaced'));
+      this.#stop(place, beyond(IMPORT_LIMITS.characters, 'characters after expanding variables'));
   }
 
   #include(pattern: string, place: Place, there: string, via: readonly Place[]): void {
@@ -204,7 +205,7 @@ class Reader {
         return;
       }
       if (via.length >= IMPORT_LIMITS.includes) {
-        this.#stop(place, beyond(IMPORT_LIMITS.includes, 'files that include one another'));
+        this.#stop(place, beyond(IMPORT_LIMITS.includes, 'nested includes'));
         return;
       }
       this.file(file, [...via, place]);

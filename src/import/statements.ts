@@ -25,7 +25,7 @@ export function numberOf(block: readonly Statement[], notes: Notes, ...names: re
   const [, word = ''] = statement.words;
   // keepalived treats non-ASCII whitespace as part of the token.
   if (/^[\x21-\x7e]+$/.test(word) && Number.isFinite(Number(word))) return Number(word);
-  const text = `"${statement.words.join(' ')}" has no number, which keepalived complains of, too; it is passed over`;
+  const text = `ignored "${statement.words.join(' ')}": expected a number (keepalived also warns about this)`;
   notes.lose(statement.place, text);
   notes.complaints.push({ at: statement, text });
   return undefined;
@@ -65,7 +65,7 @@ export function heldIn(block: readonly Statement[], notes: Notes): readonly Held
 export function addressIn(word: string | undefined, statement: Statement, notes: Notes): Address | undefined {
   const address = parseAddress(word ?? '');
   if (address) return address;
-  const text = `"${word ?? ''}" is not an address, which keepalived complains of, too; it is passed over`;
+  const text = `"${word ?? ''}" is not an address and was ignored (keepalived also warns about this)`;
   notes.lose(statement.place, text);
   notes.complaints.push({ at: statement, text });
   return undefined;

@@ -39,8 +39,8 @@ export function guessed(placed: readonly Placed[], whose: string): readonly stri
     .filter((p) => p.guess)
     .map(({ wire, subnet, address, absent }) =>
       absent
-        ? `${whose} in ${subnetText(subnet)}: ip addr shows none, and the lab gives it ${address.text}; without one, health checks there come from the VIP, and dr and tun bring no reply back`
-        : `${whose} on ${wire.name} is not known: ${address.text} is free`,
+        ? `${whose} in ${subnetText(subnet)}: ip addr shows none, so the lab assigns ${address.text}; otherwise health checks would come from the VIP and get no reply in dr and tun modes`
+        : `${whose} on ${wire.name} is unknown; using the free address ${address.text}`,
     );
 }
 

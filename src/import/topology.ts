@@ -109,7 +109,7 @@ class Network {
     for (const wire of this.#wires.filter((w) => w.subnets.length === 0)) {
       const subnet = unusedSubnet(UNKNOWN, this.#wires);
       wire.subnets.push(subnet);
-      wire.guesses.push(`${subnetText(subnet)}: nothing is known of what is on this wire`);
+      wire.guesses.push(`${subnetText(subnet)}: no addresses on this segment are known`);
     }
     const directors = new Map(parties.map((p) => [p.name, this.#director(p)]));
     const router = this.#router(directors);
@@ -170,7 +170,7 @@ class Network {
     const exact = own && networkOf({ address, prefix: own.prefix });
     const subnet = exact && !known.some((s) => contains(s, exact.address)) ? exact : usualSubnet(address, known);
     wire.subnets.push(subnet);
-    if (subnet !== exact) wire.guesses.push(`${subnetText(subnet)}: of it only ${what} ${address.text} is known`);
+    if (subnet !== exact) wire.guesses.push(`${subnetText(subnet)}: inferred from ${what} ${address.text} alone`);
   }
 
   /** Puts each real and sorry server on a matching segment, a segment with no subnet yet, or a new one. */
@@ -308,7 +308,7 @@ class Network {
     const wire: Wire = {
       name: 'outside',
       subnets: [],
-      guesses: ['where clients are is not known: they are behind a router'],
+      guesses: ['the client network is unknown; assuming that clients are behind a router'],
       devices: new Map(),
     };
     const client = families.flatMap((family): Placed[] => {

@@ -24,9 +24,9 @@ export function treeOf(lines: readonly Line[], notes: Notes): readonly Statement
   const open: Open[] = [];
   for (const { text, place } of lines) {
     const { tokens, open: unquoted } = tokensOf(text);
-    if (unquoted) notes.lose(place, 'a quote does not end on its line; keepalived warns of it, too');
+    if (unquoted) notes.lose(place, 'unterminated quote (keepalived also warns about this)');
     if (tokens.some((token, i) => isTag(token, tokens[i + 1]))) {
-      notes.wrong(place, 'this is a template, not a configuration; import the file that is made of it', text);
+      notes.wrong(place, 'this is a template, not a configuration; import the rendered file instead', text);
       return [];
     }
     let words: string[] = [];
@@ -42,21 +42,21 @@ export function treeOf(lines: readonly Line[], notes: Notes): readonly Statement
         const closed = open.pop();
         if (closed) closed.until = place.line;
         else {
-          const text = 'this } closes no block: a { is missing before it, or it is one too many';
-          notes.lose(place, `${text}; keepalived complains of it, too`);
+          const text = 'unmatched }: either an earlier { is missing or this brace is extra';
+          notes.lose(place, `${text} (keepalived also warns about this)`);
           notes.complaints.push({ at: { words: ['}'], place, until: place.line }, text });
         }
       } else {
         end();
         const owner = into().at(-1);
         if (!owner || owner.block) {
-          notes.wrong(place, 'this { follows no name of a block', text);
+          notes.wrong(place, 'expected a block name before {', text);
           return [];
         }
         owner.block = [];
         open.push(owner);
         if (open.length > IMPORT_LIMITS.depth) {
-          notes.wrong(place, beyond(IMPORT_LIMITS.depth, 'blocks in one another'), text);
+          notes.wrong(place, beyond(IMPORT_LIMITS.depth, 'nested blocks'), text);
           return [];
         }
       }

@@ -75,7 +75,7 @@ export function wiresOf(parties: readonly Party[], shared: readonly Shared[], vi
       const subnet = usualSubnet(address, known);
       wire.subnets.push(subnet);
       known.push(subnet);
-      wire.guesses.push(`${subnetText(subnet)}: of it only ${what} ${address.text} is known`);
+      wire.guesses.push(`${subnetText(subnet)}: inferred from ${what} ${address.text} alone`);
     }
   }
   return wires;

@@ -8,7 +8,7 @@ const OF_KERNEL = [
 ];
 /** In names of sysctls, these mean all interfaces, and future ones. */
 const OF_SYSCTLS = ['all', 'default'];
-const OWN = 'reserved for lab’s own devices';
+const OWN = 'reserved for devices that lvslab creates';
 
 /** Returns why a device or bridge in a lab file cannot have this name; undefined if the name is free. */
 export function takenName(name: string): string | undefined {
@@ -18,8 +18,8 @@ export function takenName(name: string): string | undefined {
 /** Returns why an interface cannot have this name, or undefined if it can. */
 export function takenCardName(name: string): string | undefined {
   if (Object.values(kernels).some((k) => k.devices?.test(name))) return OWN;
-  if (OF_KERNEL.includes(name)) return 'the kernel has a device of this name';
-  return OF_SYSCTLS.includes(name) ? 'in sysctls this means all devices' : undefined;
+  if (OF_KERNEL.includes(name)) return 'the kernel already has a device with this name';
+  return OF_SYSCTLS.includes(name) ? 'in sysctls, this name refers to all devices' : undefined;
 }
 
 /** Returns whether sysctls for this name exist before the lab creates any device. */

@@ -7,7 +7,7 @@ import type { Tried } from './kernel.ts';
 const USED: Readonly<Record<Need, { readonly words: string; readonly script: string }>> = {
   netfilter: { words: 'iptables and nftables', script: script('try-netfilter')[0] },
   sctp: { words: 'SCTP', script: script('try-sctp')[0] },
-  processes: { words: 'events of processes', script: script('try-processes')[0] },
+  processes: { words: 'process events', script: script('try-processes')[0] },
 };
 
 /** Combines an optional driver and a node's required features into one probe target. */
@@ -20,8 +20,8 @@ export function needed(driver: Tried | undefined, needs: readonly Need[], image:
     trial: {
       modules: driver?.trial.modules ?? [],
       scripts: [...(driver?.trial.scripts ?? []), ...all.map((need) => USED[need].script)],
-      works: [...(driver ? [driver.trial.works] : []), `${words} work on it`].join('; '),
-      wanted: [...(driver ? [driver.trial.wanted] : []), `a kernel with ${words} is needed`].join('; '),
+      works: [...(driver ? [driver.trial.works] : []), `supports ${words}`].join('; '),
+      wanted: [...(driver ? [driver.trial.wanted] : []), `a kernel with ${words} is required`].join('; '),
     },
     needs: driver?.needs ?? { memoryMb: 0, devices: [] },
     image: driver ? (builds) => driver.image(builds) : image,

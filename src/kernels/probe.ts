@@ -39,7 +39,7 @@ function withoutDevice(said: string, devices: readonly string[]): string {
   const lacks = /no such file or directory|no such device/i.test(said)
     ? devices.find((device) => said.includes(device))
     : undefined;
-  return lacks === undefined ? said : `the engine’s machine has no ${lacks}`;
+  return lacks === undefined ? said : `${lacks} does not exist on the engine's host`;
 }
 
 /** Returns the target's image with the kernel's layer added, if it has one. */

@@ -39,13 +39,13 @@ function ownKernel(builds?: Builds): Pick<Image, 'arguments' | 'brings'> {
 function whyNoKernel(builds?: Builds): string | undefined {
   const named = kernelNamed(builds);
   if (!named || STOCK_KERNELS.includes(named.value)) return undefined;
-  const stock = `a version that Debian carries (${STOCK_KERNELS.join(', ')})`;
+  const stock = `a version available in Debian (${STOCK_KERNELS.join(', ')})`;
   if (KERNEL_VERSION.test(named.value))
-    return `${named.by} kernel ${named.value}, which no Debian release is known to carry; name ${stock}, or a folder with your own`;
+    return `${named.by} kernel ${named.value}, which is not in any known Debian release; specify ${stock}, or a folder with a custom kernel`;
   const folder = resolve(named.value);
   const has = (name: string) => existsSync(join(folder, name));
   if ((has('bzImage') || has('vmlinux')) && has('lib/modules')) return undefined;
-  return `${named.by} ${folder}, which has not both bzImage and lib/modules; name ${stock}, or such a folder (make modules_install INSTALL_MOD_PATH=${folder})`;
+  return `${named.by} ${folder}, which is missing bzImage or lib/modules; specify ${stock}, or a folder with both (make modules_install INSTALL_MOD_PATH=${folder})`;
 }
 
 /** A stock distribution kernel, run by QEMU inside the node's container. */

@@ -37,8 +37,9 @@ function whyNot(lab: Lab, node: LabNode): string | undefined {
   if (node.kind !== 'realserver' && node.kind !== 'client')
     return `it is a ${node.kind}, not a real server or a client`;
   const [device] = node.devices;
-  if (device) return `it has the device ${device.name}, which would stay in the container’s network`;
-  if (node.setup || node.manual) return 'the lab’s script sets it up, with programs that the container may not have';
+  if (device) return `its device ${device.name} would be left behind in the container's network namespace`;
+  if (node.setup || node.manual)
+    return 'it is configured by a script that may need programs the container does not have';
   if ([...lab.ospf, ...(lab.bgp ?? [])].some((d) => d.members.includes(node.name))) return 'it runs a routing daemon';
   return undefined;
 }

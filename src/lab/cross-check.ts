@@ -42,7 +42,7 @@ export function crossCheck(
     ) {
       r.wrong(
         [...path, 'vip'],
-        `no director announces VIP ${service.vip}: the lab has ${balancers.length} directors, and no vrrp instance, ospf or bgp domain names service "${service.name}"`,
+        `no director announces VIP ${service.vip}: the lab has ${balancers.length} directors, but no vrrp, ospf or bgp entry lists service "${service.name}"`,
       );
     }
     const related = { message: `service "${service.name}" is declared here`, path };
@@ -51,7 +51,7 @@ export function crossCheck(
     if (service.health?.probe.kind === 'custom' && balancers.every((d) => d.keepalived === undefined))
       r.wrong(
         [...path, 'health', 'custom'],
-        'no director has a configuration of its own, whose checks these would be; add keepalived: to one, or another health check',
+        'no director has a custom keepalived.conf to define these checks; add keepalived: to a director, or use another health check',
         'key',
       );
     for (const { real, message } of byMode(service).flatMap((part) => apart(part, balancers, nodes)))
@@ -81,7 +81,7 @@ export function crossCheck(
     r.wrong(['nodes'], 'the lab has no client; add a node of kind client', 'key');
   for (const client of nodes.filter((n) => n.kind === 'client' && n.setup === undefined && n.container === undefined))
     if (addressesOf(client).length === 0 && !r.isDropped(`nodes.${client.name}`) && !isPlaced(r, client.name))
-      r.wrong(['nodes', client.name], `client "${client.name}" has no address, so it can ask nobody`, 'key');
+      r.wrong(['nodes', client.name], `client "${client.name}" has no address, so it cannot send requests`, 'key');
 }
 
 /** Returns whether the lab file gives a node an address on any segment. Invalid addresses are reported elsewhere. */
@@ -103,7 +103,7 @@ function reportChecksums(r: Resolver, services: readonly Service[]): void {
     if (other)
       r.wrong(
         ['services', service.name, 'tunnel'],
-        `${shares(other)?.node} gets GRE ${other.tunnel?.checksum ? 'with' : 'without'} a checksum for service "${other.name}", and its tunnel drops what differs; use the same tunnel for both`,
+        `${shares(other)?.node} receives GRE ${other.tunnel?.checksum ? 'with' : 'without'} a checksum for service "${other.name}" and drops packets that do not match; use the same tunnel settings for both services`,
       );
   }
 }
@@ -127,7 +127,7 @@ function withoutLip(service: Service, balancers: readonly LabNode[]): readonly {
     .filter((d) => !d.manual && !d.lips.some((l) => familyOf(l.address) === family))
     .map((d) => ({
       name: d.name,
-      message: `director "${d.name}" has no LIP${family === 6 ? ' of IPv6' : ''}, and service "${name}" is ${mode}; add lips: [ADDRESS] on the real servers' segment`,
+      message: `director "${d.name}" has no ${family === 6 ? 'IPv6 ' : ''}LIP, but service "${name}" uses ${mode}; add lips: [ADDRESS] on the real servers' segment`,
     }));
 }
 
@@ -137,7 +137,7 @@ function reportLips(r: Resolver, service: Service, balancers: readonly LabNode[]
   if (lips === undefined || r.incomplete('nodes')) return;
   const path = ['services', name, 'lips'];
   if (!modes[mode].needsLips) {
-    r.wrong(path, `${mode} uses no LIP; only ${modesThat((m) => m.needsLips, 'and')} does`, 'key');
+    r.wrong(path, `${mode} does not use LIPs; only ${modesThat((m) => m.needsLips, 'and')} does`, 'key');
     return;
   }
   const family = innerFamily(service);
@@ -147,13 +147,17 @@ function reportLips(r: Resolver, service: Service, balancers: readonly LabNode[]
     r.wrong(
       [...path, lips.indexOf(lip)],
       familyOf(lip) === family
-        ? `${lip} is no LIP of a director${known.length > 0 ? `; the LIPs are ${known.join(', ')}` : ''}`
-        : `${lip} is not of the family of the real servers, IPv${family}`,
+        ? `${lip} is not a LIP of any director${known.length > 0 ? `; the LIPs are ${known.join(', ')}` : ''}`
+        : `${lip} does not match the real servers' address family (IPv${family})`,
     );
   const idle = balancers.filter((d) => !d.manual && d.lips.length > 0 && lipsOf(d, service).length === 0);
   if (unknown.length === 0)
     for (const director of idle)
-      r.wrong(path, `director "${director.name}" has none of these LIPs; each director uses its own`, 'key');
+      r.wrong(
+        path,
+        `director "${director.name}" has none of these LIPs; list at least one LIP of each director`,
+        'key',
+      );
 }
 
 /** Finds real servers that a director cannot reach at layer 2, if the mode requires a shared segment. */
@@ -177,8 +181,8 @@ function apart(
         const why =
           shared === undefined
             ? `shares no segment with ${real.node} (${real.address}); use ${others}, or put both on one segment`
-            : `is in no subnet of ${real.node} (${real.address}), and would send its packets to a router; give it an address there, or a route: { ${real.address}/${familyOf(real.address) === 4 ? 32 : 128}: ${shared} }`;
-        return { real, message: `in ${mode} the director changes MAC addresses only, but "${d.name}" ${why}` };
+            : `is not on the subnet of ${real.node} (${real.address}) and would send its packets to a router; give it an address on that subnet, or a route: { ${real.address}/${familyOf(real.address) === 4 ? 32 : 128}: ${shared} }`;
+        return { real, message: `in ${mode} mode the director rewrites only MAC addresses, but "${d.name}" ${why}` };
       }),
   );
 }
@@ -199,25 +203,28 @@ function unsupported(driver: Driver, service: Service): readonly Refused[] {
   ] as const;
   return asked
     .filter((a) => !a.can)
-    .map(({ key, word, list }) => ({ key, why: `driver ${name} cannot do ${word}; it can do ${list.join(', ')}` }));
+    .map(({ key, word, list }) => ({
+      key,
+      why: `driver ${name} does not support ${word}; it supports ${list.join(', ')}`,
+    }));
 }
 
 /** Reports settings that would otherwise be silently ignored. */
 export function reportUnused(r: Resolver, nodes: readonly LabNode[], services: readonly Service[]): void {
   if (r.raw.driver !== undefined && !r.incomplete('nodes') && directors({ nodes }).length === 0)
-    r.wrong(['driver'], 'the lab has no director to run it', 'key');
+    r.wrong(['driver'], 'driver has no effect: the lab has no director', 'key');
   if (r.incomplete('services')) return;
   if (r.raw.timeouts && services.length === 0)
-    r.wrong(['timeouts'], 'the lab has no service, so directors track no connections', 'key');
+    r.wrong(['timeouts'], 'timeouts have no effect: the lab has no service', 'key');
   for (const node of nodes.filter((n) => n.kind === 'director' && !n.manual))
     for (const [i, lip] of node.lips.entries()) reportIdleLip(r, ['nodes', node.name, 'lips', i], lip, services);
 }
 
 function reportIdleLip(r: Resolver, path: Path, { address }: Lip, services: readonly Service[]): void {
   const fitting = services.filter((s) => modes[s.mode].needsLips && innerFamily(s) === familyOf(address));
-  const ends = `: the LIP ${address} is never used`;
+  const ends = `, so LIP ${address} is never used`;
   if (fitting.length === 0)
-    r.wrong(path, `no service is ${modesThat((m) => m.needsLips, 'or')} over IPv${familyOf(address)}${ends}`);
+    r.wrong(path, `no service uses ${modesThat((m) => m.needsLips, 'or')} over IPv${familyOf(address)}${ends}`);
   else if (!fitting.some((s) => s.lips === undefined || s.lips.includes(address)))
-    r.wrong(path, `every service has other LIPs of its own${ends}`);
+    r.wrong(path, `every service lists other LIPs${ends}`);
 }

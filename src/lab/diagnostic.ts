@@ -87,7 +87,7 @@ export class Mistakes {
   /** Returns the errors in file order, followed by a count of any that were omitted. */
   all(): readonly Diagnostic[] {
     const more = this.#count - this.#shown.length;
-    const message = `${counted(more, 'more mistake')}, not shown`;
+    const message = `${counted(more, 'more error')} not shown`;
     return [
       ...this.#shown.sort((a, b) => (a.place?.line ?? 0) - (b.place?.line ?? 0)),
       ...(more > 0 ? [{ file: this.#file, message }] : []),

@@ -24,7 +24,7 @@ export interface Excess {
 
 /** Returns the message for an exceeded limit. */
 export function excess(what: string, most: number): string {
-  return `more than ${most.toLocaleString('en')} ${what}; that is the limit for a lab file`;
+  return `the lab file exceeds the limit of ${most.toLocaleString('en')} ${what}`;
 }
 
 /**

@@ -53,7 +53,7 @@ function knownKeys(schema: unknown, path: Path): readonly string[] {
 /** Returns a hint if the text is `key:value` without a space after the colon, or else an empty string. */
 function withoutSpace(text: string, known: readonly string[]): string {
   const key = known.find((k) => text.startsWith(`${k}:`) && text.length > k.length + 1);
-  return key === undefined ? '' : `; after the colon stands a space: "${key}: ${text.slice(key.length + 1)}"`;
+  return key === undefined ? '' : `; add a space after the colon: "${key}: ${text.slice(key.length + 1)}"`;
 }
 
 /** Returns whether a path is a node key that the schema does not define. Such a key may be a segment name. */
@@ -93,7 +93,7 @@ function report(source: Source, issue: Issue, mistakes: Mistakes): void {
   if (value === undefined && path.length > 0) {
     const parent = path.slice(0, -1);
     const owner = parent.length > 0 ? `"${parent.join('.')}"` : 'the lab';
-    wrong(parent, () => `${owner} has no "${String(path.at(-1))}": ${issue.message}`, 'key');
+    wrong(parent, () => `${owner} is missing "${String(path.at(-1))}": ${issue.message}`, 'key');
     return;
   }
   const words = () => {
@@ -220,7 +220,7 @@ function unknownNodeKeys(source: Source, segments: unknown, mistakes: Mistakes):
       mistakes.add(() =>
         source.at(
           ['nodes', node, key],
-          `"${key}" is neither a segment of this lab nor a key of nodes${didYouMean(key, known)}`,
+          `"${key}" is neither a segment name nor a valid node key${didYouMean(key, known)}`,
           'key',
         ),
       );

@@ -81,7 +81,7 @@ export function readLabFile(file: string, options: ReadOptions = {}): Result<Lab
     const found = takeFile(resolvePath(folder, path), { within, most: MOST_OF_A_FILE });
     if (!found.ok) return found;
     left -= found.value.bytes.length;
-    return left < 0 ? fail(`exceeds the limit for all files of a lab, ${megabytes(MOST_OF_A_LAB)}`) : found;
+    return left < 0 ? fail(`exceeds the total size limit for a lab's files (${megabytes(MOST_OF_A_LAB)})`) : found;
   };
   const lab = checkLab(source.value, beside, {
     ...options,

@@ -12,13 +12,13 @@ export function reportUnusable(r: Resolver, address: Address, path: Path, own?: 
   const home = r.subnetOf(address);
   const inLab = home && reservedAs(home.subnet, address);
   const inOwn = own && reservedAs(own, address);
-  if (kind !== undefined) r.wrong(path, `${address.text} is ${kind}; no node can have it`);
+  if (kind !== undefined) r.wrong(path, `${address.text} is ${kind} and cannot be assigned to a node`);
   else if (inLab !== undefined)
-    r.wrong(path, `${address.text} is ${inLab} of segment "${home?.segment}"; no node can have it`);
+    r.wrong(path, `${address.text} is ${inLab} of segment "${home?.segment}" and cannot be assigned to a node`);
   else if (inOwn !== undefined)
-    r.wrong(path, `${address.text} is ${inOwn} of its own subnet /${own?.prefix}; no node can have it`);
+    r.wrong(path, `${address.text} is ${inOwn} of its /${own?.prefix} subnet and cannot be assigned to a node`);
   if (own?.prefix === 0)
-    r.wrong(path, 'a prefix of 0 means that all addresses are on this wire; write the prefix of its subnet');
+    r.wrong(path, 'a prefix length of 0 makes every address on-link; use the prefix length of the subnet');
 }
 
 /** Resolves an address on a segment: inside one of its subnets, valid for a host, and not used by another node. */
@@ -41,7 +41,8 @@ export function onSegment(
     r.wrong(path, `${text} is outside segment "${segment}" (${known})`);
   }
   if (!subnet && !placed) {
-    if (subnets.length === 0) r.wrong(path, `segment "${segment}" has no subnet; write the prefix too: ${text}/24`);
+    if (subnets.length === 0)
+      r.wrong(path, `segment "${segment}" has no subnet; add a prefix length, such as ${text}/24`);
     return undefined;
   }
   return { address: address.text, prefix: placed?.prefix ?? subnet?.prefix ?? 0 };
@@ -57,7 +58,7 @@ export function onDevice(r: Resolver, text: string, path: Path, what: string): H
   const prefix = placed?.prefix ?? r.subnetOf(address)?.subnet.prefix;
   if (prefix === undefined) {
     if (!r.incomplete('segments'))
-      r.wrong(path, `${text} is in no subnet of the lab; write its prefix too: ${text}/24`);
+      r.wrong(path, `${text} is not in any subnet of the lab; add a prefix length, such as ${text}/24`);
     return undefined;
   }
   return { address: address.text, prefix };

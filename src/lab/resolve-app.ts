@@ -78,7 +78,7 @@ export function reportApp(
   for (const { name: node } of nodes.filter((n) => oneWay && n.kind === 'director' && isAmong(raw.reals, n.name)))
     r.wrong(
       ['services', name, 'reals', node],
-      `"${node}" is a director: what it keeps for itself is on no wire, and nobody answers ${raw.app}; use another real server`,
+      `"${node}" is a director: locally delivered packets cannot be captured, and ${raw.app} sends no response; use another real server`,
       'key',
     );
   const { app, health } = raw;
@@ -86,8 +86,8 @@ export function reportApp(
   if (clash)
     r.wrong(
       path,
-      `health check ${clash.check} speaks ${clash.says}, and the real servers of "${name}" answer ${app} on that port; use app: ${clash.app}, or give the check a port of its own`,
+      `the ${clash.check} health check uses ${clash.says}, but the real servers of "${name}" serve ${app} on that port; use app: ${clash.app}, or set a separate port for the check`,
       'value',
-      { message: `${clash.check} is given here`, path: ['services', name, 'health', clash.check] },
+      { message: `${clash.check} is set here`, path: ['services', name, 'health', clash.check] },
     );
 }

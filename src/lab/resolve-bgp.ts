@@ -35,7 +35,7 @@ export function resolveBgp(
       if (!card.addresses.some((a) => familyOf(a.address) === family))
         r.wrong(
           [...path, 'on', raw.on.indexOf(card.segment)],
-          `"${node.name}" has no IPv${family} address on "${card.segment}", and the VIPs are IPv${family}: BGP speaks between addresses`,
+          `"${node.name}" has no IPv${family} address on "${card.segment}"; the BGP session needs one because the VIPs are IPv${family}`,
         );
   return {
     name,
@@ -57,5 +57,8 @@ function reportTwins(r: Resolver, name: string, raw: RawBgp, path: Path): void {
   reportShared(r, raw, others, path);
   for (const [other, { as, peer }] of others)
     if (as !== raw.as || (peer ?? as) !== (raw.peer ?? raw.as))
-      r.wrong([...path, 'as'], `domain "${other}" has other autonomous systems; a node has one for all its domains`);
+      r.wrong(
+        [...path, 'as'],
+        `domain "${other}" uses different AS numbers; a node must use the same AS in all domains`,
+      );
 }

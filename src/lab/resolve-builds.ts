@@ -34,7 +34,7 @@ export function resolveBuilds(r: Resolver, find: FindBuild = ok): Builds | undef
   if (version !== undefined && KERNEL_VERSION.test(version) && !STOCK_KERNELS.includes(version))
     r.wrong(
       ['kernel', VERSIONED],
-      `no Debian release is known to carry kernel ${version}; expected ${STOCK_KERNELS.join(', ')}, or a folder`,
+      `no known Debian release ships kernel ${version}; expected ${STOCK_KERNELS.join(', ')}, or a folder`,
     );
   const qemu =
     version === undefined || KERNEL_VERSION.test(version) ? version : at(version, 'folder', ['kernel', VERSIONED]);

@@ -60,7 +60,7 @@ function wantedCards(r: Resolver, node: string, raw: RawNode): readonly Wanted[]
       r.wrong(
         ['nodes', node, 'interface_names', segment],
         r.segments.has(segment)
-          ? `"${node}" has no address on segment "${segment}", so no card there; add ${segment}: ADDRESS to it`
+          ? `"${node}" has no interface on segment "${segment}"; add ${segment}: ADDRESS to the node`
           : `there is no segment "${segment}"${didYouMean(segment, r.segments.keys())}`,
         'key',
       );
@@ -89,11 +89,14 @@ function reportNames(r: Resolver, node: string, wanted: readonly Wanted[], calle
     const taken = takenCardName(name);
     const twin = wanted.findIndex((w, n) => n !== i && (w.named?.name ?? called(n)) === name);
     const other = wanted[twin];
-    if (taken !== undefined) r.wrong(path, `a card cannot be called "${name}": ${taken}`);
+    if (taken !== undefined) r.wrong(path, `an interface cannot be named "${name}": ${taken}`);
     else if (other?.named && twin < i)
-      r.wrong(path, `"${node}" has a card "${name}" already, on segment "${other.segment}"`);
+      r.wrong(path, `"${node}" already has an interface "${name}" on segment "${other.segment}"`);
     else if (other && !other.named)
-      r.wrong(path, `"${name}" is what the card on segment "${other.segment}" is called; name that card, too`);
+      r.wrong(
+        path,
+        `"${name}" is the default name of the interface on segment "${other.segment}"; rename that interface too`,
+      );
     else if (segment !== name && wanted.some((w) => w.segment === name))
       r.wrong(path, `"${name}" is also a segment that "${node}" is on; choose another name`);
   }

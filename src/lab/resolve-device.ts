@@ -17,9 +17,9 @@ export function resolveDevices(r: Resolver, node: string, raw: RawNode, interfac
   for (const [name, device] of Object.entries(raw.devices ?? {})) {
     const path = ['nodes', node, 'devices', name];
     const taken = takenName(name);
-    if (taken !== undefined) r.wrong(path, `a device cannot be called "${name}": ${taken}`, 'key');
+    if (taken !== undefined) r.wrong(path, `a device cannot be named "${name}": ${taken}`, 'key');
     if (interfaces.some((i) => i.name === name) && taken === undefined)
-      r.wrong(path, `"${name}" is already the name of a card of "${node}"; choose another name`, 'key');
+      r.wrong(path, `"${node}" already has an interface named "${name}"; choose another name`, 'key');
     if (interfaces.some((i) => i.segment === name))
       r.wrong(path, `"${name}" is already the name of a segment that "${node}" is on; choose another name`, 'key');
     const addresses = [device.address ?? []].flat().flatMap((text, i) => {
@@ -32,7 +32,7 @@ export function resolveDevices(r: Resolver, node: string, raw: RawNode, interfac
       if (!found && !r.incomplete('segments'))
         r.wrong(
           [...path, 'over'],
-          `node "${node}" has no card on a segment "${below}", and no device of that name before this one`,
+          `node "${node}" has no interface on segment "${below}" and no earlier device with that name`,
         );
       return found ?? [];
     });
@@ -74,7 +74,7 @@ function deviceOf(r: Resolver, node: string, { name, raw, below, addresses }: Na
   const tunnel = raw[kind];
   if (!tunnel) return `device "${name}" has no kind`;
   if (raw.over !== undefined)
-    return `tunnel "${name}" takes no over: routes to ${tunnel.remote} decide where its packets go`;
+    return `tunnel "${name}" does not accept "over": the route to ${tunnel.remote} determines its outgoing link`;
   reportEnds(r, tunnel, ['nodes', node, 'devices', name, kind]);
   return { ...base, mac: '', kind, local: tunnel.local, remote: tunnel.remote };
 }
@@ -86,7 +86,8 @@ function reportEnds(r: Resolver, ends: { readonly local: string; readonly remote
     if (address?.family === 6) r.wrong([...path, end], 'GRE and IP-in-IP tunnels need IPv4 addresses at both ends');
     else if (address) reportUnusable(r, address, [...path, end]);
   }
-  if (ends.local === ends.remote) r.wrong([...path, 'remote'], `${ends.remote} is the local end; give the other end`);
+  if (ends.local === ends.remote)
+    r.wrong([...path, 'remote'], `${ends.remote} is the local endpoint; specify the remote one`);
 }
 
 /** Reports combinations of devices that the kernel rejects, or that would not work. */
@@ -124,5 +125,5 @@ function reportStack(r: Resolver, device: Device, below: readonly Link[], made: 
 }
 
 function shown(link: Link): string {
-  return 'segment' in link ? `the card on segment "${link.segment}"` : `device "${link.name}"`;
+  return 'segment' in link ? `the interface on segment "${link.segment}"` : `device "${link.name}"`;
 }

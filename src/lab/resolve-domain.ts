@@ -33,7 +33,7 @@ export function reportNames(r: Resolver, raw: RawDomain, services: readonly Serv
     if (service && familyOf(service.vip) !== family)
       r.wrong(
         [...path, 'addresses', i],
-        `VIP ${service.vip} is IPv${familyOf(service.vip)}, and the VIPs before it are IPv${family}; write a domain for each family`,
+        `VIP ${service.vip} is IPv${familyOf(service.vip)}, but the preceding VIPs are IPv${family}; use one domain per address family`,
       );
   }
 }
@@ -68,7 +68,7 @@ export function isSix(r: Resolver, { addresses: [first = ''] }: RawDomain): bool
 export function reportShared(r: Resolver, raw: RawDomain, others: readonly [string, RawDomain][], path: Path): void {
   for (const [i, segment] of raw.on.entries()) {
     const other = others.find(([, o]) => o.on.includes(segment) && isSix(r, o) === isSix(r, raw));
-    if (other) r.wrong([...path, 'on', i], `segment "${segment}" is already a link of domain "${other[0]}"`);
+    if (other) r.wrong([...path, 'on', i], `segment "${segment}" already belongs to domain "${other[0]}"`);
   }
 }
 

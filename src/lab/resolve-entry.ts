@@ -18,17 +18,20 @@ export function entryOf(r: Resolver, name: string, raw: RawService, nodes: reado
   const path = ['services', name];
   if (raw.port !== 0) return raw.mark === undefined ? undefined : { kind: 'mark', mark: raw.mark };
   if (raw.mark !== undefined)
-    r.wrong([...path, 'mark'], 'a mark is for ports that are named; write one service with this mark for each of them');
+    r.wrong(
+      [...path, 'mark'],
+      'a firewall mark cannot be combined with port 0; define one service with this mark for each port',
+    );
   if (raw.persistence === undefined)
     r.wrong(
       [...path, 'port'],
-      'port 0 is every port of the VIP, which kernel LVS takes only with persistence; add persistence: 60s, or name the port',
+      'port 0 matches every port of the VIP, which IPVS allows only with persistence; add persistence: 60s, or specify a port',
     );
   for (const [key, real] of Object.entries(raw.reals))
     if (partsOf(key).port !== undefined || (typeof real !== 'number' && real.port !== undefined))
       r.wrong(
         [...path, 'reals', key],
-        'with port 0 a real server gets packets on the port that the client asks; leave its port out',
+        "with port 0, packets keep their destination port; remove the real server's port",
       );
   return { kind: 'ports', asked: portsAsked(r, name, raw, nodes) };
 }
@@ -54,7 +57,7 @@ function portsAsked(r: Resolver, name: string, raw: RawService, nodes: readonly 
     if (common.length === 0)
       r.wrong(
         [...path, 'reals'],
-        `the real servers list no ${app.word} port that all of them serve and no other service of ${raw.vip} has; clients would have nothing to ask`,
+        `clients have no port to connect to: no ${app.word} port is both served by all real servers and unused by other services on ${raw.vip}`,
         'key',
       );
     return common.length > 0 ? common : USUAL.slice(0, 1);
@@ -62,7 +65,7 @@ function portsAsked(r: Resolver, name: string, raw: RawService, nodes: readonly 
   if (app.program === undefined || app.bounds.some((b) => 'alone' in b))
     r.wrong(
       [...path, raw.app === undefined ? 'port' : 'app'],
-      `port 0 is asked on several ports, and ${raw.app} does not listen on several; use http, or name the port`,
+      `port 0 is tested on several ports, but ${raw.app} cannot listen on more than one; use http, or specify a port`,
     );
   const taken = new Set([
     ...beside,
@@ -93,7 +96,7 @@ export function listedPort(
   if (port !== raw.port && raw.persistence !== undefined)
     r.wrong(
       [...path, 'port'],
-      `with a mark and persistence, kernel LVS leaves the port of a packet (${raw.port}) as it is; leave one of them out`,
+      `with both a mark and persistence, IPVS does not rewrite the destination port (${raw.port}); remove one of them`,
     );
   return { listed: raw.persistence === undefined ? port : 0 };
 }
@@ -103,14 +106,14 @@ export function reportOps(r: Resolver, name: string, raw: RawService): void {
   if (!raw.ops) return;
   const path = ['services', name, 'ops'];
   if ((raw.protocol ?? 'tcp') !== 'udp')
-    r.wrong(path, `only datagrams are scheduled one by one, and service "${name}" is TCP; add protocol: udp`);
+    r.wrong(path, `one-packet scheduling applies only to UDP, but service "${name}" is TCP; add protocol: udp`);
   const used = Object.values(raw.reals).map((real) => (typeof real === 'number' ? raw.mode : (real.mode ?? raw.mode)));
   const mode = used.find((m) => modes[m].wire.reply === 'director');
   const replies = !appOf({ app: raw.app ?? 'http', protocol: 'udp' }).oneWay;
   if (mode !== undefined && replies)
     r.wrong(
       path,
-      `with one-packet scheduling a director keeps no connection by which it could translate a reply, and ${mode} needs that; use ${modesThat((m) => m.wire.reply === 'others', 'or')}`,
+      `one-packet scheduling keeps no connection entry, which ${mode} needs to translate replies; use ${modesThat((m) => m.wire.reply === 'others', 'or')}`,
     );
 }
 
@@ -158,7 +161,7 @@ export function reportMarks(r: Resolver, services: readonly Service[]): void {
       if (own[key] !== other[key])
         r.wrong(
           ['services', service.name, ...(raw?.[key] === undefined ? [] : [key])],
-          `services with mark ${service.entry.mark} are one entry of the table, and "${first.name}" has other ${key === 'reals' ? 'real servers' : key}; give both the same`,
+          `services with mark ${service.entry.mark} share one table entry, but "${first.name}" has ${key === 'reals' ? 'different real servers' : `a different ${key} setting`}; use the same for both`,
           raw?.[key] === undefined ? 'key' : 'value',
           { message: `"${first.name}" is declared here`, path: ['services', first.name] },
         );

@@ -7,11 +7,11 @@ import type { RawLab } from './schema.ts';
 
 /** Folders reserved for lvslab and the kernel. */
 const KEPT: Readonly<Record<string, string>> = {
-  '/lab': 'reserved for lab’s own files',
-  [SCRIPTS]: 'reserved for lab’s own programs',
-  '/proc': 'that is the kernel’s',
-  '/sys': 'that is the kernel’s',
-  '/dev': 'that is the kernel’s',
+  '/lab': 'reserved for lvslab files',
+  [SCRIPTS]: 'reserved for lvslab programs',
+  '/proc': 'reserved for the kernel',
+  '/sys': 'reserved for the kernel',
+  '/dev': 'reserved for the kernel',
 };
 /** The only folder below /dev that may hold the user's files. */
 const SHARED = '/dev/shm/';
@@ -54,12 +54,12 @@ function wrongPlace(path: string): string | undefined {
   const plain = posix.resolve('/', path);
   const kept = Object.keys(KEPT).find((folder) => `${plain}/`.startsWith(`${folder}/`) && !plain.startsWith(SHARED));
   if (kept !== undefined) return KEPT[kept];
-  if (DIRECTORIES.includes(plain)) return 'that is a directory; append the file’s name';
+  if (DIRECTORIES.includes(plain)) return 'it is a directory; append the file name';
   if (plain !== path) return path.endsWith('/') ? 'it ends with a slash, like a directory' : `write it as ${plain}`;
   if (PROGRAMS.includes(plain) || Object.values(kernels).some((k) => k.programs.includes(plain)))
-    return 'that is a program of lab';
+    return 'it would overwrite an lvslab program';
   const long = plain.split('/').some((name) => Buffer.byteLength(name) > LONGEST.name);
   return long || Buffer.byteLength(plain) > LONGEST.path
-    ? `a path has at most ${LONGEST.path} bytes, a name in it ${LONGEST.name}`
+    ? `a path is limited to ${LONGEST.path} bytes, and each component to ${LONGEST.name}`
     : undefined;
 }

@@ -30,7 +30,7 @@ export function reportIdle(r: Resolver, raw: RawService | RawRule, path: Path, {
   if (raw.quorum && whole !== undefined && raw.quorum.weight > whole)
     r.wrong(
       [...path, 'quorum', 'weight'],
-      `the weights of the ${what}s add up to ${whole}; this quorum can never be reached`,
+      `the ${what} weights add up to ${whole}, so this quorum can never be reached`,
     );
   if (raw.quorum && !raw.health)
     r.wrong(
@@ -39,11 +39,15 @@ export function reportIdle(r: Resolver, raw: RawService | RawRule, path: Path, {
       'key',
     );
   if (raw.alpha && !raw.health)
-    r.wrong([...path, 'alpha'], `without a health check no ${what} waits for its first one; add health:`, 'key');
+    r.wrong(
+      [...path, 'alpha'],
+      `alpha keeps each ${what} down until its first health check, but none is configured; add health:`,
+      'key',
+    );
   if (raw.omega && raw.quorum?.down === undefined)
     r.wrong(
       [...path, 'omega'],
-      'omega makes keepalived run the command for a lost quorum when it stops, and there is none; add quorum: { weight: 1, down: COMMAND }',
+      'omega runs the quorum-down command when keepalived stops, but none is configured; add quorum: { weight: 1, down: COMMAND }',
       'key',
     );
 }

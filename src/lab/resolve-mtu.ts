@@ -8,7 +8,7 @@ import type { Path } from './source.ts';
 function reportSmall(r: Resolver, mtu: number, addresses: readonly HostAddress[], path: Path): void {
   const six = addresses.find((a) => familyOf(a.address) === 6);
   if (six && mtu < LEAST_MTU_6)
-    r.wrong(path, `IPv6 needs an MTU of at least ${LEAST_MTU_6} (RFC 8200), for ${six.address}; here it is ${mtu}`);
+    r.wrong(path, `MTU ${mtu} is too small for ${six.address}: IPv6 needs at least ${LEAST_MTU_6} (RFC 8200)`);
 }
 
 /** Reports segments whose MTU is too small for their IPv6 subnet. */
@@ -35,7 +35,7 @@ export function mtuOfCard(r: Resolver, { segment, addresses, mtu }: RawCard, pat
   if (mtu === undefined) return wire;
   const at = [...path.slice(0, -1), 'mtu'];
   if (mtu > (wire ?? WIRE_MTU))
-    r.wrong(at, `segment "${segment}" carries packets of at most ${wire ?? WIRE_MTU} bytes; give the segment the MTU`);
+    r.wrong(at, `segment "${segment}" has an MTU of ${wire ?? WIRE_MTU}; raise the segment's MTU instead`);
   reportSmall(r, mtu, addresses, at);
   return mtu;
 }
@@ -53,7 +53,7 @@ export function mtuOfDevice(r: Resolver, device: Device, { raw, below }: RawMtu,
   if (lowest !== undefined && raw > lowest)
     r.wrong(
       [...path, 'mtu'],
-      `"${device.name}" is built on ${below.map((l) => `"${l.name}"`).join(' and ')}, with an MTU of ${lowest}; its own must not be larger`,
+      `the MTU of "${device.name}" cannot exceed ${lowest}, the MTU of the underlying ${below.map((l) => `"${l.name}"`).join(' and ')}`,
     );
   reportSmall(r, raw, device.addresses, [...path, 'mtu']);
   return raw;

@@ -34,7 +34,7 @@ export function resolveNode(r: Resolver, name: string): LabNode {
   if (room >= 0)
     r.wrong(
       path,
-      `node "${name}" has ${interfaces.length} cards, and a name of this length allows only ${room}; shorten the name`,
+      `node "${name}" has ${interfaces.length} interfaces, but a name of this length allows only ${room}; shorten the name`,
       'key',
     );
   if (raw.lips && raw.kind !== 'director')
@@ -44,7 +44,7 @@ export function resolveNode(r: Resolver, name: string): LabNode {
   if (raw.keepalived && raw.manual)
     r.wrong(
       [...path, 'keepalived'],
-      `"${name}" is manual, so keepalived is not started from here; start it in your setup script`,
+      `"${name}" is manual, so lvslab does not start keepalived on it; start it in your setup script`,
       'key',
     );
   if (raw.driver !== undefined && raw.kind !== 'director')
@@ -55,7 +55,7 @@ export function resolveNode(r: Resolver, name: string): LabNode {
       [...path, 'ports'],
       driver === undefined
         ? `only a director has ports; "${name}" is a ${raw.kind}`
-        : `driver ${driver} has no ports: the kernel has the cards`,
+        : `driver ${driver} does not support ports: the kernel manages the interfaces`,
       'key',
     );
   const devices = resolveDevices(r, name, raw, interfaces);
@@ -92,7 +92,7 @@ function reportWorkers(r: Resolver, name: string, raw: RawNode, driver: DriverNa
   const most = driver && drivers[driver].mostWorkers;
   if (driver === undefined) r.wrong(path, `only a director has workers; "${name}" is a ${raw.kind}`, 'key');
   else if (most === undefined) r.wrong(path, `driver ${driver} has no workers: the kernel uses every CPU`, 'key');
-  else if (raw.workers > most) r.wrong(path, `driver ${driver} has at most ${most} workers here`);
+  else if (raw.workers > most) r.wrong(path, `driver ${driver} supports at most ${most} workers in a lab`);
 }
 
 /** Returns whether the lab relies on the node detecting carrier loss. */
@@ -136,7 +136,7 @@ function kniOf(r: Resolver, node: LabNode, raw: RawNode): readonly KniAddress[] 
     if (!address) return [];
     r.claim(address, path, `a KNI address of director "${node.name}"`);
     reportUnusable(r, address, path);
-    if (address.family !== 4) r.wrong(path, `${text} is IPv6; KNI addresses are IPv4 here`);
+    if (address.family !== 4) r.wrong(path, `${text} is IPv6; only IPv4 KNI addresses are supported`);
     const own = node.interfaces.flatMap((card) => {
       const near = card.addresses.find((a) => {
         const subnet = parseSubnet(`${a.address}/${a.prefix}`);
@@ -145,7 +145,7 @@ function kniOf(r: Resolver, node: LabNode, raw: RawNode): readonly KniAddress[] 
       return near ? [{ address: address.text, prefix: near.prefix, interface: card.name }] : [];
     });
     if (own.length === 0 && !r.incomplete('segments'))
-      r.wrong(path, `${text} is on the subnet of no card of "${node.name}", which a KNI device belongs to`);
+      r.wrong(path, `KNI address ${text} is not on the subnet of any interface of "${node.name}"`);
     return own.slice(0, 1);
   });
 }

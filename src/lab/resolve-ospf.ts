@@ -60,7 +60,7 @@ function reportTwins(r: Resolver, name: string, raw: RawOspf, path: Path): void 
   if (first && ms(first[1].throttle ?? THROTTLE) !== ms(raw.throttle ?? THROTTLE))
     r.wrong(
       [...path, 'throttle'],
-      `domain "${first[0]}" has ${first[1].throttle ?? THROTTLE}; a router has one throttle for all its domains`,
+      `domain "${first[0]}" uses ${first[1].throttle ?? THROTTLE}; a router must use the same throttle in all domains`,
       raw.throttle === undefined ? 'key' : 'value',
     );
 }

@@ -59,7 +59,7 @@ function reportBound(r: Resolver, node: string, claims: readonly Claim[], bound:
   if (ports > bound.most)
     r.wrong(
       ['nodes', node, 'serve'],
-      `"${node}" serves ${ports} ${bound.called} ports; at most ${bound.most} are possible`,
+      `"${node}" serves ${ports} ${bound.called} ports; the maximum is ${bound.most}`,
       'key',
     );
 }
@@ -71,7 +71,7 @@ function reportClashes(r: Resolver, node: string, claims: readonly Claim[]): voi
       .find((c) => c.port === claim.port && c.word !== claim.word && c.on.some((t) => claim.on.includes(t)));
     if (other)
       r.wrong(claim.path, `${claim.word} and ${other.word} both need port ${claim.port} of "${node}"`, 'value', {
-        message: `${other.word} is given here`,
+        message: `${other.word} is declared here`,
         path: other.path,
       });
   }
@@ -82,8 +82,8 @@ function reportSecond(r: Resolver, node: string, claims: readonly Claim[], word:
   const [first, ...more] = claims.filter((c) => c.word === word);
   const second = more.find((c) => c.port !== first?.port);
   if (first && second)
-    r.wrong(second.path, `"${node}" runs only ${what}; port ${first.port} is given already`, 'value', {
-      message: `${first.port} is given here`,
+    r.wrong(second.path, `"${node}" can run only ${what}; it already uses port ${first.port}`, 'value', {
+      message: `${first.port} is declared here`,
       path: first.path,
     });
 }

@@ -26,7 +26,7 @@ export function resolveRoutes(r: Resolver, node: LabNode, raw: RawLab['nodes'][s
     if (!target) return [];
     const text = `${target.address.text}/${target.prefix}`;
     const before = known.get(text);
-    if (before !== undefined) r.wrong(path, `${to} has a route already: "${before}" is the same network`, 'key');
+    if (before !== undefined) r.wrong(path, `duplicate route to ${to}: "${before}" is the same network`, 'key');
     known.set(text, to);
     if (!reportTarget(r, node, to, target, path)) return [];
     const destination = to === 'default' && target.address.family === 6 ? text : to;
@@ -40,7 +40,7 @@ export function resolveRoutes(r: Resolver, node: LabNode, raw: RawLab['nodes'][s
       node.interfaces.find((i) => i.segment === by) ?? [...node.interfaces, ...node.devices].find((l) => l.name === by);
     if (device) return [{ to: destination, dev: device.name }];
     if (!r.incomplete('segments'))
-      r.wrong(path, `"${by}" is neither a gateway address, nor a segment or device of "${node.name}", nor blackhole`);
+      r.wrong(path, `expected a gateway address, a segment or device of "${node.name}", or blackhole, not "${by}"`);
     return [];
   });
 }
@@ -66,7 +66,12 @@ function reportTarget(r: Resolver, node: LabNode, to: string, target: Subnet, pa
   );
   if (network.address.text !== target.address.text)
     r.wrong(path, `${to} has host bits set; the network is ${network.address.text}/${target.prefix}`, 'key');
-  else if (own) r.wrong(path, `"${node.name}" is itself on ${to} by ${own.name}; the route would cut it off`, 'key');
+  else if (own)
+    r.wrong(
+      path,
+      `"${node.name}" is directly connected to ${to} on ${own.name}; this route would disconnect it`,
+      'key',
+    );
   else if (isLoopback(target.address)) r.wrong(path, `${to} is a loopback network, which is never routed`, 'key');
   else return true;
   return false;
@@ -85,14 +90,15 @@ function reportGateway(r: Resolver, node: LabNode, gateway: Address, target: Sub
     .find((what) => what !== undefined);
   if (gateway.family !== target.address.family)
     r.wrong(path, `gateway ${gateway.text} is IPv${gateway.family}, but the route is IPv${target.address.family}`);
-  else if (kind !== undefined) r.wrong(path, `gateway ${gateway.text} is ${kind}; no node can have it`);
+  else if (kind !== undefined) r.wrong(path, `gateway ${gateway.text} is ${kind} and cannot be assigned to a node`);
   else if (hasAddress(node, gateway.text))
-    r.wrong(path, `gateway ${gateway.text} is "${node.name}" itself; give the address of the next hop`);
-  else if (reserved !== undefined) r.wrong(path, `gateway ${gateway.text} is ${reserved}; no node can have it`);
+    r.wrong(path, `gateway ${gateway.text} belongs to "${node.name}" itself; use the address of the next hop`);
+  else if (reserved !== undefined)
+    r.wrong(path, `gateway ${gateway.text} is ${reserved} and cannot be assigned to a node`);
   else if (!link && !r.incomplete('segments'))
     r.wrong(
       path,
-      `gateway ${gateway.text} is in no subnet that "${node.name}" is on${isLinkLocal(gateway) ? '; if several of its links have IPv6, write fe80::/64 as a subnet of the right segment, and an address of it' : ''}`,
+      `gateway ${gateway.text} is not on any subnet of "${node.name}"${isLinkLocal(gateway) ? '; if the node has several IPv6 links, add fe80::/64 to the intended segment and give the node an address in it' : ''}`,
     );
   else return true;
   return false;

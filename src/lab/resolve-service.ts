@@ -33,7 +33,7 @@ export function resolveService(r: Resolver, name: string, nodes: readonly LabNod
       (s.vip === raw.vip || (vip.family === 6 && parseAddress(s.vip)?.text === vip.text)),
   );
   if (twin) {
-    r.wrong([...path, 'port'], `service "${twin[0]}" already has ${raw.vip} port ${raw.port}`, 'value', {
+    r.wrong([...path, 'port'], `service "${twin[0]}" already uses ${raw.vip} port ${raw.port}`, 'value', {
       message: `"${twin[0]}" is declared here`,
       path: ['services', twin[0]],
     });
@@ -43,7 +43,7 @@ export function resolveService(r: Resolver, name: string, nodes: readonly LabNod
   if (isLinkLocal(vip))
     r.wrong(
       [...path, 'vip'],
-      `${vip.text} is link-local, which clients cannot use without naming an interface; give another VIP`,
+      `${vip.text} is link-local, so clients cannot reach it without specifying an interface; use another VIP`,
     );
   const routed = nodes.some((n) => routeTo(n, vip.text) !== undefined);
   if (!r.incomplete('segments') && !r.incomplete('nodes') && !r.subnetOf(vip) && !routed) {
@@ -61,7 +61,7 @@ export function resolveService(r: Resolver, name: string, nodes: readonly LabNod
     if (reals.findIndex((o) => o.address === real.address && o.port === real.port) < i)
       r.wrong(
         [...path, 'reals', realName(real)],
-        `${endpoint(real.address, real.port)} is a real server already`,
+        `${endpoint(real.address, real.port)} is already a real server of this service`,
         'key',
       );
   if (Object.keys(raw.reals).length === 0) r.wrong([...path, 'reals'], `service "${name}" has no real servers`, 'key');
@@ -69,7 +69,7 @@ export function resolveService(r: Resolver, name: string, nodes: readonly LabNod
   if (raw.suspend === 'table' && directors({ nodes }).some((d) => !d.manual && d.keepalived === undefined))
     r.wrong(
       [...path, 'suspend'],
-      'the lab loads the tables of directors without a keepalived.conf of yours, of backups, too; give each one keepalived: or manual: true',
+      'lvslab loads the IPVS table on every director it configures, including backups; set keepalived: or manual: true on each director',
       'key',
     );
   reportApp(r, name, raw, protocol, nodes);
@@ -120,7 +120,7 @@ function reportTaken(r: Resolver, raw: RawService, vip: Address, path: Path, nod
   if (shared !== undefined)
     r.wrong(
       path,
-      `${vip.text} is the address of "${director.name}" itself: in ${shared} real servers have the VIP, too, and do not reply to a director that sends from it; give the service an address of its own`,
+      `${vip.text} is the address of "${director.name}": in ${shared} mode the real servers also have the VIP and cannot reply to a director that sends from it; use a dedicated VIP`,
     );
 }
 
@@ -135,8 +135,8 @@ function masquerades(r: Resolver, name: string, raw: RawService, nodes: readonly
     r.wrong(
       ['services', name, 'masquerade'],
       source === 'lip'
-        ? `in ${raw.mode} real servers see a LIP of the director already`
-        : `in ${raw.mode} replies pass no director, so that none can translate them back; use ${modesThat((m) => m.wire.reply === 'director', 'or')}`,
+        ? `in ${raw.mode} mode the real servers already see a LIP instead of the client address`
+        : `in ${raw.mode} mode replies bypass the director, so it cannot reverse the translation; use ${modesThat((m) => m.wire.reply === 'director', 'or')}`,
     );
   return can && (raw.masquerade ?? directors({ nodes }).some((d) => hidesClients(d, raw.vip)));
 }
@@ -170,7 +170,7 @@ function resolveReal(
     limit,
   }: Exclude<RawReal, number> = typeof value === 'number' ? { weight: value } : value;
   if (named !== undefined && said !== undefined)
-    r.wrong([...path, 'port'], `the name "${key}" says the port already; leave out one of the two`, 'key');
+    r.wrong([...path, 'port'], `the name "${key}" already includes a port; specify it only once`, 'key');
   const port = named ?? said;
   const family = familyOf(raw.vip);
   const own = addressesOf(real).filter((a) => familyOf(a) === family);
@@ -178,7 +178,7 @@ function resolveReal(
     r.wrong([...path, 'address'], `"${node}" has no address ${address}; it has ${addressesOf(real).join(', ')}`);
   const one = carriers(nodes).flatMap((d) => d.oneFamily ?? [])[0];
   if (one !== undefined && address !== undefined && familyOf(address) !== family)
-    r.wrong([...path, 'address'], `${address} and VIP ${raw.vip} are of different families: ${one}`);
+    r.wrong([...path, 'address'], `${address} and VIP ${raw.vip} are in different address families: ${one}`);
   const near = own.find((a) => nodes.some((n) => n.kind === 'director' && linkTo(n, a)));
   const chosen = address ?? near ?? own[0] ?? (one === undefined ? addressesOf(real)[0] : undefined);
   if (chosen === undefined) {
@@ -195,7 +195,7 @@ function resolveReal(
   if (forwarded !== raw.mode && [forwarded, raw.mode].some((m) => modes[m].needsLips))
     r.wrong(
       [...path, 'mode'],
-      `Full-NAT is for a whole service: "${service}" is ${raw.mode}, and a real server of it cannot be ${forwarded}; modes that mix are ${modesThat((m) => !m.needsLips, 'and')}`,
+      `Full-NAT cannot be mixed with other modes: "${service}" uses ${raw.mode}, so its real servers cannot use ${forwarded}; only ${modesThat((m) => !m.needsLips, 'and')} can be mixed`,
     );
   if (port !== undefined && port !== raw.port && raw.port !== 0 && !modes[forwarded].mapsPorts)
     r.wrong(
@@ -203,7 +203,7 @@ function resolveReal(
       `${forwarded} does not change the port (${raw.port}): only ${modesThat((m) => m.mapsPorts, 'and')} map ports`,
     );
   if (typeof limit === 'object' && limit.lower > limit.upper)
-    r.wrong([...path, 'limit', 'lower'], `it cannot be more than the upper limit, ${limit.upper}`);
+    r.wrong([...path, 'limit', 'lower'], `the lower limit cannot exceed the upper limit (${limit.upper})`);
   return {
     node,
     ...(named === undefined ? {} : { name: key }),
@@ -227,7 +227,7 @@ function refuse(r: Resolver, name: string, raw: RawService, protocol: Protocol):
   if (raw.fallback && !['sh', 'mh'].includes(raw.scheduler ?? ''))
     r.wrong(
       [...path, 'fallback'],
-      `only sh and mh keep clients at a real server that takes no more; ${raw.scheduler ?? 'rr'} chooses another one anyway`,
+      `fallback applies only to the sh and mh schedulers; ${raw.scheduler ?? 'rr'} already skips unavailable real servers`,
       'key',
     );
   const { health } = raw;
@@ -235,7 +235,7 @@ function refuse(r: Resolver, name: string, raw: RawService, protocol: Protocol):
   if (overTcp && health.port === undefined && protocol !== 'tcp')
     r.wrong(
       [...path, 'health'],
-      `this check needs a TCP port, and the service is ${protocol.toUpperCase()}; add port: to the health check`,
+      `this check needs a TCP port, but the service is ${protocol.toUpperCase()}; add port: to the health check`,
       'key',
     );
   const own = (['tcp', 'udp', 'ping', 'custom'] as const).find((kind) => health?.[kind] !== undefined);
@@ -243,7 +243,7 @@ function refuse(r: Resolver, name: string, raw: RawService, protocol: Protocol):
   if (health?.timeout !== undefined && time !== undefined)
     r.wrong(
       [...path, 'health', 'timeout'],
-      `${own}: ${typeof time === 'object' ? time.timeout : time} sets the time already; leave out one of the two`,
+      `${own}: ${typeof time === 'object' ? time.timeout : time} already sets the timeout; specify it only once`,
       'key',
     );
   const portless = (['ping', 'misc', 'custom'] as const).find((kind) => health?.[kind] !== undefined);
@@ -251,9 +251,9 @@ function refuse(r: Resolver, name: string, raw: RawService, protocol: Protocol):
     r.wrong(
       [...path, 'health', 'port'],
       {
-        ping: 'a ping has no port; leave it out',
-        misc: 'write the port in the command; {port} is the real server’s',
-        custom: 'the directors’ own configurations say which ports they check; leave it out',
+        ping: 'a ping check has no port; remove it',
+        misc: "put the port in the command; {port} expands to the real server's port",
+        custom: 'the custom keepalived.conf determines which ports are checked; remove the port',
       }[portless],
       'key',
     );
@@ -267,7 +267,7 @@ function refuse(r: Resolver, name: string, raw: RawService, protocol: Protocol):
   if (raw.suspend === true && raw.mark !== undefined)
     r.wrong(
       [...path, 'suspend'],
-      'a service under a firewall mark has no address for keepalived, which then checks its real servers all the time; leave it out',
+      'keepalived never suspends the checks of a firewall-mark service, because it has no address; remove suspend',
       'key',
     );
   if (raw.sorry !== undefined && !health)
@@ -285,9 +285,13 @@ function tunnelOf(r: Resolver, name: string, { tunnel, mode, reals }: RawService
   const { kind, checksum = false } = typeof tunnel === 'string' ? { kind: tunnel } : tunnel;
   const used = [mode, ...Object.values(reals).flatMap((real) => (typeof real === 'number' ? [] : (real.mode ?? [])))];
   if (!used.some((m) => modes[m].wire.outer !== 'none'))
-    r.wrong(path, `in ${mode} packets are not wrapped; use ${modesThat((m) => m.wire.outer !== 'none', 'or')}`, 'key');
+    r.wrong(
+      path,
+      `${mode} mode does not encapsulate packets; use ${modesThat((m) => m.wire.outer !== 'none', 'or')}`,
+      'key',
+    );
   if (kind !== 'ipip') return { tunnel: { kind, checksum } };
-  if (checksum) r.wrong(path, 'ipip is a plain IP header, without a checksum over its packet; use gre or gue');
+  if (checksum) r.wrong(path, 'ipip does not support a payload checksum; use gre or gue');
   return {};
 }
 
@@ -306,12 +310,12 @@ function selfSorry(
   { nodes, spoken }: Serving,
 ): Service['sorry'] {
   const mute = directors({ nodes }).find((d) => !d.serve.some((p) => p.protocol === spoken && p.port === raw.port));
-  if (familyOf(address) !== familyOf(raw.vip)) r.wrong(path, `${address} is not of the VIP’s family`);
+  if (familyOf(address) !== familyOf(raw.vip)) r.wrong(path, `${address} does not match the VIP's address family`);
   // net/netfilter/ipvs/ip_vs_xmit.c, ip_vs_nat_xmit: "stopping DNAT to loopback address"
   if (modes[raw.mode].wire.target === 'real')
     r.wrong(
       path,
-      `in ${raw.mode} a director sends nothing to ${address}; use ${modesThat((m) => m.wire.target === 'vip', 'or')}, or another node`,
+      `in ${raw.mode} mode a director cannot forward to ${address}; use ${modesThat((m) => m.wire.target === 'vip', 'or')}, or another node`,
     );
   if (mute) r.wrong(path, `"${mute.name}" does not serve port ${raw.port}; add serve: [${raw.port}/${spoken}] to it`);
   return { node: 'each director itself', address, port: raw.port };
@@ -334,15 +338,18 @@ function sorryOf(r: Resolver, name: string, raw: RawService, { nodes, spoken }: 
   const address = addressesOf(node).find((a) => familyOf(a) === familyOf(raw.vip));
   const served = node.serve.filter((p) => p.protocol === spoken).map((p) => p.port);
   const port = ownPort(raw, node.name) ?? served.find((p) => p === raw.port) ?? served[0];
-  if (address === undefined) r.wrong(path, `"${node.name}" has no address of the VIP’s family`);
+  if (address === undefined) r.wrong(path, `"${node.name}" has no address in the VIP's address family`);
   if (port === undefined)
     r.wrong(path, `"${node.name}" serves no ${spoken} port; add serve: [${raw.port}/${spoken}] to it`);
   else if (modes[raw.mode].wire.target === 'vip') {
     // Like the real servers, it receives client packets unmodified.
     if (node.kind === 'host' || node.kind === 'client')
-      r.wrong(path, `in ${raw.mode} the sorry server must hold the VIP; make "${node.name}" kind: realserver`);
+      r.wrong(path, `in ${raw.mode} mode the sorry server must have the VIP; set kind: realserver on "${node.name}"`);
     if (raw.port !== 0 && port !== raw.port)
-      r.wrong(path, `${raw.mode} changes no port; "${node.name}" must serve ${raw.port}/${spoken}, not ${port}`);
+      r.wrong(
+        path,
+        `${raw.mode} mode does not rewrite ports; "${node.name}" must serve ${raw.port}/${spoken}, not ${port}`,
+      );
   }
   return address === undefined || port === undefined ? undefined : { node: node.name, address, port };
 }

@@ -21,7 +21,7 @@ export function resolveSnat(
   const raw = r.raw.snat?.[name] as RawRule;
   const path = ['snat', name];
   if (Object.hasOwn(r.raw.services ?? {}, name))
-    r.wrong(path, `"${name}" is a service already; a step \`contract: ${name}\` can mean only one of them`, 'key');
+    r.wrong(path, `"${name}" is already the name of a service, so \`contract: ${name}\` would be ambiguous`, 'key');
   const from = parseSubnet(raw.from);
   const to = parseAddress(raw.to);
   if (!from || !to) return undefined;
@@ -29,16 +29,13 @@ export function resolveSnat(
   const directors = holdersOf(to.text, nodes, vrrp);
   if (directors.length === 0) {
     if (!r.incomplete('nodes') && !r.incomplete('vrrp'))
-      r.wrong(
-        [...path, 'to'],
-        `no director has the address ${to.text}; give it to one of them, or let a vrrp instance move it`,
-      );
+      r.wrong([...path, 'to'], `no director has the address ${to.text}; assign it to a director or a vrrp instance`);
     return undefined;
   }
   if (from.address.family !== to.family)
     r.wrong(
       [...path, 'to'],
-      `${to.text} and ${raw.from} are of different families; SNAT does not translate between them`,
+      `${to.text} and ${raw.from} are in different address families; SNAT does not translate between them`,
     );
   const [carrier, ...successors] = directors.flatMap((director) => carrierOf(r, raw, director, path) ?? []);
   const far = destinationOf(r, raw, path, to);
@@ -56,7 +53,7 @@ export function resolveSnat(
     r.wrong(
       path,
       inside
-        ? `no node outside${raw.destination === undefined ? '' : ` in ${raw.destination}`} serves a port; add one with serve: [80/tcp, 80/udp]`
+        ? `no outside node${raw.destination === undefined ? '' : ` in ${raw.destination}`} serves a port; add one with serve: [80/tcp, 80/udp]`
         : `no node has an address in ${raw.from}`,
       'key',
     );
@@ -73,7 +70,7 @@ export function resolveSnat(
     if (port === undefined && protocols.includes(asked))
       r.wrong(
         path,
-        `"${outside.name}" serves no ${asked} port, and the rule is for ${asked}; add ${outside.serve[0]?.port ?? 80}/${asked} to its serve, or leave ${asked} out of protocols`,
+        `the rule covers ${asked}, but "${outside.name}" serves no ${asked} port; add ${outside.serve[0]?.port ?? 80}/${asked} to its serve list, or remove ${asked} from protocols`,
         'key',
       );
     return port ?? 80;
@@ -110,7 +107,10 @@ function carrierOf(r: Resolver, raw: RawRule, director: LabNode, path: Path): Sn
   if (raw.in !== undefined && !arrives && !r.incomplete('segments'))
     r.wrong([...path, 'in'], `director "${director.name}" has no segment or device "${raw.in}"`);
   if (arrives && arrives === out)
-    r.wrong([...path, 'in'], `packets leave by "${raw.out}"; name the segment or device on which they arrive`);
+    r.wrong(
+      [...path, 'in'],
+      `"${raw.out}" is the outgoing link; specify the segment or device on which packets arrive`,
+    );
   return out && { director: director.name, out: out.name, ...(arrives ? { in: arrives.name } : {}) };
 }
 
@@ -125,7 +125,7 @@ function destinationOf(r: Resolver, { destination }: RawRule, path: Path, to: Ad
   if (destination === undefined || !subnet) return undefined;
   const network = r.network(destination, subnet, [...path, 'destination']);
   if (subnet.address.family !== to.family)
-    r.wrong([...path, 'destination'], `${destination} and ${to.text} are of different families`);
+    r.wrong([...path, 'destination'], `${destination} and ${to.text} are in different address families`);
   return network;
 }
 

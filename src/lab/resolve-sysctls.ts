@@ -24,7 +24,7 @@ export function resolveSysctls(
       r.wrong(path, `"${node}" has no device "${device}"; it has ${devices.join(', ')}`, 'key');
     const number = Number(value);
     if (INTEGER.test(name) && !(Number.isInteger(number) && number >= -MOST && number < MOST && value.trim() !== ''))
-      r.wrong(path, `expected a whole number from ${-MOST} to ${MOST - 1}, not ${value || 'nothing'}`);
+      r.wrong(path, `expected an integer from ${-MOST} to ${MOST - 1}, not ${value || 'nothing'}`);
   }
   return Object.fromEntries(all);
 }

@@ -40,13 +40,10 @@ export function resolveVrrp(
   );
   if (twin) r.wrong([...path, 'id'], `instance "${twin[0]}" already has id ${raw.id} on segment "${raw.on}"`);
   if (families.size > 1 && (raw.vmac || raw.ipvlan))
-    r.wrong(
-      [...path, 'addresses'],
-      'with a device of the instance’s own, IPv4 and IPv6 addresses need separate instances',
-    );
+    r.wrong([...path, 'addresses'], 'with vmac or ipvlan, IPv4 and IPv6 addresses need separate instances');
   if (raw.version === 2 && family === 6) r.wrong([...path, 'version'], 'VRRP for IPv6 needs version 3 (RFC 5798)');
   if (raw.password !== undefined && version === 3)
-    r.wrong([...path, 'password'], 'VRRP version 3 has no authentication (RFC 5798 §9); leave out the password', 'key');
+    r.wrong([...path, 'password'], 'VRRP version 3 has no authentication (RFC 5798 §9); remove the password', 'key');
   const advert = ms(raw.advert ?? '1s');
   if (version === 2 && advert % 1000 !== 0)
     r.wrong([...path, 'advert'], 'VRRP version 2 needs whole seconds; add version: 3 for shorter advert intervals');
@@ -59,7 +56,7 @@ export function resolveVrrp(
   if (raw.promote && (raw.vmac || raw.ipvlan))
     r.wrong(
       [...path, 'promote'],
-      'keepalived does so by itself on a device of the instance’s own; leave it out',
+      'keepalived already promotes secondary addresses on vmac and ipvlan devices; remove promote',
       'key',
     );
   reportOwner(r, raw, members, path);
@@ -115,7 +112,7 @@ function resolveMembers(r: Resolver, raw: RawVrrp, nodes: readonly LabNode[], pa
     if (!link) {
       r.wrong(
         [...path, 'priorities', node],
-        `director "${node}" is not on segment "${raw.on}", and VRRP moves addresses within one segment; directors on different segments announce VIPs by ospf or bgp`,
+        `director "${node}" is not on segment "${raw.on}", and VRRP works only within one segment; use ospf or bgp for directors on different segments`,
         'key',
       );
       return [];
@@ -133,19 +130,19 @@ function reportOwner(r: Resolver, raw: RawVrrp, members: readonly VrrpMember[], 
   if (second)
     r.wrong(
       [...path, 'priorities', second.node],
-      `"${owner.node}" has priority ${OWNER} already, and addresses have one owner; use at most ${HIGHEST}`,
+      `"${owner.node}" already has priority ${OWNER}, and there can be only one address owner; use at most ${HIGHEST}`,
     );
   if (raw.preempt !== undefined && raw.preempt !== true)
     r.wrong(
       [...path, 'preempt'],
-      `"${owner.node}" takes the addresses back at once, because of its priority ${OWNER}; use at most ${HIGHEST}, or leave preempt out`,
+      `"${owner.node}" has priority ${OWNER}, so it always preempts immediately; use at most ${HIGHEST}, or remove preempt`,
       'key',
     );
   for (const [i, { weight }] of (raw.track ?? []).entries())
     if (weight !== undefined)
       r.wrong(
         [...path, 'track', i, 'weight'],
-        `a weight changes nothing of the priority ${OWNER} of "${owner.node}"; use at most ${HIGHEST}, or leave the weight out`,
+        `"${owner.node}" has priority ${OWNER}, which weights do not affect; use at most ${HIGHEST}, or remove the weight`,
         'key',
       );
 }
@@ -247,7 +244,7 @@ function reportMover(r: Resolver, name: string, vip: string, services: readonly 
   const moves = (text: string) =>
     services.some((s) => s.vip === vip && s.name === text) || parseAddress(text.split('/')[0] ?? '')?.text === vip;
   const other = before.find(([, v]) => v.addresses.some(moves));
-  if (other) r.wrong(at, `instance "${other[0]}" already moves ${vip}`);
+  if (other) r.wrong(at, `instance "${other[0]}" already manages ${vip}`);
 }
 
 function whole(address: string): number {
@@ -287,7 +284,7 @@ function reportFamilies(
     if (own && !own.includes(moved))
       r.wrong(
         [...path, 'priorities', name],
-        `"${name}" has no IPv${moved} address on this segment${moved === family ? ' to send adverts from' : ', and this instance moves one there'}`,
+        `"${name}" has no IPv${moved} address on this segment${moved === family ? ' to send adverts from' : `, but this instance has a virtual IPv${moved} address there`}`,
         'key',
       );
 }
@@ -295,7 +292,7 @@ function reportFamilies(
 function reportGroup(r: Resolver, name: string, raw: RawVrrp, path: Path): void {
   const group = parseAddress(raw.group ?? '');
   if (raw.unicast === true)
-    r.wrong([...path, 'group'], 'unicast adverts use no multicast group; leave out one of the two', 'key');
+    r.wrong([...path, 'group'], 'unicast adverts do not use a multicast group; remove unicast or group', 'key');
   if (group && (group.family !== 4 || group.value >> 28n !== 0xen))
     r.wrong([...path, 'group'], `${raw.group} is not a multicast address (224.0.0.0/4)`);
   const other = Object.entries(r.raw.vrrp ?? {}).find(
@@ -304,7 +301,7 @@ function reportGroup(r: Resolver, name: string, raw: RawVrrp, path: Path): void 
   if (other)
     r.wrong(
       [...path, 'group'],
-      `instance "${other[0]}" has another group; keepalived has one group for all instances (vrrp_mcast_group4)`,
+      `instance "${other[0]}" uses a different group; keepalived has one multicast group for all instances (vrrp_mcast_group4)`,
     );
 }
 
@@ -327,7 +324,7 @@ function resolveTrack(
   const { segment } = raw;
   if (segment === undefined) return undefined;
   const twin = earlier.findIndex((t) => t.segment === segment);
-  if (twin >= 0) r.wrong([...path, 'segment'], `"${segment}" is tracked already; keepalived ignores the second one`);
+  if (twin >= 0) r.wrong([...path, 'segment'], `"${segment}" is already tracked; keepalived ignores the duplicate`);
   const devices: { node: string; device: string }[] = [];
   for (const { node: name } of members) {
     const node = nodes.find((n) => n.name === name);
@@ -336,7 +333,7 @@ function resolveTrack(
     else if (node && !r.incomplete('segments'))
       r.wrong(
         [...path, 'segment'],
-        `director "${name}" is not on a segment "${segment}"${didYouMean(segment, r.segments.keys())}`,
+        `director "${name}" is not on segment "${segment}"${didYouMean(segment, r.segments.keys())}`,
       );
   }
   return { weight, segment, devices };

@@ -114,7 +114,7 @@ function resolveUntested(r: Resolver, services: readonly Service[]): readonly st
     if (!entry) return [];
     const words = entryWords(entry);
     const own = services.find((s) => entryWords(entryName(s)) === words);
-    if (own) r.wrong(['untested', i], `${words} is service "${own.name}", which the lab tests; take one of them out`);
+    if (own) r.wrong(['untested', i], `${words} is already tested as service "${own.name}"; remove one of the two`);
     return [words];
   });
 }

@@ -88,14 +88,17 @@ export class Resolver implements StepResolver {
   }
 
   #reportTaken(address: Address, path: Path, other: { path: Path; what: string }): void {
-    this.wrong(path, `${address.text} is taken already`, 'value', { message: `it is ${other.what}`, path: other.path });
+    this.wrong(path, `${address.text} is already in use`, 'value', {
+      message: `it is ${other.what}`,
+      path: other.path,
+    });
   }
 
   readSegments(): void {
     for (const [name, value] of Object.entries(this.raw.segments)) {
       const path = ['segments', name];
       const owner = takenName(name);
-      if (owner !== undefined) this.wrong(path, `a segment cannot be called "${name}": ${owner}`, 'key');
+      if (owner !== undefined) this.wrong(path, `a segment cannot be named "${name}": ${owner}`, 'key');
       const written = typeof value === 'object' && 'subnet' in value ? value : undefined;
       const where = written ? [...path, 'subnet'] : path;
       const list = written ? written.subnet : (value as Exclude<typeof value, { subnet: unknown }>);

@@ -17,11 +17,11 @@ export const bgp = z
   .strictObject(
     {
       on,
-      as: system('The autonomous system of the directors'),
-      peer: system('The autonomous system of the routers (default: the same)').optional(),
+      as: system('AS number of the directors'),
+      peer: system('AS number of the routers (default: same as the directors)').optional(),
       keepalive: duration('Keepalive interval (default a third of the hold time)', '1s', '21845s', '1s').optional(),
       hold: duration('Hold time (default 180s)', '3s', '65535s', '1s').optional(),
-      bfd: bfd('BFD for BGP neighbours, which detects a dead one sooner').optional(),
+      bfd: bfd('BFD for faster detection of failed BGP neighbours').optional(),
       addresses: announced,
     },
     mapping('a BGP domain: { on: [SEGMENT, SEGMENT], as: 64512, addresses: [SERVICE] }'),

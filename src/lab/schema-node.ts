@@ -33,7 +33,7 @@ const onSegment = z
   )
   .meta({
     description:
-      'The node’s address on the segment of that name, a list of several, or `none` for a card without addresses',
+      "The node's address on this segment, a list of addresses, or `none` for an interface without an address",
   });
 
 /** Accepts the interface names found on real machines, such as ens192, enP4p1s0 and bond0.100. */
@@ -41,23 +41,23 @@ const cardName = (description: string) => text(CARD_NAME, description, () => tru
 const CARD_NAME = 'a name of at most 15 letters, digits, dots, hyphens and underscores, such as ens192';
 
 const names = z
-  .record(nodeName('A segment'), cardName('The card’s name'), mapping('segments with names of cards: { lan: ens192 }'))
-  .meta({ description: 'Names of the node’s cards (default eth0, eth1 and so on), each by its segment' });
+  .record(nodeName('A segment'), cardName('Interface name'), mapping('interface names by segment: { lan: ens192 }'))
+  .meta({ description: 'Interface names by segment (default eth0, eth1 and so on)' });
 
 const cards = z
   .array(
     z.strictObject(
       {
-        on: nodeName('The segment that the card is connected to'),
-        address: addresses('Its addresses').optional(),
-        name: cardName('Its name (default eth0, eth1 and so on)').optional(),
-        mtu: mtu('Its MTU, if it is smaller than that of its segment').optional(),
+        on: nodeName('The segment that the interface is connected to'),
+        address: addresses('Interface addresses').optional(),
+        name: cardName('Interface name (default eth0, eth1 and so on)').optional(),
+        mtu: mtu("Interface MTU, if smaller than the segment's").optional(),
       },
-      mapping('a card: { on: SEGMENT, address: ADDRESS }'),
+      mapping('an interface: { on: SEGMENT, address: ADDRESS }'),
     ),
-    mapping('a list of cards'),
+    mapping('a list of interfaces'),
   )
-  .meta({ description: 'More network cards, for a node with several on one segment' });
+  .meta({ description: 'Additional interfaces, for a node with more than one on the same segment' });
 
 const tunnel = (kind: string) =>
   z
@@ -65,7 +65,7 @@ const tunnel = (kind: string) =>
       { local: address('Local address of the tunnel'), remote: address('Remote address of the tunnel') },
       mapping('a tunnel: { local: ADDRESS, remote: ADDRESS }'),
     )
-    .meta({ description: `Tunnel ${kind} between two addresses` })
+    .meta({ description: `${kind} tunnel between two addresses` })
     .optional();
 
 const device = z
@@ -73,19 +73,19 @@ const device = z
     {
       bond: z
         .union([z.literal(0), z.literal(1), z.literal(4)], { error: 'expected a bonding mode: 0, 1 or 4' })
-        .meta({ description: 'A bond of this mode: 0 round robin, 1 active and backup, 4 LACP' })
+        .meta({ description: 'A bond in this mode: 0 (round-robin), 1 (active-backup) or 4 (LACP)' })
         .optional(),
       vlan: whole('A VLAN with this id (802.1Q)', 1, 4094).optional(),
       bridge: z.literal(true, { error: 'expected true' }).meta({ description: 'A bridge' }).optional(),
-      gre: tunnel('by GRE'),
-      ipip: tunnel('by IP-in-IP'),
+      gre: tunnel('GRE'),
+      ipip: tunnel('IP-in-IP'),
       over: oneOrMore(
         text('a segment or a device of the node', 'The lower device, or devices', (v) => v !== ''),
         'a segment or a device of the node',
         'The lower device, or devices',
       ).optional(),
-      address: addresses('Its addresses').optional(),
-      mtu: mtu('Its MTU, if it is smaller than what it is built on allows').optional(),
+      address: addresses('Device addresses').optional(),
+      mtu: mtu('Device MTU, if smaller than that of the lower devices').optional(),
     },
     mapping('a device: { bond: 4, over: [SEGMENT, SEGMENT], address: ADDRESS }'),
   )
@@ -93,7 +93,7 @@ const device = z
     error: `expected exactly one of ${DEVICES.join(', ')}`,
   })
   .meta({
-    description: 'A device built on others',
+    description: 'A virtual network device',
     examples: [
       { bond: 4, over: ['lan1', 'lan2'], address: '10.0.0.1' },
       { vlan: 100, over: 'lan', address: '10.1.0.1' },
@@ -103,7 +103,7 @@ const device = z
 /** A list of required kernel features. */
 export function needs(description: string) {
   return z
-    .array(oneOf('A need', NEEDS), mapping('a list such as [netfilter, sctp]'))
+    .array(oneOf('A kernel feature', NEEDS), mapping('a list such as [netfilter, sctp]'))
     .min(1, { error: `expected at least one of ${NEEDS.join(', ')}` })
     .meta({ description });
 }
@@ -113,14 +113,14 @@ export const node = z
   .object(
     {
       kind: oneOf('Role of the node', NODE_KINDS),
-      kernel: oneOf('Kernel whose network stack it uses (default: the lab’s)', KERNEL_CHOICES).optional(),
+      kernel: oneOf('Kernel that provides the network stack (default: the lab setting)', KERNEL_CHOICES).optional(),
       needs: needs(
-        'What its kernel must be able to do, in addition to the lab’s: `netfilter` (iptables and nftables with their modules), `sctp`, `processes` (events of processes, for keepalived’s `track_process`); `kernel: auto` then chooses a kernel that has it',
+        "Kernel features required in addition to the lab's: `netfilter` (iptables, nftables and their modules), `sctp`, `processes` (process events, for keepalived's `track_process`). `kernel: auto` picks a kernel that has them",
       ).optional(),
-      driver: oneOf('Load balancer that the director runs (default: the lab’s)', DRIVERS).optional(),
-      workers: whole('Threads of DPVS that carry packets, on a director that runs it (default 1)', 1, 16).optional(),
+      driver: oneOf('Load balancer that the director runs (default: the lab setting)', DRIVERS).optional(),
+      workers: whole('Number of forwarding threads on a DPVS director (default 1)', 1, 16).optional(),
       ports: oneOf(
-        'How DPVS has the cards, on a director that runs it: by packet sockets on the engine’s kernel (`af_packet`, the default), or for itself, as virtio cards of a virtual machine (`virtio`)',
+        "How a DPVS director accesses its NICs: through packet sockets on the engine's kernel (`af_packet`, the default), or exclusively as virtio NICs of a virtual machine (`virtio`)",
         PORTS,
       ).optional(),
       interfaces: cards.optional(),
@@ -145,10 +145,10 @@ export const node = z
             'The destination',
             (v) => v === 'default' || parseSubnet(v) !== undefined || parseAddress(v) !== undefined,
           ),
-          text('a gateway’s address, a segment, a device, or blackhole', 'The next hop or device', (v) => v !== ''),
+          text('a gateway address, a segment, a device, or blackhole', 'The next hop or device', (v) => v !== ''),
           mapping('routes: { default: 192.168.100.1 }'),
         )
-        .meta({ description: 'Routes of the node, each by a gateway, a segment or device, or `blackhole`' })
+        .meta({ description: 'Static routes. Each maps a destination to a gateway, segment, device or `blackhole`' })
         .optional(),
       lips: z
         .array(
@@ -161,14 +161,11 @@ export const node = z
         })
         .optional(),
       kni: z
-        .array(
-          address('An address of the kernel of a director with DPVS, on one of its segments'),
-          mapping('a list of addresses'),
-        )
+        .array(address("A kernel address on one of the DPVS director's segments"), mapping('a list of addresses'))
         .min(1, { error: 'expected at least one address' })
         .meta({
           description:
-            'Addresses of the kernel on the KNI device of a card (dpdk0.kni): programs beside DPVS answer there (dpvs; needs `ports: virtio`, or /dev/vhost-net on the engine’s machine)',
+            'Kernel addresses on KNI devices (such as dpdk0.kni), for programs that run alongside DPVS (dpvs only; requires `ports: virtio`, or /dev/vhost-net on the engine host)',
         })
         .optional(),
       sysctls: z
@@ -182,7 +179,7 @@ export const node = z
           ),
           mapping('sysctl names, each with its value'),
         )
-        .meta({ description: 'Sysctls of the node’s own network stack, set before its services start' })
+        .meta({ description: 'Network sysctls, applied before services start' })
         .optional(),
       serve: z
         .array(
@@ -197,7 +194,7 @@ export const node = z
         .meta({ description: 'Ports that the node serves, in addition to those of its services' })
         .optional(),
       manual: yes(
-        'lab prepares nothing for services here (no table, VIP, sysctl or tunnel): your setup script does',
+        'Skip automatic service setup (IPVS table, VIPs, sysctls, tunnels) and leave it to your setup script',
       ).optional(),
       setup: path(
         'Your shell script; it runs after the node’s addresses are set and before its services start',
@@ -209,13 +206,13 @@ export const node = z
           path('File'),
           mapping('files: { /root/rs.sh: ./rs.sh }'),
         )
-        .meta({ description: 'Your files to copy into the node, by their path there' })
+        .meta({ description: 'Files to copy into the node, keyed by target path' })
         .optional(),
     },
     mapping('a node: { kind: ..., SEGMENT: ADDRESS }'),
   )
   .catchall(onSegment)
   .meta({
-    description: 'A node. In addition to the keys below, every segment that it is on: `SEGMENT: ADDRESS`',
+    description: 'A node. In addition to the keys below, add `SEGMENT: ADDRESS` for each segment it is connected to',
     examples: [{ kind: 'realserver', lan: '192.168.100.2', routes: { default: '192.168.100.1' } }],
   });

@@ -28,11 +28,14 @@ export const on = z
 /** The services that an OSPF or BGP domain announces. */
 export const announced = z
   .array(
-    text('a service’s name', 'A service', () => true),
+    text('a service name', 'A service', () => true),
     mapping('a list of services'),
   )
   .min(1, { error: 'expected at least one service' })
-  .meta({ description: 'The services whose VIPs every director announces, as /32 or /128; all of one family' });
+  .meta({
+    description:
+      'The services whose VIPs every director announces as /32 or /128. All must be in the same address family',
+  });
 
 /** An entry of the `ospf` section. */
 export const ospf = z
@@ -42,9 +45,9 @@ export const ospf = z
       area: text('an area such as 0.0.0.0', 'The OSPF area (default 0.0.0.0)', isArea).optional(),
       hello: duration('Hello interval (default 10s)', '1s', '65535s', '1s').optional(),
       dead: duration('Dead interval (default 40s)', '2s', '65535s', '1s').optional(),
-      bfd: bfd('BFD for OSPF neighbours, which detects a dead one sooner').optional(),
+      bfd: bfd('BFD for faster detection of failed OSPF neighbours').optional(),
       throttle: duration(
-        'Minimum time between two versions of an LSA (timers throttle lsa, default 5s)',
+        'Minimum time between updates of an LSA (timers throttle lsa, default 5s)',
         '0ms',
         '5s',
       ).optional(),

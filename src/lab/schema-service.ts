@@ -22,7 +22,8 @@ import {
 /** Minimum, maximum and granularity of IPVS timeouts: whole seconds, up to a month. */
 const PERSISTS = ['1s', '44640m', '1s'] as const;
 
-const URL_PATH = 'a path such as /health?deep=1, other characters than letters, digits and -._~%:@&=+,;*()?/ as %20';
+const URL_PATH =
+  'a path such as /health?deep=1 (percent-encode everything except letters, digits and -._~%:@&=+,;*()?/)';
 /** A path of a URL (RFC 3986), without characters that start a comment or a quote in keepalived.conf. */
 const urlPath = (description: string) =>
   text(URL_PATH, description, () => true, /^\/[A-Za-z0-9\-._~%:@&=+,;*()?/]{0,1000}$/);
@@ -33,19 +34,19 @@ function isDnsName(name: string): boolean {
 }
 
 const page = z.union([
-  urlPath('Path to request; the answer must have status 200'),
+  urlPath('Path to request; the response must have status 200'),
   z.strictObject({
     path: urlPath('Path to request'),
     host: text(
-      'a host’s name such as shop.example.com',
-      'The virtual host to ask for (default: the real server’s address); with ssl, its name in the handshake, too',
+      'a host name such as shop.example.com',
+      "Virtual host to request (default: the real server's address); with ssl, also sent as the SNI name",
       (v) => v.length <= 253,
       /^[A-Za-z0-9][A-Za-z0-9._-]*(:[1-9]\d{0,4})?$/,
     ).optional(),
     status: whole('Expected status (default 200, unless a digest is given)', 100, 599).optional(),
     digest: text(
       'an MD5 of 32 hexadecimal digits',
-      'Expected MD5 of the answer',
+      'Expected MD5 of the response body',
       () => true,
       /^[0-9a-f]{32}$/,
     ).optional(),
@@ -67,17 +68,17 @@ const web = (what: string) =>
 const own = z
   .union(
     [
-      duration('The longest time of an attempt', '10ms', '60m'),
+      duration('Longest timeout of any check', '10ms', '60m'),
       z.strictObject({
-        timeout: duration('The longest time of an attempt', '10ms', '60m'),
-        pages: whole('The most pages that one of them requests (`url` of HTTP_GET and SSL_GET)', 1, MOST_PAGES),
+        timeout: duration('Longest timeout of any check', '10ms', '60m'),
+        pages: whole('Maximum number of pages in any check (`url` in HTTP_GET and SSL_GET)', 1, MOST_PAGES),
       }),
     ],
-    { error: 'expected a time such as 3s, or { timeout: 3s, pages: 2 }' },
+    { error: 'expected a duration such as 3s, or { timeout: 3s, pages: 2 }' },
   )
   .meta({
     description:
-      'The checks of the directors’ own configurations (`keepalived:`), where they differ between the real servers, or one has several: the longest time of an attempt, or `{ timeout, pages }`; the other times are those of the slowest, too',
+      'Use the checks in a custom keepalived.conf (`keepalived:`), when they differ between real servers or a server has several. Specify the longest timeout, or `{ timeout, pages }`, and set the other timers to those of the slowest check',
   })
   .optional();
 
@@ -100,7 +101,7 @@ const health = z
         )
         .meta({
           description:
-            'MISC_CHECK: a command on the director, or `{ script, dynamic }`; {address} and {port} in it are the real server’s',
+            'MISC_CHECK: a command to run on the director, or `{ script, dynamic }`; {address} and {port} expand to those of the real server',
         })
         .optional(),
       dns: z
@@ -112,12 +113,12 @@ const health = z
               (name) => !/^[^.]\../.test(name),
               {
                 error:
-                  'keepalived refuses names whose first label has one character; expected one such as www.example.com',
+                  'keepalived rejects names whose first label is a single character; expected a name such as www.example.com',
               },
             ),
             type: oneOf('Record type (default A)', DNS_TYPES).optional(),
           },
-          mapping('a question: { name: NAME }'),
+          mapping('a query: { name: NAME }'),
         )
         .meta({ description: 'DNS_CHECK: a query that the server must answer' })
         .optional(),
@@ -156,7 +157,7 @@ const health = z
 const quorum = z
   .strictObject(
     {
-      weight: whole('Total weight of live real servers that is needed', 1, 65535),
+      weight: whole('Required total weight of healthy real servers', 1, 65535),
       up: command('Command run on the director when the quorum is reached (quorum_up)').optional(),
       down: command('Command run on the director when the quorum is lost (quorum_down)').optional(),
     },
@@ -169,76 +170,79 @@ const quorum = z
 
 /** keepalived startup and shutdown options, shared by services and SNAT rules. */
 const ends = {
-  alpha: yes('A server counts as down until its first good check (alpha)').optional(),
-  omega: yes('The command `down` of the quorum also runs when keepalived stops (omega)').optional(),
+  alpha: yes('Treat a server as down until its first successful check (alpha)').optional(),
+  omega: yes("Also run the quorum's `down` command when keepalived stops (omega)").optional(),
 };
 
 const THRESHOLD = [1, 2 ** 31 - 1] as const;
 const limit = z
   .union(
     [
-      whole('The most connections', ...THRESHOLD),
+      whole('Maximum number of connections', ...THRESHOLD),
       z.strictObject({
-        upper: whole('The most connections (uthreshold)', ...THRESHOLD),
-        lower: whole('It gets new ones again when it has fewer than this (lthreshold)', ...THRESHOLD),
+        upper: whole('Maximum number of connections (uthreshold)', ...THRESHOLD),
+        lower: whole('New connections resume below this number (lthreshold)', ...THRESHOLD),
       }),
     ],
     { error: 'expected a number of connections, or { upper: 1000, lower: 800 }' },
   )
   .meta({
     description:
-      'The most connections that a director gives it, closed ones included until they are forgotten; it gets new ones again below three quarters of that, or below `lower` of `{ upper, lower }`',
+      'Maximum number of connections, including closed ones that have not expired yet. New connections resume below three quarters of the limit, or below `lower` with `{ upper, lower }`',
     examples: [1000, { upper: 1000, lower: 800 }],
   });
 
 const real = z
   .union(
     [
-      whole('Its weight', 0, 65535),
+      whole('Weight', 0, 65535),
       z.strictObject({
-        weight: whole('Its weight', 0, 65535),
-        port: port('Its port, if it differs from the service’s (nat and fnat)').optional(),
-        address: address('Its address, if it has several').optional(),
-        mode: oneOf('Its forwarding mode, if it differs from the service’s (nat, dr and tun mix)', MODES).optional(),
+        weight: whole('Weight', 0, 65535),
+        port: port('Port, if different from the service port (nat and fnat)').optional(),
+        address: address('Address to use, if the node has several').optional(),
+        mode: oneOf(
+          "Forwarding mode, if different from the service's (nat, dr and tun can be mixed)",
+          MODES,
+        ).optional(),
         limit: limit.optional(),
       }),
     ],
     { error: 'expected a weight from 0 to 65535, or { weight: ..., port: ..., address: ..., mode: ..., limit: ... }' },
   )
   .meta({
-    description: 'Its weight, or `{ weight, port, address, mode, limit }`',
+    description: 'A weight, or `{ weight, port, address, mode, limit }`',
     examples: [100, { weight: 100, port: 8080 }],
   });
 
 const persistence = z
   .union(
     [
-      duration('The time', ...PERSISTS),
+      duration('Persistence timeout', ...PERSISTS),
       z.strictObject({
         time: duration('How long a client stays with its real server', ...PERSISTS),
-        mask: whole('Clients that share this many leading bits are treated as one', 1, 128),
+        mask: whole('Prefix length; clients in the same prefix are treated as one', 1, 128),
       }),
     ],
     { error: `expected ${within(...PERSISTS)}, or { time: 50s, mask: 24 }` },
   )
   .meta({
-    description: 'A client stays with its real server for this long: a time, or `{ time, mask }`',
+    description: 'How long a client stays with the same real server: a duration, or `{ time, mask }`',
     examples: ['60s', { time: '60s', mask: 24 }],
   });
 
 const tunnel = z
   .union(
     [
-      oneOf('Its encapsulation', TUNNELS),
+      oneOf('Encapsulation type', TUNNELS),
       z.strictObject({
-        kind: oneOf('Its encapsulation', TUNNELS),
-        checksum: yes('It has a checksum over the packet that it carries').optional(),
+        kind: oneOf('Encapsulation type', TUNNELS),
+        checksum: yes('Add a checksum of the encapsulated packet').optional(),
       }),
     ],
     { error: `expected one of ${TUNNELS.join(', ')}, or { kind: gre, checksum: true }` },
   )
   .meta({
-    description: `For tun: how packets are wrapped: ${TUNNELS.join(', ')} (UDP port ${GUE_PORT}), or \`{ kind, checksum }\` (default ipip)`,
+    description: `Encapsulation for tun mode: ${TUNNELS.join(', ')} (UDP port ${GUE_PORT}), or \`{ kind, checksum }\` (default ipip)`,
   });
 
 /** An entry of the `services` section. */
@@ -247,12 +251,12 @@ export const service = z
     {
       vip: address('The virtual IP address (VIP) that clients connect to'),
       port: whole(
-        'Port of the VIP, and of the real servers unless they set their own; 0 is every port of the VIP that no other service has, and needs persistence',
+        'Service port, and the default port of the real servers; 0 matches every port of the VIP that no other service uses, and requires persistence',
         0,
         65535,
       ),
       mark: whole(
-        'Firewall mark under which directors have the service, in place of VIP and port; services with the same mark are held together. Directors without a setup script mark its packets themselves',
+        'Firewall mark that identifies the service instead of VIP and port. Services with the same mark share one table entry. On directors without a setup script, packets are marked automatically',
         1,
         4294967295,
       ).optional(),
@@ -264,29 +268,30 @@ export const service = z
         'port',
       ]).optional(),
       fallback: yes(
-        'For sh and mh: clients of a real server that is full or has weight 0 go to another one (sh-fallback, mh-fallback); without it they get no answer',
+        'For sh and mh: use another real server if the selected one is overloaded or has weight 0 (sh-fallback, mh-fallback). Otherwise its clients get no response',
       ).optional(),
       ops: yes(
-        'One-packet scheduling (ops): each datagram is scheduled by itself, also those of one client port',
+        'One-packet scheduling (ops): schedule each datagram separately, even from the same client port',
       ).optional(),
       reals: z
         .record(realServer('A real server'), real, mapping('real servers with their weights: { rs1: 100 }'))
         .meta({
-          description: 'The real servers, each with its weight; `rs1:8002` is one of several on a node (nat and fnat)',
+          description:
+            'The real servers and their weights. Use keys like `rs1:8002` for several servers on one node (nat and fnat)',
         }),
       lips: z
         .array(address('A LIP of a director'), mapping('a list of LIPs'))
         .min(1, { error: 'expected at least one LIP' })
         .meta({
           description:
-            'The LIPs that the service uses, of those of its directors (fnat; default: those on links towards its real servers)',
+            "Which of the directors' LIPs the service uses (fnat; default: those on links that face its real servers)",
         })
         .optional(),
       masquerade: z
         .boolean({ error: 'expected true or false' })
         .meta({
           description:
-            'For nat: your own rules make the directors replace the client’s address by theirs, so that real servers need no route to it (default: whether a director’s setup script calls iptables with MASQUERADE or SNAT for the VIP)',
+            "For nat: declares that your firewall rules replace the client address with the director's, so real servers need no route to the client (default: true if a director's setup script runs iptables with MASQUERADE or SNAT for the VIP)",
         })
         .optional(),
       persistence: persistence.optional(),
@@ -297,16 +302,16 @@ export const service = z
         .union([z.boolean(), z.literal('table')], { error: 'expected true, false or table' })
         .meta({
           description:
-            'A director checks the real servers only while it has the VIP (ha_suspend); after a takeover its table is that of earlier. `table`: it has the service in its table only then, because your notify scripts load it and clear it',
+            'Run health checks only while the director has the VIP (ha_suspend), so its table is stale right after a takeover. With `table`, the service is in the table only while it has the VIP, because your notify scripts load and clear it',
         })
         .optional(),
       sorry: text(
-        `a node’s name, or ${SELF.join(' or ')}: each director itself`,
-        'The node that answers when the quorum is lost (sorry_server)',
+        `a node name, or ${SELF.join(' or ')} for the director itself`,
+        'The node that serves requests when quorum is lost (sorry_server)',
         (v) => SELF.includes(v) || nodeName('').safeParse(v).success,
       ).optional(),
       app: oneOf(
-        'Application on the real servers: http (default), https or dns (default where the real servers serve that port as tls or dns, or the health check speaks it), toa (http that reads the client from TOA, or UOA), websocket or download (http on whose held connections faults show what becomes of these), syslog (datagrams that nobody answers), mysql (a MariaDB), banner (a server of yours that speaks first, such as sshd or an FTP server, which the real servers’ `setup` starts)',
+        "Application on the real servers: http (default), https or dns (default if the real servers serve the port as tls or dns, or the health check uses that protocol), toa (HTTP that reads the client address from TOA or UOA), websocket or download (HTTP with long-lived connections, to show how faults affect them), syslog (one-way datagrams), mysql (MariaDB), banner (a custom server that sends a greeting, such as sshd or an FTP server, started by the real servers' `setup`)",
         APPS,
       ).optional(),
     },
@@ -324,7 +329,7 @@ const snatHealth = z
     {
       misc: text(
         'a command (SNAT has no port to connect to, so a command is its only check)',
-        'MISC_CHECK: exits with 0 on the director if the address can be used; {address} and {protocol} in it are the rule’s',
+        'MISC_CHECK: runs on the director and exits with 0 if the address is usable; {address} and {protocol} expand to those of the rule',
         isCommand,
       ),
       timeout: duration('Timeout of one attempt (default 3s)', '10ms', '60m').optional(),
@@ -342,18 +347,14 @@ export const snat = z
   .strictObject(
     {
       from: network('The subnet of the inside hosts'),
-      to: address('The director’s address, or one that a VRRP instance moves, that replaces the source address'),
-      out: text(
-        'a segment or a device of the director',
-        'The director’s segment or device towards the outside',
-        (v) => v !== '',
-      ),
+      to: address('The translated source address, which belongs to a director or a VRRP instance'),
+      out: text('a segment or a device of the director', 'Outgoing segment or device on the director', (v) => v !== ''),
       in: text(
         'a segment or a device of the director',
-        'The director’s segment or device on which packets arrive (default: any)',
+        'Incoming segment or device on the director (default: any)',
         (v) => v !== '',
       ).optional(),
-      destination: network('Only packets to this subnet are translated (default: to anywhere)').optional(),
+      destination: network('Translate only packets to this subnet (default: any destination)').optional(),
       protocols: z
         .array(oneOf('A protocol', SNAT_PROTOCOLS), mapping(`a list of ${SNAT_PROTOCOLS.join(', ')}`))
         .min(1, { error: `expected at least one of ${SNAT_PROTOCOLS.join(', ')}` })
@@ -376,10 +377,10 @@ export const snat = z
 export const timeouts = z
   .strictObject(
     {
-      tcp: duration('Of an established connection', ...PERSISTS),
-      fin: duration('After its FIN', ...PERSISTS),
-      udp: duration('Of a UDP flow', ...PERSISTS),
+      tcp: duration('Timeout for established TCP connections', ...PERSISTS),
+      fin: duration('Timeout for TCP connections after a FIN', ...PERSISTS),
+      udp: duration('Timeout for UDP flows', ...PERSISTS),
     },
-    mapping('times: { tcp: 900s, fin: 120s, udp: 300s }'),
+    mapping('timeouts: { tcp: 900s, fin: 120s, udp: 300s }'),
   )
   .meta({ description: 'Connection timeouts of the directors (ipvsadm --set)' });

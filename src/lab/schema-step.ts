@@ -13,7 +13,7 @@ export const step = z
       covers: oneOrMore(
         freeName('An item'),
         'a name',
-        'What the step shows, by names of your own: the items of a checklist',
+        'Custom labels for what the step demonstrates, such as checklist items',
       ).optional(),
     },
     mapping(`a step: one of ${STEPS.join(', ')}`),

@@ -12,25 +12,25 @@ const track = z
       script: command('A command on the director that fails if something is wrong').optional(),
       segment: nodeName('A segment whose interface must be up').optional(),
       interval: duration('Interval between runs of the script (default 1s)', '10ms', '60m').optional(),
-      rise: whole('Successes of the script in a row until it counts as good again (default 1)', 1, 100).optional(),
-      fall: whole('Failures of the script in a row until it counts as bad (default 1)', 1, 100).optional(),
+      rise: whole('Consecutive successes before the script counts as healthy again (default 1)', 1, 100).optional(),
+      fall: whole('Consecutive failures before the script counts as failed (default 1)', 1, 100).optional(),
       weight: z
-        .union([whole('A weight while it fails', -253, -1), whole('A weight while it is well', 1, 253)], {
-          error: 'expected a whole number from -253 to -1, or from 1 to 253',
+        .union([whole('Weight while failing', -253, -1), whole('Weight while healthy', 1, 253)], {
+          error: 'expected an integer from -253 to -1, or from 1 to 253',
         })
         .meta({
           description:
-            'Added to the priority: a negative one while it fails, a positive one while it is well; without a weight the instance goes to FAULT when it fails: a whole number from -253 to -1, or from 1 to 253',
+            'Added to the priority while the item is failing (-253 to -1) or while it is healthy (1 to 253). Without a weight, a failure puts the instance in the FAULT state',
         })
         .optional(),
     },
-    mapping('what is tracked: { segment: lan } or { script: COMMAND, weight: -50 }'),
+    mapping('a tracked item: { segment: lan } or { script: COMMAND, weight: -50 }'),
   )
   .refine((t) => (t.script === undefined) !== (t.segment === undefined), {
     error: 'expected exactly one of script, segment',
   })
   .meta({
-    description: 'What a director’s priority depends on: `{ segment }` or `{ script }`, with its `weight`',
+    description: 'A tracked item: `{ segment }` or `{ script }`, with an optional `weight`',
     examples: [
       { segment: 'wan', weight: -20 },
       { script: 'pidof nginx', interval: '2s', weight: -20 },
@@ -55,7 +55,7 @@ export const vrrp = z
         .record(
           nodeName('A director'),
           whole(
-            'Its priority; the highest is master, and of equal ones the first that became it; 255 is the addresses’ owner, which no weight and no `preempt` holds back',
+            'VRRP priority. The highest becomes master; in a tie, the first master keeps the role. 255 is the address owner, which ignores weights and `preempt`',
             1,
             OWNER,
           ),
@@ -68,7 +68,7 @@ export const vrrp = z
       addresses: z
         .array(
           text(
-            'a service’s name, or an address such as 172.16.0.252',
+            'a service name, or an address such as 172.16.0.252',
             'A service, or an address',
             (v) => /^[A-Za-z][\w-]*$/.test(v) || parseAddress(v) !== undefined || parseSubnet(v) !== undefined,
           ),
@@ -77,7 +77,7 @@ export const vrrp = z
         .min(1, { error: 'expected at least one service or address' })
         .meta({
           description:
-            'What this instance moves: services, by their VIPs, and plain addresses; of both families, adverts name those of IPv4 only, or with `version: 3` those of the first one’s (virtual_ipaddress_excluded)',
+            'Virtual addresses, given as service names or literal addresses. With mixed families, adverts list only the IPv4 addresses, or with `version: 3` those in the family of the first entry (virtual_ipaddress_excluded)',
         }),
       unicast: yes('Adverts are sent by unicast to the other members (unicast_peer)').optional(),
       group: address('Multicast group of the adverts (vrrp_mcast_group4)').optional(),
@@ -87,11 +87,11 @@ export const vrrp = z
         })
         .meta({
           description:
-            'Whether a director with a higher priority takes over from a working master (default true), or after which time',
+            'Whether a higher-priority director takes over from a healthy master (default true), or the delay before it does',
         })
         .optional(),
       startup: duration(
-        'How long a director waits after its start before it takes part (vrrp_startup_delay); the longest time of all instances counts for each',
+        'Delay before a director joins VRRP after startup (vrrp_startup_delay); the longest value applies to all instances',
         ...DELAY,
       ).optional(),
       refresh: duration(
@@ -101,29 +101,31 @@ export const vrrp = z
         '1s',
       ).optional(),
       sync: freeName('Instances that name the same group change state together (vrrp_sync_group)').optional(),
-      syncdaemon: yes('The master sends its connections to the others (lvs_sync_daemon)').optional(),
+      syncdaemon: yes("Synchronize the master's connection table to the backups (lvs_sync_daemon)").optional(),
       vmac: z
         .union([z.boolean(), z.literal('xmit_base')], { error: 'expected true, false or xmit_base' })
         .meta({
           description:
-            'The master holds the addresses under the instance’s virtual MAC address (use_vmac); `xmit_base`: adverts leave under the card’s own one (vmac_xmit_base)',
+            "Use the instance's virtual MAC address on the master (use_vmac). With `xmit_base`, adverts use the base interface's MAC address (vmac_xmit_base)",
         })
         .optional(),
       ipvlan: z
         .record(
           nodeName('A director'),
-          address('Its own address on the device, from which its adverts come'),
+          address("The director's address on the device, used as the source of adverts"),
           mapping('directors with addresses: { lb1: 10.20.0.21, lb2: 10.20.0.22 }'),
         )
         .meta({
           description:
-            'The master holds the addresses on an IPvlan device of the card (use_ipvlan), on which each director has an address of its own',
+            'Put the virtual addresses on an IPvlan device (use_ipvlan). Each director needs a separate address on it',
         })
         .optional(),
-      promote: yes('When an address leaves a card, others of its subnet stay there (promote_secondaries)').optional(),
+      promote: yes(
+        'Keep secondary addresses on an interface when the primary address is removed (promote_secondaries)',
+      ).optional(),
       track: z
-        .array(track, mapping('a list of what is tracked'))
-        .meta({ description: 'What the priority depends on' })
+        .array(track, mapping('a list of tracked items'))
+        .meta({ description: 'Scripts and interfaces that affect the priority' })
         .optional(),
     },
     mapping('a VRRP instance: { on: ..., id: ..., priorities: ..., addresses: ... }'),

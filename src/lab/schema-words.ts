@@ -12,7 +12,7 @@ export function text(expects: string, description: string, test: (value: string)
 
 /** An integer in an inclusive range. */
 export function whole(description: string, min: number, max: number) {
-  const expects = `a whole number from ${min} to ${max}`;
+  const expects = `an integer from ${min} to ${max}`;
   const error = `expected ${expects}`;
   return z
     .int({ error })
@@ -42,7 +42,7 @@ export const address = (description: string) =>
 export const SELF: readonly string[] = ['127.0.0.1', '::1'];
 /** Describes the valid range of a duration, for error messages and documentation. */
 export const within = (least: string, most: string, unit?: string) =>
-  `a time such as ${unit === undefined ? '500ms, 3s or 1.5s' : '3s or 1m'}, from ${least} to ${most}${unit === undefined ? '' : `, in steps of ${unit}`}`;
+  `a duration such as ${unit === undefined ? '500ms, 3s or 1.5s' : '3s or 1m'}, from ${least} to ${most}${unit === undefined ? '' : `, in steps of ${unit}`}`;
 
 /**
  * A duration from `min` to `max`, both in lab file notation. Pass `unit` if the consuming program accepts only
@@ -81,7 +81,7 @@ export const nodeName = (description: string) =>
 /** The name of a real server in its service. */
 export const realServer = (description: string) =>
   text(
-    'a node’s name, with a port if a node is several real servers: rs1, or rs1:8002',
+    'a node name, with a port if the node runs several real servers: rs1, or rs1:8002',
     description,
     (key) => Number(key.split(':')[1] ?? 1) <= 65535,
     /^[a-z][a-z0-9-]{0,11}(:[1-9][0-9]{0,4})?$/,
@@ -107,7 +107,7 @@ export const network = (description: string) =>
 /** One value or a list of them. */
 export function oneOrMore<T extends z.ZodType>(item: T, expects: string, description: string) {
   return z
-    .union([item, z.array(item).min(1, { error: `expected at least one of them` })], {
+    .union([item, z.array(item).min(1, { error: 'expected at least one item' })], {
       error: `expected ${expects}, or a list of these`,
     })
     .meta({ description: `${description}: ${expects}, or a list of these` });

@@ -12,10 +12,10 @@ import { freeName, mapping, mtu, network, nodeName, oneOf, text } from './schema
 /** The ways to write a segment's subnets, either directly or under `subnet`. */
 const subnets = [
   z.literal('none'),
-  network('Its subnet'),
+  network('Subnet of the segment'),
   z.array(network('A subnet')).min(1, { error: 'expected at least one subnet, or none' }),
 ] as const;
-const SUBNETS = 'a subnet such as 192.168.100.0/24, a list of such, or none for a bare wire';
+const SUBNETS = 'a subnet such as 192.168.100.0/24, a list of subnets, or none for a segment without addresses';
 
 const segment = z.union(
   [
@@ -24,16 +24,16 @@ const segment = z.union(
       {
         subnet: z
           .union(subnets, { error: `expected ${SUBNETS}` })
-          .meta({ description: 'Its subnet, several subnets, or `none`' }),
+          .meta({ description: 'A subnet, a list of subnets, or `none`' }),
         mtu: mtu('Size of the largest IP packet in bytes (default 1500)').optional(),
       },
       mapping('a segment: { subnet: SUBNET, mtu: 9000 }'),
     ),
   ],
-  { error: `expected ${SUBNETS}; or these with the size of packets: { subnet: 192.168.100.0/24, mtu: 9000 }` },
+  { error: `expected ${SUBNETS}; or a mapping with an MTU: { subnet: 192.168.100.0/24, mtu: 9000 }` },
 );
 
-const QEMU = '6.1, 6.12 or "5.10" (in quotation marks), or a folder of your own with bzImage and lib/modules';
+const QEMU = '6.1, 6.12 or "5.10" (quoted), or a folder containing bzImage and lib/modules';
 
 const kernel = z
   .union(
@@ -42,41 +42,42 @@ const kernel = z
       z.strictObject({
         qemu: z
           .union([z.literal(6.1), z.literal(6.12), z.string().min(1)], { error: `expected ${QEMU}` })
-          .meta({ description: `Debian’s kernel of a version, or one of your own: ${QEMU}` }),
+          .meta({ description: `A Debian kernel version or a custom kernel: ${QEMU}` }),
       }),
     ],
     { error: `expected one of ${KERNEL_CHOICES.join(', ')}; or { qemu: VERSION } with ${QEMU}` },
   )
   .meta({
     description:
-      'Kernel for the nodes that need their own (default auto): `auto`, `host`, `uml`, `qemu`, or `{ qemu: VERSION }`: `qemu` with Debian’s kernel 6.1, 6.12 or "5.10", or with a folder of your own that has bzImage and lib/modules',
+      'Kernel for nodes that may need a guest kernel (default auto): `auto`, `host`, `uml`, `qemu`, or `{ qemu: VERSION }`, where VERSION is a Debian kernel (6.1, 6.12 or "5.10") or a folder containing bzImage and lib/modules',
   });
 
 /** A custom build or a Debian package version. Versions must be strings, because YAML would read 10.10 as 10.1. */
 const program = (description: string, version: string) =>
   text(
-    `a path relative to the lab file, or in quotation marks a version that a Debian release carries ("${version}")`,
+    `a path relative to the lab file, or a quoted version from a Debian release ("${version}")`,
     description,
     (v) => v !== '',
   ).optional();
 
 const builds = z.strictObject(
   {
-    keepalived: program(
-      'The program that directors of kernel LVS run as keepalived, or the folder in which it was built or installed',
-      '2.2.7',
-    ),
+    keepalived: program('The keepalived binary for IPVS directors, or its build or install folder', '2.2.7'),
     frr: program('The folder in which FRR was built or installed, for nodes that run OSPF or BGP', '10.3'),
   },
-  mapping('programs in place of the images’ own: { keepalived: ./build/keepalived, frr: "10.3" }'),
+  mapping('replacements for the bundled programs: { keepalived: ./build/keepalived, frr: "10.3" }'),
 );
 
-const reason = text('the reason, in words', 'Why it does not apply to this lab', (v) => v.trim() !== '').optional();
+const reason = text(
+  'a short explanation',
+  'Why the rule does not apply to this lab',
+  (v) => v.trim() !== '',
+).optional();
 
 /** Lint rules that the lab suppresses. */
 const advice = z.strictObject(
   Object.fromEntries(ADVICE.map((id) => [id, reason])) as Record<(typeof ADVICE)[number], typeof reason>,
-  mapping('advice with the reason why it does not apply: { equal-priorities: "the first master stays it" }'),
+  mapping('lint rules, each with a reason to suppress it: { equal-priorities: "the first master keeps the role" }'),
 );
 
 /**
@@ -92,16 +93,16 @@ export const labFile = z
         () => true,
         /^[a-z][a-z0-9-]{0,40}$/,
       ),
-      source: z.string(mapping('a text')).meta({ description: 'Source of the topology' }).optional(),
+      source: z.string(mapping('a string')).meta({ description: 'Source of the topology' }).optional(),
       kernel: kernel.optional(),
-      builds: builds.meta({ description: 'Programs in place of the images’ own' }).optional(),
-      needs: needs('What the kernel of every director must be able to do; see the nodes’ own').optional(),
+      builds: builds.meta({ description: 'Replacements for the programs bundled in the images' }).optional(),
+      needs: needs('Kernel features that every director requires; see the node key of the same name').optional(),
       driver: oneOf(`Load balancer that the directors run (default ${DRIVERS[0]})`, DRIVERS).optional(),
       segments: z
         .record(nodeName('A segment'), segment, mapping('segments with their subnets: { lan: 192.168.100.0/24 }'))
         .meta({
           description:
-            'Layer-2 networks of the lab, each with a subnet, several subnets, or `none`: a bare wire; or `{ subnet, mtu }`',
+            'Layer-2 networks of the lab. Each is a subnet, a list of subnets, `none` (no addresses), or `{ subnet, mtu }`',
           examples: [{ wan: '10.0.0.0/24', lan: '192.168.100.0/24' }, { lan: { subnet: '10.0.0.0/24', mtu: 9000 } }],
         }),
       nodes: z.record(nodeName('A node'), node, mapping('nodes, each with its kind and addresses')).meta({
@@ -120,21 +121,21 @@ export const labFile = z
       untested: z
         .array(
           text(
-            'a service as a table has it: tcp 10.0.0.100:25, "tcp [fd00::100]:25", or fwm 7',
+            'a virtual service such as tcp 10.0.0.100:25, "tcp [fd00::100]:25", or fwm 7',
             'A service',
             (v) => parseEntry(v) !== undefined,
           ),
-          mapping('a list of services as a table has them: [tcp 10.0.0.100:25, fwm 7]'),
+          mapping('a list of virtual services: [tcp 10.0.0.100:25, fwm 7]'),
         )
         .min(1, { error: 'expected at least one service' })
         .meta({
           description:
-            'Services that a configuration of your own has beside the lab’s: the contract lets them be, and tests none of them',
+            'Additional virtual services in your custom configuration. The contract allows them in the table but does not test them',
         })
         .optional(),
       vrrp: z
         .record(freeName('An instance'), vrrp, mapping('VRRP instances by name'))
-        .meta({ description: 'VRRP instances, by which directors share VIPs' })
+        .meta({ description: 'VRRP instances that fail VIPs over between directors' })
         .optional(),
       ospf: z
         .record(freeName('A domain'), ospf, mapping('OSPF domains by name'))
@@ -145,7 +146,7 @@ export const labFile = z
         .meta({ description: 'BGP domains, in which all directors announce VIPs' })
         .optional(),
       lint_ignore: advice
-        .meta({ description: 'Advice to turn off, each with the reason why it does not apply (docs/advice.md)' })
+        .meta({ description: 'Lint rules to suppress, each with a reason (docs/advice.md)' })
         .optional(),
       scenario: z
         .array(step, mapping('a list of steps'))

@@ -233,7 +233,10 @@ class Walk {
   #named(alias: Alias): number {
     const target = this.#anchors.get(alias.source);
     if (!target)
-      this.#wrong(alias, `"*${alias.source}" refers to no anchor above it; write "&${alias.source}" at the value`);
+      this.#wrong(
+        alias,
+        `alias "*${alias.source}" has no preceding anchor; add "&${alias.source}" to the value it refers to`,
+      );
     else if (this.#open.has(target)) this.#wrong(alias, `"*${alias.source}" is inside the value that it refers to`);
     else this.#source.targets.set(alias, target);
     return (target && this.#sizes.get(target)) ?? 1;
@@ -252,7 +255,7 @@ class Walk {
 
   #lookAtKey(key: unknown): void {
     if (isScalar(key) && key.value === '__proto__') this.#wrong(key, 'invalid name "__proto__"');
-    if (isCollection(key)) this.#wrong(key, 'expected a key, found a mapping or list; a key is one word');
+    if (isCollection(key)) this.#wrong(key, 'a key must be a plain name, not a mapping or list');
   }
 
   #wrong(node: Node, message: string): void {
@@ -311,7 +314,10 @@ const READABLE: readonly string[] = ['DUPLICATE_KEY', 'MULTIPLE_DOCS'];
 export function readSource(file: string, bytes: Buffer): Result<Source, readonly Diagnostic[]> {
   if (bytes.length > LIMITS.bytes)
     return fail([
-      { file, message: `the file has ${megabytes(bytes.length)}; a lab file has at most ${megabytes(LIMITS.bytes)}` },
+      {
+        file,
+        message: `the file is ${megabytes(bytes.length)}; the limit for a lab file is ${megabytes(LIMITS.bytes)}`,
+      },
     ]);
   if (/^(\xff\xfe|\xfe\xff)/.test(bytes.toString('latin1', 0, 2)))
     return fail([{ file, message: 'this is UTF-16 text; save the file as UTF-8' }]);
@@ -321,10 +327,10 @@ export function readSource(file: string, bytes: Buffer): Result<Source, readonly
     text = new TextDecoder('utf-8', { fatal: true }).decode(bytes);
   } catch {
     const shown = bytes.toString('utf8');
-    const message = 'this is not UTF-8 text from here on; save the file as UTF-8';
+    const message = 'invalid UTF-8; save the file as UTF-8';
     return fail([placed(file, shown, { at: shown.indexOf('\ufffd'), message })]);
   }
-  if (/\r(?!\n)/.test(text)) return fail([{ file, message: 'its lines end with CR alone; YAML needs LF, or CR LF' }]);
+  if (/\r(?!\n)/.test(text)) return fail([{ file, message: 'the file has CR line endings; use LF or CRLF' }]);
   const over = excessOf(text);
   if (over) return fail([placed(file, text, over)]);
   const counter = new LineCounter();
@@ -340,7 +346,7 @@ export function readSource(file: string, bytes: Buffer): Result<Source, readonly
     for (const part of readBefore(contents, Math.min(...broken.map((e) => e.pos[0])))) source.read.add(part);
   if (contents === null) {
     if (mistakes.count > 0) return fail(mistakes.all());
-    return fail([{ file, message: 'the file is empty; `lab schema --reference` lists its keys' }]);
+    return fail([{ file, message: 'the file is empty; run `lab schema --reference` to list the available keys' }]);
   }
   const walk = new Walk(source);
   const values = walk.values(contents);
@@ -348,12 +354,12 @@ export function readSource(file: string, bytes: Buffer): Result<Source, readonly
   if (broken.length === 0) mistakes.take(walk.mistakes);
   if (walk.mistakes.count > 0) return fail(mistakes.all());
   if (values > LIMITS.values)
-    return fail([{ file, message: excess('keys and values, with its aliases followed', LIMITS.values) }]);
+    return fail([{ file, message: excess('keys and values (with aliases expanded)', LIMITS.values) }]);
   try {
     source.setValue(document.toJS({ maxAliasCount: -1 })); // Alias expansion was checked above.
   } catch (error) {
     if (mistakes.count > 0) return fail(mistakes.all());
-    return fail([{ file, message: `its merge keys cannot be resolved: ${lowerFirst((error as Error).message)}` }]);
+    return fail([{ file, message: `cannot resolve merge keys: ${lowerFirst((error as Error).message)}` }]);
   }
   if (document.errors.some((e) => e.code === 'DUPLICATE_KEY')) source.earlier = earlierOf(source, text);
   return ok(source);

@@ -9,23 +9,22 @@ export interface SyntaxMistake {
 
 /** Friendlier replacements for parser messages, by error code. */
 const BY_CODE: Readonly<Record<string, string>> = {
-  DUPLICATE_KEY: 'this key is given twice; remove one of them',
+  DUPLICATE_KEY: 'duplicate key; remove one of them',
   TAB_AS_INDENT: 'a tab is used for indentation; YAML needs spaces',
-  TAG_RESOLVE_FAILED: 'a lab file has no tags: leave out what begins with "!"',
-  BAD_DIRECTIVE: 'a lab file has no directives: leave out this line',
-  MULTILINE_IMPLICIT_KEY: 'this is no key with a value; between them stand a colon and a space: `kind: realserver`',
-  MULTIPLE_DOCS: 'a second document starts here; a lab file has only one',
-  BLOCK_IN_FLOW:
-    'this is not YAML: between entries in { } or [ ] stands a comma; a text with a colon and a space needs quotation marks',
+  TAG_RESOLVE_FAILED: 'YAML tags are not supported; remove the part that begins with "!"',
+  BAD_DIRECTIVE: 'YAML directives are not supported; remove this line',
+  MULTILINE_IMPLICIT_KEY: 'expected a key and a value separated by a colon and a space: `kind: realserver`',
+  MULTIPLE_DOCS: 'a second YAML document starts here; a lab file must contain only one',
+  BLOCK_IN_FLOW: 'invalid YAML: separate entries in { } or [ ] with commas, and quote any value that contains ": "',
 };
 
 /** Replacements for error codes that cover several problems, matched by the parser's message. */
 const BY_WORDS: readonly (readonly [RegExp, string])[] = [
-  [/^Nested mappings/, 'this is not YAML: a text with a colon and a space needs quotation marks'],
-  [/^A block sequence/, 'this is not YAML: a list and keys stand beside each other; indent the list below its key'],
-  [/^All mapping items/, 'this is not YAML: this line is indented differently from the keys that it stands with'],
-  [/^Unexpected flow-map-end/, 'this is not YAML: this } closes nothing'],
-  [/^Unexpected flow-seq-end/, 'this is not YAML: this ] closes nothing'],
+  [/^Nested mappings/, 'invalid YAML: a value that contains ": " must be quoted'],
+  [/^A block sequence/, 'invalid YAML: list items and keys are mixed at the same level; indent the list below its key'],
+  [/^All mapping items/, 'invalid YAML: this line is indented differently from its sibling keys'],
+  [/^Unexpected flow-map-end/, 'invalid YAML: unmatched }'],
+  [/^Unexpected flow-seq-end/, 'invalid YAML: unmatched ]'],
 ];
 
 /**
@@ -49,11 +48,11 @@ function openedAt(document: Document, text: string, { message, pos }: YAMLError)
 function told(document: Document, text: string, error: YAMLError): SyntaxMistake {
   const opened = openedAt(document, text, error);
   if (opened !== undefined)
-    return { start: opened, end: opened + 1, message: `this is not YAML: this ${text[opened]} is not closed` };
+    return { start: opened, end: opened + 1, message: `invalid YAML: this ${text[opened]} is not closed` };
   const message =
     BY_CODE[error.code] ??
     BY_WORDS.find(([words]) => words.test(error.message))?.[1] ??
-    `this is not YAML: ${error.message.charAt(0).toLowerCase()}${error.message.slice(1)}`;
+    `invalid YAML: ${error.message.charAt(0).toLowerCase()}${error.message.slice(1)}`;
   return { start: error.pos[0], end: Math.max(error.pos[1], error.pos[0] + 1), message };
 }
 

@@ -71,10 +71,12 @@ export function findBuild(
       const at = leadsTo(file);
       if (at === undefined) continue;
       if (within !== undefined && !lies(at, within))
-        return fail(`has a link that leads outside the lab's folder, ${file}; remove it, or use --allow-outside`);
+        return fail(
+          `contains a symlink that points outside the lab's folder (${file}); remove it, or use --allow-outside`,
+        );
       const { size } = statSync(at);
       bytes += size;
-      if (bytes > MOST_OF_A_BUILD) return fail(`has more than ${megabytes(MOST_OF_A_BUILD)}, the limit for a build`);
+      if (bytes > MOST_OF_A_BUILD) return fail(`exceeds the size limit for a build (${megabytes(MOST_OF_A_BUILD)})`);
     }
     return ok(real);
   } catch (error) {
@@ -125,7 +127,7 @@ function take(path: string, { within, most }: Bounds): Result<Taken, string> {
     if (opened.dev !== before.dev || opened.ino !== before.ino || (pathOf(fd) ?? realpathSync(path)) !== real)
       return fail('changed while it was being read');
     const bytes = readUpTo(fd, most + 1);
-    if (bytes.length > most) return fail(`has ${sizeOf(opened, most)}; the limit is ${megabytes(most)}`);
+    if (bytes.length > most) return fail(`is ${sizeOf(opened, most)}; the limit is ${megabytes(most)}`);
     return ok({ bytes, mode: opened.mode & PERMISSIONS });
   } finally {
     closeSync(fd);
@@ -169,7 +171,7 @@ function kindOf(stats: Stats): string {
   if (stats.isFIFO()) return 'a FIFO';
   if (stats.isSocket()) return 'a socket';
   if (stats.isCharacterDevice() || stats.isBlockDevice()) return 'a device';
-  return 'something else';
+  return 'a special file';
 }
 
 function refusalOf(error: NodeJS.ErrnoException): string {
@@ -178,7 +180,7 @@ function refusalOf(error: NodeJS.ErrnoException): string {
     case 'ENOTDIR':
       return 'does not exist';
     case 'ELOOP':
-      return 'is a symbolic link that leads in a circle';
+      return 'is a symbolic link loop';
     case 'EACCES':
     case 'EPERM':
       return 'cannot be read: permission denied';

@@ -67,8 +67,8 @@ export function refusal(t: Template): string | undefined {
   const mode = modeOf(t);
   if (!mode) return `${t.mode} has no VIP for VRRP to move`;
   if (routesBack(mode.wire))
-    return `with ${t.mode} the real servers need a gateway address that moves together with the VIP, which lab init does not write yet; ${modesThat((m) => !routesBack(m.wire), 'and')} need none`;
-  if (t.family === '6') return '`lab init` writes VRRP for IPv4 only';
+    return `with ${t.mode} the real servers need a gateway address that fails over with the VIP, which lab init does not generate yet; ${modesThat((m) => !routesBack(m.wire), 'and')} do not need one`;
+  if (t.family === '6') return '`lab init` supports VRRP only for IPv4';
   return undefined;
 }
 
@@ -123,7 +123,7 @@ function balancedLab(t: Template, mode: Mode, plan: Plan): string[] {
     ...(t.ha === 'vrrp' ? [director('lb2', HOST.backup, HOST.backupLip)] : []),
     ...(gateway
       ? [
-          '  # the real servers’ route to the client, past the director',
+          "  # the real servers' route to the client, bypassing the director",
           `  gw: { kind: switch, wan: ${at('wan', HOST.gateway)}, lan: ${at('lan', HOST.gateway)} }`,
         ]
       : []),

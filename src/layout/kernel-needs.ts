@@ -24,7 +24,7 @@ export function needsKernel(lab: Lab, node: LabNode): boolean {
 export function kernelNeeds(lab: Lab, node: LabNode): readonly KernelNeed[] {
   const all: readonly KernelNeed[] = [
     ...byService(lab, node),
-    ...node.needs.map((need) => ({ need, why: 'the lab file says so' })),
+    ...node.needs.map((need) => ({ need, why: 'the lab file requires it' })),
     ...byKeepalived(node),
     // A node without modules runs on the host kernel, and its script has to cope with that kernel's features.
     ...(needsModules(lab, node) ? byScript(node) : []),
@@ -39,8 +39,8 @@ const LACKING = /Unknown device type|Operation not supported|Protocol not suppor
 export function lackingHint(words: string, { own }: { readonly own: boolean }): string | undefined {
   const [said] = LACKING.exec(words) ?? [];
   if (said === undefined) return undefined;
-  const other = own ? '' : '`kernel: uml` on the node gives it another one, ';
-  return `"${said}": the node’s kernel lacks what its script asks for. ${other}\`kernel: qemu\` gives it one with all modules of Debian’s`;
+  const other = own ? '' : '`kernel: uml` for a guest kernel, or ';
+  return `"${said}": the node's kernel is missing a feature that its script needs. Set ${other}\`kernel: qemu\` for a kernel with all of Debian's modules`;
 }
 
 /** An SCTP service requires SCTP on its clients, directors and real servers. */
@@ -48,7 +48,7 @@ function byService(lab: Lab, node: LabNode): readonly KernelNeed[] {
   const over = lab.services.find((s) => s.protocol === 'sctp');
   const speaks = node.kind === 'client' || node.kind === 'director' || over?.reals.some((r) => r.node === node.name);
   const serves = node.serve.some(({ protocol }) => protocol === 'sctp');
-  if (over && speaks) return [{ need: 'sctp', why: `service ${over.name} is SCTP` }];
+  if (over && speaks) return [{ need: 'sctp', why: `service ${over.name} uses SCTP` }];
   return serves ? [{ need: 'sctp', why: 'it serves a port over SCTP' }] : [];
 }
 
@@ -68,7 +68,7 @@ function byKeepalived({ keepalived, files }: LabNode): readonly KernelNeed[] {
   const texts = [keepalived, ...parts].map(({ base64 }) => Buffer.from(base64, 'base64').toString('utf8'));
   return NEEDS.flatMap((need) => {
     const [word] = texts.flatMap((text) => OF_KEEPALIVED[need]?.exec(text)?.[1] ?? []);
-    return word === undefined ? [] : [{ need, why: `${keepalived.path} has ${word}` }];
+    return word === undefined ? [] : [{ need, why: `${keepalived.path} uses ${word}` }];
   });
 }
 

@@ -65,7 +65,7 @@ export function loadLab(argument: string, options: LabOptions = {}, { printWarni
   if (!result.ok)
     throw new Failure('invalid-lab-file', {
       mistakes: result.error.map(formatDiagnostic).join('\n'),
-      summary: `${counted(result.error.length, 'mistake')} in ${file}`,
+      summary: `${counted(result.error.length, 'error')} in ${file}`,
     });
   warnDeprecatedInFile(advises ? findDeprecations(result.value) : result.value.source.deprecations);
   const brief = printWarnings ? adviceBrief(argument, adviceOn(result.value)) : '';

@@ -73,7 +73,7 @@ export const actions: Does = {
     const hand = new Hand(engine, await mustRun(engine, lab), signal);
     const service = hand.lab.services.find((s) => s.name === name);
     const real = service?.reals.find((r) => realName(r) === node);
-    if (!service || !real) throw new Error(`${node} is no real server of a service ${name}`);
+    if (!service || !real) throw new Error(`${node} is not a real server of service ${name}`);
     const running = directors(hand.lab).filter((d) => hand.running.nodes.get(d.name)?.running);
     const set = running.map((director) => {
       const control = driverOf(director).control((command) => hand.run(director.name, command), director);
@@ -90,7 +90,7 @@ export const actions: Does = {
       await hand.changes.make(changes, (steady) =>
         Promise.all(set.map(({ director, command }) => steady.run(director, command))),
       );
-    return `${node} has weight ${weight} in ${name} on ${running.map((d) => d.name).join(' and ')}`;
+    return `set the weight of ${node} in ${name} to ${weight} on ${running.map((d) => d.name).join(' and ')}`;
   },
 
   up: async ({ lab: name }, means) => {
@@ -102,7 +102,7 @@ export const actions: Does = {
       startLab(engine, wanted, { emit, signal, recreate: false, bootDeadline: START_MS }),
     );
     if (outcome !== 'unchanged') await firstAnswers(engine, running, emit, signal);
-    return outcome === 'unchanged' ? `${wanted.name} runs already` : `${wanted.name} is up`;
+    return outcome === 'unchanged' ? `${wanted.name} is already running` : `${wanted.name} is up`;
   },
 
   down: async ({ lab }, means) => {
@@ -118,7 +118,7 @@ export const actions: Does = {
     eachLine(stream, (line) => lines.push(line));
     await new Promise((ended) => stream.once('close', ended).once('end', ended));
     tell({ type: 'output', lab, node, text: collectLabSecrets(running.lab).redact(lines.join('\n')) });
-    return `the last ${lines.length} lines of ${node}`;
+    return `last ${lines.length} log lines of ${node}`;
   },
 
   edit: async ({ lab }, { files, tell }) => {

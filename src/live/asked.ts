@@ -58,7 +58,7 @@ export function readAsked(text: string): Result<Asked | ShellAsked, string> {
   try {
     value = JSON.parse(text);
   } catch {
-    return fail('this is no JSON');
+    return fail('invalid JSON');
   }
   const read = EITHER.safeParse(value);
   return read.success ? ok(read.data) : fail(z.prettifyError(read.error));

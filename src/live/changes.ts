@@ -5,7 +5,7 @@ type Change = Pick<LogEntry, 'kind' | 'text'>;
 /** Describes the differences between two polls of a lab, for the event log and `lab watch`. */
 export function changesBetween(before: LiveState | undefined, after: LiveState): readonly Change[] {
   const isOther = before?.trouble !== after.trouble;
-  if (!before && after.up === 'gone') return [{ kind: 'lab', text: 'the lab does not run' }];
+  if (!before && after.up === 'gone') return [{ kind: 'lab', text: 'the lab is not running' }];
   if (!before || before.up !== after.up || (isOther && after.up !== 'running'))
     return [{ kind: 'lab', text: upWords(after) }, ...(after.up === 'running' ? firstWords(before, after) : [])];
   return [
@@ -36,9 +36,12 @@ export function masterWords(instance: string, nodes: readonly string[]): string 
 }
 
 function upWords({ up, trouble }: LiveState): string {
-  const words = { running: 'the lab runs', broken: 'the lab is broken', gone: 'the lab is gone', unknown: 'unknown' }[
-    up
-  ];
+  const words = {
+    running: 'the lab is running',
+    broken: 'the lab is broken',
+    gone: 'the lab was removed',
+    unknown: 'unknown',
+  }[up];
   if (up === 'unknown') return trouble ?? words;
   if (trouble === undefined) return words;
   return up === 'running' ? trouble : `${words}: ${trouble}`;
@@ -64,13 +67,13 @@ function faultChanges(before: readonly string[], after: readonly string[]): read
 function serverChanges(director: string, before: LiveService, after: LiveService): readonly string[] {
   const of = (service: LiveService, address: string) => service.reals.find((r) => r.address === address);
   return [
-    ...before.reals.filter((r) => !of(after, r.address)).map((r) => `${director} takes ${r.node} out of ${after.name}`),
+    ...before.reals.filter((r) => !of(after, r.address)).map((r) => `${director} removed ${r.node} from ${after.name}`),
     ...after.reals.flatMap((r) => {
       const old = of(before, r.address);
-      if (!old) return [`${director} takes ${r.node} into ${after.name}, weight ${r.weight}`];
+      if (!old) return [`${director} added ${r.node} to ${after.name} with weight ${r.weight}`];
       return old.weight === r.weight
         ? []
-        : [`${director} gives ${r.node} in ${after.name} weight ${r.weight}, before ${old.weight}`];
+        : [`${director} changed the weight of ${r.node} in ${after.name} from ${old.weight} to ${r.weight}`];
     }),
   ];
 }

@@ -28,7 +28,7 @@ export class Gaps {
       this.#since ??= at;
       if (++this.#lost < LOST || this.#reported) return undefined;
       this.#reported = true;
-      return { at: this.#since, text: `${this.#client} gets no answer` };
+      return { at: this.#since, text: `${this.#client} is getting no response` };
     }
     if (this.#since === undefined || at < this.#since) return undefined;
     if (this.#answered++ === 0) this.#again = at;
@@ -41,6 +41,9 @@ export class Gaps {
     this.#reported = false;
     this.#answered = 0;
     if (!reported) return undefined;
-    return { at: this.#again, text: `${this.#client} is answered again: ${lost} lost in ${formatMs(gap / 1000)}` };
+    return {
+      at: this.#again,
+      text: `${this.#client} is getting responses again: ${lost} lost in ${formatMs(gap / 1000)}`,
+    };
   }
 }

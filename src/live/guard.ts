@@ -30,21 +30,21 @@ export interface Refused {
 export function refused({ method, path, headers, socket }: Guarded, port: number, token: string): Refused | undefined {
   const hosts = [`127.0.0.1:${port}`, `localhost:${port}`];
   const host = headers.host ?? '';
-  if (!hosts.includes(host)) return { status: 403, why: `the host of the request is not ${hosts[0]}` };
+  if (!hosts.includes(host)) return { status: 403, why: `the Host header must be ${hosts[0]}` };
   const { origin } = headers;
   if (origin === undefined ? socket : origin !== `http://${host}`)
-    return { status: 403, why: 'the request is not from this server’s own page' };
+    return { status: 403, why: 'the Origin header does not match this server' };
   const site = headers['sec-fetch-site'];
   // The browser arrives from a local redirect file, which counts as another site. The page itself contains no data.
   const opensPage = !socket && path === '/' && headers['sec-fetch-dest'] === 'document';
   if (!opensPage && site !== undefined && site !== 'same-origin' && site !== 'none')
-    return { status: 403, why: 'the request is from another site' };
-  if (!socket && path === '/') return method === 'GET' ? undefined : { status: 405, why: 'the page is only read' };
+    return { status: 403, why: 'cross-site requests are not allowed' };
+  if (!socket && path === '/') return method === 'GET' ? undefined : { status: 405, why: 'only GET is allowed' };
   if (!isToken(socket ? offered(headers) : bearer(headers), token))
-    return { status: 401, why: 'the token is missing or wrong; open the address that `lab ui` printed' };
+    return { status: 401, why: 'the token is missing or invalid; open the URL that `lab ui` printed' };
   const there = socket ? path === '/live' : path.startsWith(FILES);
-  if (!there) return { status: 404, why: 'there is nothing here' };
-  return method === 'GET' ? undefined : { status: 405, why: 'files are only read' };
+  if (!there) return { status: 404, why: 'not found' };
+  return method === 'GET' ? undefined : { status: 405, why: 'only GET is allowed' };
 }
 
 function offered(headers: IncomingHttpHeaders): string {

@@ -102,7 +102,7 @@ export class Hub {
   /** Handles a request from a page and sends the result. */
   async hear(viewer: Viewer, text: string): Promise<void> {
     const read = readAsked(text);
-    if (!read.ok) return viewer.tell({ type: 'done', id: -1, ok: false, text: `not understood: ${read.error}` });
+    if (!read.ok) return viewer.tell({ type: 'done', id: -1, ok: false, text: `invalid request: ${read.error}` });
     const { value: asked } = read;
     if ('shell' in asked) return this.#shells.get(viewer)?.hear(asked);
     const doing = this.#answer(viewer, asked);
@@ -135,10 +135,10 @@ export class Hub {
         return this.#capture(viewer, asked);
       case 'stop-capture':
         await this.#captures.get(viewer)?.stop();
-        return 'the capture has ended';
+        return 'capture stopped';
       case 'stop-test':
         this.#tests.get(asked.lab)?.stop();
-        return 'the test ends';
+        return 'stopping the test';
       default: {
         const action = actions[asked.type] as (asked: Asked, means: Means) => Promise<string>;
         return action(asked, this.#means(viewer));
@@ -196,7 +196,7 @@ export class Hub {
   }
 
   async #test(lab: string): Promise<string> {
-    if (this.#tests.get(lab)?.view.runs) throw new Error(`a test of ${lab} runs already`);
+    if (this.#tests.get(lab)?.view.runs) throw new Error(`a test of ${lab} is already running`);
     const test = new LabTest((view) => {
       this.#tellOf(lab, { type: 'test', lab, test: view });
       const watch = this.#watches.get(lab);

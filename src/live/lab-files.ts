@@ -34,9 +34,7 @@ export class LabFiles {
   argumentOf(name: string): string {
     const known = this.#given.get(name) ?? labNames().find((own) => own === name) ?? this.#former.get(name);
     if (known === undefined)
-      throw new Error(
-        `there is no lab ${name} in labs/, and the page was started without its file: lab ui PATH/lab.yaml`,
-      );
+      throw new Error(`lab ${name} not found in labs/; to use another lab file, run: lab ui PATH/lab.yaml`);
     return known;
   }
 
@@ -44,7 +42,7 @@ export class LabFiles {
   read(name: string): FileView {
     const { path, bytes } = this.#take(name);
     const text = bytes.toString('utf8');
-    if (!Buffer.from(text).equals(bytes)) throw new Error(`${path} is no UTF-8 text`);
+    if (!Buffer.from(text).equals(bytes)) throw new Error(`${path} is not valid UTF-8`);
     return { path, text, version: versionOf(bytes), remarks: this.check(name, text) };
   }
 
@@ -64,8 +62,8 @@ export class LabFiles {
   save(name: string, text: string, version: string): FileView {
     const { path, bytes } = this.#take(name);
     if (versionOf(bytes) !== version)
-      throw new Error(`${path} has changed since it was opened here: copy your text, and open it again`);
-    if (Buffer.byteLength(text) > LIMITS.bytes) throw new Error(`${path} would be larger than a lab file may be`);
+      throw new Error(`${path} has changed on disk since you opened it; copy your edits and reopen it`);
+    if (Buffer.byteLength(text) > LIMITS.bytes) throw new Error(`${path} would exceed the size limit for lab files`);
     const file = openSync(realpathSync(path), constants.O_WRONLY | constants.O_TRUNC | constants.O_NOFOLLOW);
     try {
       writeFileSync(file, text);

@@ -38,7 +38,7 @@ export interface ProbeHearer {
  */
 export class LiveProbe {
   readonly #hearer: ProbeHearer;
-  #asking: Asking | { readonly why: string } = { why: 'it has not started' };
+  #asking: Asking | { readonly why: string } = { why: 'probing has not started' };
 
   constructor(hearer: ProbeHearer) {
     this.#hearer = hearer;
@@ -52,7 +52,7 @@ export class LiveProbe {
   /** Describes the running probe, or why it is not running. */
   get words(): string {
     if ('why' in this.#asking) return this.#asking.why;
-    return `${this.#asking.client} asks ${this.#asking.often ? `every ${OFTEN_MS} ms` : 'once a second'}`;
+    return `${this.#asking.client} sends a request ${this.#asking.often ? `every ${OFTEN_MS} ms` : 'once a second'}`;
   }
 
   /**
@@ -85,7 +85,7 @@ export class LiveProbe {
     );
     void Promise.race(programs).then(() => {
       clearTimeout(late);
-      if (this.#asking === asking) this.stop('the probe has ended');
+      if (this.#asking === asking) this.stop('the probe has exited');
     });
   }
 
@@ -136,8 +136,8 @@ async function hindrance(hand: Hand): Promise<string | undefined> {
   const { engine, running, lab } = hand;
   const [service] = lab.services;
   if (!service) return 'the lab has no service';
-  if (appOf(service).oneWay) return `nobody answers the datagrams of ${service.name}`;
-  if (!runningClient(hand, service)) return `no client of ${service.name} runs`;
+  if (appOf(service).oneWay) return `${service.name} does not respond to datagrams by design`;
+  if (!runningClient(hand, service)) return `no client of ${service.name} is running`;
   const commands = await engine.commands(running.fabric.id);
-  return commands.some(capturesAll) ? 'it waits while a test captures every frame' : undefined;
+  return commands.some(capturesAll) ? 'probing is paused while a test captures all traffic' : undefined;
 }

@@ -45,7 +45,7 @@ export async function servePage(hub: Hub, html: string, port: number): Promise<S
       head(200, 'application/octet-stream');
       pipeline(file, response).catch(() => response.destroy()); // the client disconnected or the file was removed
     } else if (no || path !== '/') {
-      head(no?.status ?? 404, 'text/plain; charset=utf-8').end(`${no?.why ?? 'this file is not there any more'}\n`);
+      head(no?.status ?? 404, 'text/plain; charset=utf-8').end(`${no?.why ?? 'this file is no longer available'}\n`);
     } else head(200, 'text/html; charset=utf-8').end(html);
   });
   const sockets = new WebSocketServer({

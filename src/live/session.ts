@@ -88,7 +88,7 @@ export class LiveSession {
         ALL,
       );
     return {
-      title: 'The last half minute',
+      title: 'Last 30 seconds',
       from: -STRIP_MS,
       to: 0,
       probes:
@@ -110,7 +110,7 @@ export class LiveSession {
 
   /** Stops the probe and the capture. Does not wait for the capture if the lab is `gone`. */
   async close({ gone }: { readonly gone: boolean }): Promise<void> {
-    this.probe.stop('it has ended');
+    this.probe.stop('probing has stopped');
     await this.#wire?.close(gone ? AbortSignal.abort() : undefined);
   }
 }

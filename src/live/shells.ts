@@ -69,7 +69,7 @@ export class Shells {
         if (shell.undrawn >= MOST_UNDRAWN) run.stdout.pause();
         this.#tell({ type: 'shell', shell: number, text: said });
       });
-      ended = `the shell has ended with ${await run.exit}`;
+      ended = `the shell exited with code ${await run.exit}`;
     } catch (error) {
       ended = (error as Error).message;
     }

@@ -9,7 +9,7 @@ export function signsOf({ nodes, masters, tables }: LiveState): Readonly<Record<
   const signs = nodes.flatMap(({ name, kind, state }): readonly (readonly [string, Sign])[] => {
     const own = masters.filter((m) => m.nodes.includes(name)).length;
     if (own === 0 && state !== 'running')
-      return [[name, { tone: 'bad', text: state === 'not answering' ? 'silent' : state }]];
+      return [[name, { tone: 'bad', text: state === 'not responding' ? 'silent' : state }]];
     if (kind === 'director' && masters.length > 0) {
       const given = tables.filter((t) => t.node === name).flatMap((t) => t.services.flatMap((s) => s.reals));
       const more = given.length > 0 ? { more: figuresOf(given) } : {};
@@ -33,7 +33,10 @@ export function flowsOf(tables: readonly LiveTable[]): Readonly<Record<string, r
   for (const { node, services } of tables)
     for (const { name, reals } of services) {
       const given = reals.map((r) => `${r.node} (${figuresOf([r])})`);
-      flows[name] = [...(flows[name] ?? []), `→ ${node} (${figuresOf(reals)}) → ${given.join(', ') || 'nobody'}`];
+      flows[name] = [
+        ...(flows[name] ?? []),
+        `→ ${node} (${figuresOf(reals)}) → ${given.join(', ') || 'no real servers'}`,
+      ];
     }
   return flows;
 }

@@ -16,7 +16,7 @@ const START_MS = 60_000;
 export class LabTest {
   readonly #stop = new AbortController();
   readonly #tell: (view: TestView) => void;
-  #view: TestView = { runs: true, step: 'it begins', checks: [] };
+  #view: TestView = { runs: true, step: 'starting', checks: [] };
   #folder: string | undefined;
 
   constructor(tell: (view: TestView) => void) {

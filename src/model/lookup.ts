@@ -302,8 +302,10 @@ export function bestOf({ members, rivals = [] }: VrrpInstance): readonly VrrpMem
 
 /** Explains why more than one member of an instance can remain master. */
 export function tieWords({ preempt, rivals }: VrrpInstance): string {
-  if (!preempt) return 'preemption is off';
-  return rivals ? 'no director comes first in every instance of its sync group' : 'their priorities are equal';
+  if (!preempt) return 'preemption is disabled';
+  return rivals
+    ? 'no director has the highest priority in every instance of the sync group'
+    : 'their priorities are equal';
 }
 
 /** Returns the services for which a director is also a real server. */

@@ -60,14 +60,14 @@ export function maskText(bits: number, family: 4 | 6): string {
 /** Returns the network of a host's address, as text: `10.0.0.0/16` for 10.0.3.1 with prefix 16. */
 export function networkText(address: string, prefix: number): string {
   const subnet = parseSubnet(`${address}/${prefix}`);
-  if (!subnet) throw new Error(`${address}/${prefix} is no address with its prefix`);
+  if (!subnet) throw new Error(`${address}/${prefix} is not a valid address and prefix length`);
   return `${networkOf(subnet).address.text}/${prefix}`;
 }
 
 /** Returns the first and last host address of a network, excluding the network and broadcast addresses. */
 export function hostsOf(text: string): { readonly first: string; readonly last: string } {
   const subnet = parseSubnet(text);
-  if (!subnet) throw new Error(`${text} is no network`);
+  if (!subnet) throw new Error(`${text} is not a valid network`);
   const { value, family } = networkOf(subnet).address;
   const size = 1n << hostBits(subnet);
   const [from, to] = size > 2n ? [value + 1n, value + size - 2n] : [value, value + size - 1n];
@@ -105,13 +105,13 @@ export function overlaps(a: Subnet, b: Subnet): boolean {
 /** Address blocks that cannot be assigned to a host (RFC 6890, RFC 4291). The first match wins. */
 const NO_HOSTS = [
   [parseSubnet('0.0.0.0/32'), 'the unspecified address'],
-  [parseSubnet('0.0.0.0/8'), 'of “this network” (0.0.0.0/8)'],
+  [parseSubnet('0.0.0.0/8'), 'in the reserved block 0.0.0.0/8'],
   [parseSubnet('127.0.0.0/8'), 'a loopback address'],
   [parseSubnet('224.0.0.0/4'), 'a multicast address'],
   [parseSubnet('255.255.255.255/32'), 'the broadcast address'],
   [parseSubnet('::/128'), 'the unspecified address'],
   [parseSubnet('::1/128'), 'a loopback address'],
-  [parseSubnet('::ffff:0:0/96'), 'an IPv4 address mapped into IPv6'],
+  [parseSubnet('::ffff:0:0/96'), 'an IPv4-mapped IPv6 address'],
   [parseSubnet('ff00::/8'), 'a multicast address'],
 ] as const;
 
@@ -141,8 +141,8 @@ export function reservedAs(subnet: Subnet, address: Address): string | undefined
   if (bits <= 1n || !contains(subnet, address)) return undefined;
   const mask = (1n << bits) - 1n;
   const first = (address.value & mask) === 0n;
-  if (address.family === 6) return first ? 'the routers’ anycast address' : undefined;
-  if (first) return 'the network’s own address';
+  if (address.family === 6) return first ? 'the subnet-router anycast address' : undefined;
+  if (first) return 'the network address';
   return (address.value & mask) === mask ? 'the broadcast address' : undefined;
 }
 

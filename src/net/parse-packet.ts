@@ -38,7 +38,7 @@ const OPTION_UOA = 31;
 
 /** Returns `length` bytes; throws a RangeError, like Buffer's own readers, if there are not enough. */
 function part(bytes: Buffer, at: number, length: number): Buffer {
-  if (at + length > bytes.length) throw new RangeError(`${at + length} bytes are needed, ${bytes.length} are there`);
+  if (at + length > bytes.length) throw new RangeError(`expected at least ${at + length} bytes, got ${bytes.length}`);
   return bytes.subarray(at, at + length);
 }
 

@@ -37,7 +37,7 @@ export class PcapReader {
     let at = 0;
     while (data.length - at >= RECORD_HEADER) {
       const length = u32(at + 8);
-      if (length > LONGEST) throw new Error(`a frame of ${length} bytes: this is no pcap stream`);
+      if (length > LONGEST) throw new Error(`not a pcap stream: invalid frame length of ${length} bytes`);
       if (data.length - at < RECORD_HEADER + length) break;
       const fraction = u32(at + 4);
       frames.push({
@@ -56,10 +56,10 @@ function readFormat(data: Buffer): { little: boolean; nano: boolean } {
     const magic = little ? data.readUInt32LE(0) : data.readUInt32BE(0);
     if (magic !== 0xa1b2c3d4 && magic !== 0xa1b23c4d) continue;
     const link = little ? data.readUInt32LE(20) : data.readUInt32BE(20);
-    if (link !== 1) throw new Error(`link type ${link} in a capture; Ethernet (1) was expected`);
+    if (link !== 1) throw new Error(`unsupported capture link type ${link}; expected Ethernet (1)`);
     return { little, nano: magic === 0xa1b23c4d };
   }
-  throw new Error('this is no pcap stream');
+  throw new Error('not a pcap stream');
 }
 
 /** Encodes Ethernet frames as a pcap file (little-endian, microsecond timestamps). */

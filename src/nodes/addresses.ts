@@ -22,7 +22,7 @@ const LINKS = z.array(
  */
 export function readAddresses(json: string): readonly { readonly interface: string; readonly address: string }[] {
   const links = readSaid(LINKS, json);
-  if (!links) throw new CannotObserve('`ip -json addr show` prints no addresses');
+  if (!links) throw new CannotObserve('cannot parse the output of `ip -json addr show`');
   return links.flatMap((l) =>
     (l.addr_info ?? [])
       .filter((a) => a.scope === 'global')

@@ -17,11 +17,11 @@ export function whyNoFrr(builds?: Builds): string | undefined {
   if (own === undefined || own.version) return undefined;
   const named = `${own.by} ${own.value}, `;
   if (kindAt(own.value) !== 'folder')
-    return `${named}which is no folder; name the folder in which FRR was built or installed`;
+    return `${named}which is not a folder; specify the folder where FRR was built or installed`;
   const lacks = ['mgmtd', 'zebra'].filter((name) => builtIn(own.value, PROGRAMS)[name] === undefined);
   return lacks.length === 0
     ? undefined
-    : `${named}in which there is no program ${lacks.join(' and no ')}; name the folder in which FRR (9.0 or newer) was built or installed, or a version that Debian carries (10.3)`;
+    : `${named}which does not contain ${lacks.join(' or ')}; specify the folder where FRR (9.0 or newer) was built or installed, or a version available in Debian (10.3)`;
 }
 
 /** Adds the custom FRR build or version to an image, if one is specified. */

@@ -127,7 +127,7 @@ function unsteadyLines(
 ): readonly string[] {
   return unsteady.map(
     ({ check, step, verdicts }) =>
-      `  ${visibleLine(`${lab}: ${check} (${step})`)}: ${verdicts.map((v) => v ?? 'not there').join(', ')}`,
+      `  ${visibleLine(`${lab}: ${check} (${step})`)}: ${verdicts.map((v) => v ?? 'not run').join(', ')}`,
   );
 }
 

@@ -87,7 +87,7 @@ export function outliveReader(): void {
       if (error.code === 'EPIPE' || lost) return;
       lost = true;
       process.exitCode ||= EXIT.environment; // the command may already have finished
-      if (channel === 'stdout') complain(`lab: the output cannot be written: ${error.message}`);
+      if (channel === 'stdout') complain(`lab: cannot write output: ${error.message}`);
     });
 }
 

@@ -21,7 +21,7 @@ export function pageOf(folder: string, made: string, limits: Limits): PageData {
       // The files may have been edited since the run, for example to refer to an unknown node.
       throw error instanceof Failure
         ? error
-        : new Failure('no-report', { path: own, why: `its files contradict each other: ${(error as Error).message}` });
+        : new Failure('no-report', { path: own, why: `its files are inconsistent: ${(error as Error).message}` });
     }
   });
   // Runs of the same lab are distinguished by folder. Only the last run has the complete history.
@@ -46,7 +46,7 @@ function runsIn(folder: string): readonly { readonly report: Report; readonly ow
     const reports = reportsIn(path);
     // Lab names are used as folder names, so an invalid one could escape the report folder.
     const [odd] = reports.length > 1 ? oddNames(reports) : [];
-    if (odd !== undefined) throw new Failure('no-report', { path, why: `"${odd}" is no lab’s name` });
+    if (odd !== undefined) throw new Failure('no-report', { path, why: `"${odd}" is not a valid lab name` });
     return reports.map((report) => {
       const inside = join(dirname(path), folderOf(report));
       const isMerged = reports.length > 1 || (oddNames([report]).length === 0 && existsSync(inside));

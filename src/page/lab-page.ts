@@ -83,7 +83,7 @@ export function labPage(folder: string, prefix: string, report: Report, limits: 
 /** Describes a flaky lab's history, including the checks whose verdict changed. */
 function flakyWords(history: History): string {
   const checks = history.unstableChecks.map(
-    (u) => `${u.check}: ${u.verdicts.map((v) => v ?? 'not judged').join(', ')}`,
+    (u) => `${u.check}: ${u.verdicts.map((v) => v ?? 'not evaluated').join(', ')}`,
   );
   return [historyWords(history), ...checks].join('; ');
 }

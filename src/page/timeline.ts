@@ -62,7 +62,7 @@ export function timelineOf(
   const from = Math.max(after(stretch.from), -BEFORE_MS);
   const inView = announced.filter((p) => p.at >= zero + from * 1000 && p.at <= stretch.to);
   return {
-    title: fault?.text ?? 'what clients noticed',
+    title: fault?.text ?? 'client impact',
     from,
     to: after(stretch.to),
     probes: probeLines(run, zero, from, most),

@@ -15,8 +15,8 @@ const MOST_BYTES = 5_000_000;
 const LIMITS: readonly (Limits & { readonly left?: string })[] = [
   { fileBytes: 64 * 1024, samples: 2000 },
   { fileBytes: 8 * 1024, samples: 800, left: 'Only files below 8 KiB are shown here; the others are linked.' },
-  { fileBytes: 0, samples: 400, left: 'Files are linked, not shown here; of the probes every few samples are drawn.' },
-  { fileBytes: 0, samples: 100, left: 'Files are linked, not shown here; of the probes few samples are drawn.' },
+  { fileBytes: 0, samples: 400, left: 'Files are linked instead of embedded, and probe data is downsampled.' },
+  { fileBytes: 0, samples: 100, left: 'Files are linked instead of embedded, and probe data is heavily downsampled.' },
 ];
 
 /** Reads the HTML template produced by the build. */

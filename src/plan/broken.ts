@@ -16,24 +16,26 @@ export function upCommand({ name, lab }: Pick<Running, 'name' | 'lab'>): string 
 export function brokenOf(running: Running, unfinished: Unfinished = []): readonly Broken[] {
   const { name, lab, fabric } = running;
   const up = `\`${upCommand(running)}\``;
-  const over = `${up} starts the lab over, \`lab down ${name}\` removes what is left`;
-  if (!fabric) return [{ problem: 'its fabric is gone, and its wires with it', fix: over }];
+  const over = `run ${up} to recreate the lab, or \`lab down ${name}\` to remove it`;
+  if (!fabric) return [{ problem: 'its fabric container was removed, so all links are down', fix: over }];
   if (!lab) return [{ problem: 'it was created by another version of lvslab', fix: over }];
   if (fabric.state === 'ended' || fabric.state === 'going')
-    return [{ problem: 'its fabric has ended, and its wires with it', fix: over }];
+    return [{ problem: 'its fabric container has exited, so all links are down', fix: over }];
   if (unfinished === 'all')
-    return [{ problem: `it was never finished: ${running.by ?? 'a process'} started it, and has ended`, fix: over }];
+    return [
+      { problem: `its start-up did not finish: ${running.by ?? 'a process'} started it and then exited`, fix: over },
+    ];
   return lab.nodes.flatMap((n): Broken[] => {
     const container = running.nodes.get(n.name);
     if (!container)
-      return [{ problem: `node ${n.name} is gone: its container was removed`, fix: `${up} recreates it` }];
+      return [{ problem: `the container of node ${n.name} was removed`, fix: `run ${up} to recreate it` }];
     if (unfinished.includes(n.name))
-      return [{ problem: `the start of node ${n.name} was interrupted`, fix: `${up} recreates it` }];
+      return [{ problem: `node ${n.name} was interrupted during start-up`, fix: `run ${up} to recreate it` }];
     if (container.running) return [];
     return [
       {
         problem: `node ${n.name} is not running`,
-        fix: `\`lab heal ${name}\` if a fault is active, else ${up}; \`lab logs ${name} ${n.name}\` shows its last output`,
+        fix: `run \`lab heal ${name}\` if a fault is active, otherwise ${up}; \`lab logs ${name} ${n.name}\` shows its last output`,
       },
     ];
   });

@@ -55,7 +55,7 @@ export class Changes<Runner extends AbortableRunner<Runner>> {
     this.#gone = gone;
     setMaxListeners(0, this.#settle.signal, this.#late.signal);
     const abort = () => {
-      const late = (ms: number) => new CannotObserve(`it did not end within ${ms / 1000} s of the interruption`);
+      const late = (ms: number) => new CannotObserve(`timed out ${ms / 1000} s after the interruption`);
       setTimeout(() => this.#settle.abort(late(SETTLE_MS)), SETTLE_MS).unref();
       setTimeout(() => this.#late.abort(late(SETTLE_MS + within)), SETTLE_MS + within).unref();
     };

@@ -255,8 +255,8 @@ export class Executor {
       await delay(WATCH_MS, undefined, { signal });
       const ended = await eventually(look, { within: this.#within, every: WATCH_MS, signal });
       if (ended === undefined) return new Promise(() => undefined); // the work has its own deadline
-      this.#progress(ended, 'failed', 'its container ended');
-      throw await this.#notUp([`${ended}: its container ended`]);
+      this.#progress(ended, 'failed', 'its container exited');
+      throw await this.#notUp([`${ended}: its container exited`]);
     };
     const watching = watch();
     watching.catch(() => undefined);

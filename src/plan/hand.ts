@@ -74,8 +74,7 @@ export class Hand implements AbortableRunner<Hand> {
 
   containerOf(node: string): string {
     const container = this.running.nodes.get(node);
-    if (!container)
-      throw new CannotObserve(`node "${node}" of lab "${this.running.name}" is gone: it has no container`);
+    if (!container) throw new CannotObserve(`node "${node}" of lab "${this.running.name}" has no container`);
     return container.id;
   }
 
@@ -109,7 +108,7 @@ export class Hand implements AbortableRunner<Hand> {
 
   /** Like `runTimed`, but runs in the node's container, outside its guest kernel. */
   async timedOutside(node: string, command: readonly string[]): Promise<Timed> {
-    const where = `${node}, outside its kernel`;
+    const where = `${node} (outside the guest kernel)`;
     return succeeded(
       where,
       command,
@@ -211,6 +210,6 @@ function timed(result: ExecResult): Timed {
 function succeeded<R extends ExecResult>(where: string, command: readonly string[], result: R): R {
   if (result.code === 0) return result;
   throw new CannotObserve(
-    `${where}: \`${command.join(' ').slice(0, 80)}\` ended with ${result.code}: ${result.stderr.trim() || result.stdout.trim()}`,
+    `${where}: \`${command.join(' ').slice(0, 80)}\` exited with code ${result.code}: ${result.stderr.trim() || result.stdout.trim()}`,
   );
 }

@@ -122,8 +122,7 @@ export async function takeTurn(engine: Engine, name: string, options: TurnOption
   const wait = (by: string) => {
     if (performance.now() >= deadline) throw new Failure('being-brought-up', { lab: name, by });
     const [who = by] = by.split(', since '); // the fabric label and the lock carry different times for the same process
-    if (!reported.has(who))
-      options.emit({ type: 'note', text: `${name} is being brought up by ${by}; waiting for it` });
+    if (!reported.has(who)) options.emit({ type: 'note', text: `${name} is being started by ${by}; waiting` });
     reported.add(who);
   };
   let seen = '';

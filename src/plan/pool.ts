@@ -51,11 +51,11 @@ export async function capacityOf(engine: Engine, jobs: number | undefined): Prom
   // Labs spend most of their time waiting for adverts, dead intervals and health checks.
   const labs = Math.max(1, jobs ?? cpus + 1);
   const memoryMb = free * SHARE;
-  const why = jobs === undefined ? `${cpus} CPUs` : 'as given by --jobs';
+  const why = jobs === undefined ? `${cpus} CPUs` : 'set by --jobs';
   return {
     labs,
     memoryMb,
-    words: `${labs} at once (${why}) within ${Math.round(memoryMb)} MB of ${Math.round(free)} MB free`,
+    words: `${labs} at a time (${why}), using up to ${Math.round(memoryMb)} MB of ${Math.round(free)} MB free`,
   };
 }
 

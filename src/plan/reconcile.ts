@@ -33,8 +33,8 @@ export function differences(running: Lab, wanted: Lab): readonly string[] {
   const compare = (what: string, a: readonly { name: string }[], b: readonly { name: string }[]) => {
     for (const name of new Set([...a, ...b].map((x) => x.name))) {
       const [before, after] = [a.find((x) => x.name === name), b.find((x) => x.name === name)];
-      if (!before) out.push(`${what} ${name} is new`);
-      else if (!after) out.push(`${what} ${name} is gone`);
+      if (!before) out.push(`${what} ${name} was added`);
+      else if (!after) out.push(`${what} ${name} was removed`);
       else if (JSON.stringify(before) !== JSON.stringify(after)) out.push(`${what} ${name} has changed`);
     }
   };
@@ -78,7 +78,7 @@ export function reconcile(
         ),
         ...left.map((n): Op => {
           const { name, id } = found(running.nodes.get(n), `container of ${n}`);
-          return { op: 'remove', target: name, id, cause: 'its start was interrupted' };
+          return { op: 'remove', target: name, id, cause: 'start-up was interrupted' };
         }),
       ],
       made.map(
@@ -86,17 +86,17 @@ export function reconcile(
           op: 'create',
           target: n,
           kernel: kernelFor(kernels, n),
-          cause: left.includes(n) ? 'its start was interrupted' : 'its container is gone',
+          cause: left.includes(n) ? 'start-up was interrupted' : 'container is missing',
         }),
       ),
-      back.map((n): Op => ({ op: 'start', target: n, cause: ended.includes(n) ? 'it had ended' : 'new' })),
+      back.map((n): Op => ({ op: 'start', target: n, cause: ended.includes(n) ? 'container exited' : 'new' })),
       [
         {
           op: 'wire',
           target: containerName(lab.name),
           nodes: back,
           bridges: false,
-          cause: 'their wires are gone with their network namespaces',
+          cause: 'links were lost with the network namespaces',
         },
       ],
     ].filter((stage): stage is Op[] => stage.length > 0);
@@ -123,10 +123,10 @@ function startOver(
 ): string | undefined {
   if (running.containers.length === 0) return '';
   if (recreate) return '--recreate';
-  if (!running.fabric) return 'its fabric is gone';
-  if (!running.fabric.running) return 'its fabric had ended, and the wires with it';
-  if (!running.lab) return 'it was created by another version';
-  if (running.nodes.size === 0 || unfinished === 'all') return 'it was never finished';
+  if (!running.fabric) return 'fabric container is missing';
+  if (!running.fabric.running) return 'fabric container exited';
+  if (!running.lab) return 'created by another version';
+  if (running.nodes.size === 0 || unfinished === 'all') return 'start-up did not finish';
   return undefined;
 }
 
@@ -146,7 +146,7 @@ function kernelFor(kernels: ReadonlyMap<string, KernelName>, node: string): Kern
  * Plans the removal of a lab's containers. The fabric goes last, because it identifies the nodes and they mount its
  * volume.
  */
-export function removal(containers: readonly Container[], cause = 'the lab goes down'): Plan {
+export function removal(containers: readonly Container[], cause = 'lab teardown'): Plan {
   const remove = (c: Container): Op => ({ op: 'remove', target: c.name, id: c.id, cause });
   const [fabrics, nodes] = [containers.filter(isFabric), containers.filter((c) => !isFabric(c))];
   return [nodes.map(remove), fabrics.map(remove)].filter((stage) => stage.length > 0);

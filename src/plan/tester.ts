@@ -44,7 +44,7 @@ export async function becomeTester(
     let keeper = await ask(engine, fabric.id, ['-w', LETS_GO], signal);
     if (!keeper) {
       const { stdout } = await engine.exec(fabric.id, ['cat', TESTER]);
-      emit({ type: 'note', text: `${name} is being tested by ${stdout.trim()}; waiting for it` });
+      emit({ type: 'note', text: `${name} is being tested by ${stdout.trim()}; waiting` });
       keeper = await ask(engine, fabric.id, [], signal);
     }
     return keeper && (() => void keeper.stdin.end());

@@ -36,6 +36,7 @@ export function readDurations(path: string): ReadonlyMap<string, number> {
     throw new Failure('no-durations', { path, why: (error as Error).message });
   }
   const parsed = shape.safeParse(value);
-  if (!parsed.success) throw new Failure('no-durations', { path, why: 'it has other values than seconds by lab' });
+  if (!parsed.success)
+    throw new Failure('no-durations', { path, why: 'expected an object that maps lab names to seconds' });
   return new Map(Object.entries(parsed.data).map(([lab, seconds]) => [lab, seconds * 1000]));
 }

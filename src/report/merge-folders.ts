@@ -20,7 +20,7 @@ export function readMerged(folders: readonly string[]): Merged {
   const all = folders.map((folder) => {
     const path = resolve(folder);
     if (!statSync(path, { throwIfNoEntry: false })?.isDirectory())
-      throw new Failure('no-report', { path: folder, why: 'there is no such folder' });
+      throw new Failure('no-report', { path: folder, why: 'no such folder' });
     const found = below(path, DEEP);
     if (found.kept.length === 0 && found.shards.length === 0)
       throw new Failure('no-report', { path: folder, why: 'the folder has no results.json' });
@@ -31,7 +31,8 @@ export function readMerged(folders: readonly string[]): Merged {
     ...new Map(all.flatMap((f) => f.kept).map((k) => [JSON.stringify([k.folder, k.report.lab]), k])).values(),
   ];
   const shards = all.flatMap((f) => f.shards);
-  const why = mismatch(shards) ?? oddNames(kept.map((k) => k.report)).map((name) => `"${name}" is no lab’s name`)[0];
+  const why =
+    mismatch(shards) ?? oddNames(kept.map((k) => k.report)).map((name) => `"${name}" is not a valid lab name`)[0];
   if (why !== undefined) throw new Failure('reports-differ', { why });
   return merge(kept, shards);
 }

@@ -28,7 +28,7 @@ export function merge(found: readonly Kept[], shards: readonly Divided[]): Merge
     const last = tests.at(-1) ?? [];
     if (tests.length > 1) {
       const started = last[0]?.report.started ?? '';
-      notes.push(`${lab} was tested ${tests.length} times; the test of ${started} counts, which started last`);
+      notes.push(`${lab} was tested ${tests.length} times; using the latest test, started ${started}`);
     }
     const history = historyOf(tests.flat().map((k) => k.report));
     return last.map(({ report, folder }, i) => ({
@@ -42,7 +42,7 @@ export function merge(found: readonly Kept[], shards: readonly Divided[]): Merge
   );
   if (missing.absent.length > 0)
     notes.push(
-      `no folder of shard${missing.absent.length === 1 ? '' : 's'} ${missing.absent.join(', ')} of ${shards[0]?.shard.of}`,
+      `no report folder for shard${missing.absent.length === 1 ? '' : 's'} ${missing.absent.join(', ')} of ${shards[0]?.shard.of}`,
     );
   return { kept, notes, missing: missing.labs.map((lab) => absent(lab, missing.absent, shards)) };
 }
@@ -91,8 +91,8 @@ function missingOf(
 function absent(lab: string, numbers: readonly number[], shards: readonly Divided[]): Report {
   const of = shards.find((s) => s.labs.includes(lab))?.shard;
   const why = of
-    ? `shard ${of.index} of ${of.of} has no report of it`
-    : `no shard has a report of it; missing are ${numbers.join(', ')} of ${shards[0]?.shard.of}`;
+    ? `shard ${of.index} of ${of.of} has no report for this lab`
+    : `no report for this lab; missing shards: ${numbers.join(', ')} of ${shards[0]?.shard.of}`;
   return unreported(lab, why);
 }
 
@@ -126,13 +126,14 @@ export function mismatch(shards: readonly Divided[]): string | undefined {
   if (!first) return undefined;
   for (const other of rest) {
     const [a, b] = [first.shard, other.shard];
-    if (a.of !== b.of) return `shard ${a.index} is one of ${a.of}, shard ${b.index} one of ${b.of}`;
-    if (first.all.join() !== other.all.join()) return `shards ${a.index} and ${b.index} divide different labs`;
+    if (a.of !== b.of) return `shards ${a.index}/${a.of} and ${b.index}/${b.of} have different shard counts`;
+    if (first.all.join() !== other.all.join())
+      return `shards ${a.index} and ${b.index} were split from different sets of labs`;
   }
   for (const one of shards) {
     for (const other of shards) {
       const twice = one.labs.find((lab) => one.shard.index !== other.shard.index && other.labs.includes(lab));
-      if (twice !== undefined) return `shards ${one.shard.index} and ${other.shard.index} both have ${twice}`;
+      if (twice !== undefined) return `shards ${one.shard.index} and ${other.shard.index} both contain ${twice}`;
     }
   }
   return undefined;

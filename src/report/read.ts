@@ -75,7 +75,7 @@ const file = z.union([whole.transform((one) => [one]), z.array(whole)]);
  */
 export function readReports(path: string): readonly Report[] {
   const stat = statSync(path, { throwIfNoEntry: false });
-  if (!stat) throw new Failure('no-report', { path, why: 'there is nothing' });
+  if (!stat) throw new Failure('no-report', { path, why: 'no such file or folder' });
   if (!stat.isDirectory()) return reportsIn(path);
   const found = resultsBelow(path);
   if (found.length === 0) throw new Failure('no-report', { path, why: 'the folder has no results.json' });
@@ -98,16 +98,17 @@ export function resultsBelow(folder: string, deep = DEEP): readonly string[] {
  */
 export function reportsIn(path: string): readonly Report[] {
   const stat = statSync(path);
-  if (!stat.isFile()) throw new Failure('no-report', { path, why: 'it is no file' });
-  if (stat.size > MOST_BYTES) throw new Failure('no-report', { path, why: `it has more than ${MOST_BYTES} bytes` });
+  if (!stat.isFile()) throw new Failure('no-report', { path, why: 'not a regular file' });
+  if (stat.size > MOST_BYTES)
+    throw new Failure('no-report', { path, why: `the file is larger than ${MOST_BYTES} bytes` });
   let value: unknown;
   try {
     value = JSON.parse(readFileSync(path, 'utf8'));
   } catch {
-    throw new Failure('no-report', { path, why: 'it is no JSON' });
+    throw new Failure('no-report', { path, why: 'not valid JSON' });
   }
   const parsed = file.safeParse(Array.isArray(value) ? value.map(upgradeReport) : upgradeReport(value));
   // The cast is safe because JSON has no undefined values. Unknown keys are passed through.
   if (parsed.success) return parsed.data as readonly unknown[] as readonly Report[];
-  throw new Failure('no-report', { path, why: 'it is not what `lab test --json` or `--report` writes' });
+  throw new Failure('no-report', { path, why: 'not in the format written by `lab test --json` or `--report`' });
 }

@@ -32,6 +32,6 @@ export function readShard(folder: string): Divided | undefined {
   try {
     return shape.parse(JSON.parse(readFileSync(path, 'utf8')));
   } catch {
-    throw new Failure('no-report', { path, why: 'it is not what `lab test --shard` writes' });
+    throw new Failure('no-report', { path, why: 'not in the format written by `lab test --shard`' });
   }
 }

@@ -75,14 +75,14 @@ async function masterHolds(bed: Bed, vrrp: VrrpInstance, address: string): Promi
 export const arp: StepStory<StepOf<'arp'>> = {
   timed: false,
   title: (_lab, { replies, address }) =>
-    `${replies === 1 ? 'one interface answers' : `${replies} interfaces answer`} ARP for ${address}`,
+    `${replies === 1 ? 'one interface replies' : `${replies} interfaces reply`} to ARP for ${address}`,
   promises: (lab, step) => [promisedBy(repliesCheck(lab, step))],
   async run(context, step) {
     const { bed } = context;
-    context.wait(`a master to hold ${step.address}`);
+    context.wait(`a master to acquire ${step.address}`);
     const movedBy = bed.lab.vrrp.filter((v) => v.addresses.some((a) => a.address === step.address));
     await Promise.all([bed.stalls.watch(), ...movedBy.map((vrrp) => masterHolds(bed, vrrp, step.address))]);
-    context.wait(`replies to ARP for ${step.address}`);
+    context.wait(`ARP replies for ${step.address}`);
     await context.check([repliesCheck(bed.lab, step)]);
   },
 };

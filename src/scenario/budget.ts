@@ -24,7 +24,7 @@ import { formatMs } from '../net/duration.ts';
 export function firstCheck({ alpha, health }: Service): Budget | undefined {
   if (!alpha || !health) return undefined;
   const ms = warmingUp(health) + returnBudget(health);
-  return { ms, words: `first check, because of alpha, ${formatMs(ms)}` };
+  return { ms, words: `first health check (alpha) ${formatMs(ms)}` };
 }
 
 /**
@@ -118,12 +118,12 @@ const NEIGHBOUR_MS = 53_000;
  */
 export function handover(lab: Lab, fault: Fault, instances: readonly VrrpInstance[]): Budget {
   const [slowest] = [...instances].sort((a, b) => b.advert + b.refresh - a.advert - a.refresh);
-  if (!slowest) return { ms: 0, words: 'a healing fault takes nothing away' };
-  const advert = { ms: slowest.advert, words: `one advert, ${formatMs(slowest.advert)}` };
+  if (!slowest) return { ms: 0, words: 'recovery should not interrupt traffic' };
+  const advert = { ms: slowest.advert, words: `advert interval ${formatMs(slowest.advert)}` };
   if (!faults[fault.kind].returnsUnaware(fault, lab)) return advert;
   const refreshed = instances.every((v) => v.refresh > 0)
     ? { ms: slowest.refresh, words: `garp_master_refresh ${formatMs(slowest.refresh)}` }
-    : { ms: NEIGHBOUR_MS, words: `lifetime of a neighbour entry, ${formatMs(NEIGHBOUR_MS)}` };
+    : { ms: NEIGHBOUR_MS, words: `neighbour entry lifetime ${formatMs(NEIGHBOUR_MS)}` };
   return { ms: advert.ms + refreshed.ms, words: `${advert.words} + ${refreshed.words}` };
 }
 
@@ -134,7 +134,7 @@ function election(lab: Lab, service: Service, fault: Fault): Budget | undefined 
     .filter((v) => own.includes(v))
     .flatMap((v) => bestOf(v).map(({ priority }) => electing(v, priority, startsAnew(lab, fault, v))))
     .sort((a, b) => b.ms - a.ms);
-  return budget && { ...budget, words: `a master again: ${budget.words}` };
+  return budget && { ...budget, words: `master election: ${budget.words}` };
 }
 
 /**
@@ -148,7 +148,7 @@ export function regaining(lab: Lab, service: Service, fault: Fault): Budget | un
   const routes = meets ? after(joining(domain), spreading(domain)) : undefined;
   const checked = health && {
     ms: reunionBudget(health),
-    words: `real servers are added again: ${formatMs(reunionBudget(health))}`,
+    words: `real server recovery ${formatMs(reunionBudget(health))}`,
   };
   const all = [election(lab, service, fault), checked, routes].flatMap((budget) => budget ?? []);
   return all.length === 0 ? undefined : all.reduce((sum: Budget, next) => after(sum, next));
@@ -164,7 +164,7 @@ const GARP_DELAY_MS = 5000;
 export function crossing(budget: Budget, yielding: string): Budget {
   return {
     ms: budget.ms + GARP_DELAY_MS,
-    words: `${budget.words} + garp_master_delay ${formatMs(GARP_DELAY_MS)}, because ${yielding} announced its addresses again after that`,
+    words: `${budget.words} + garp_master_delay ${formatMs(GARP_DELAY_MS)}, because ${yielding} announced the addresses after the new master did`,
   };
 }
 
@@ -261,7 +261,7 @@ export function flowBudget(lab: Lab, service: Service, fault: Fault, budget: Bud
   const balancers = directors(lab);
   if (balancers.every((d) => driverOf(d).movesFlows(d)) && !health.inhibit) return budget;
   if (health.inhibit)
-    return { ms: Number.POSITIVE_INFINITY, words: 'a flow stays with its server, which keeps its place (inhibit)' };
+    return { ms: Number.POSITIVE_INFINITY, words: 'with inhibit, the server stays in the table and keeps its flows' };
   const expiry = Math.max(
     ...balancers.map((d) => {
       const timeout = lab.timeouts?.udp ?? driverOf(d).timeouts.udp * 1000;
@@ -270,6 +270,6 @@ export function flowBudget(lab: Lab, service: Service, fault: Fault, budget: Bud
   );
   return {
     ms: budget.ms + expiry,
-    words: `${budget.words} + a flow’s entry expires ${formatMs(expiry)} (expire_nodest_conn is 0)`,
+    words: `${budget.words} + connection entry expiry ${formatMs(expiry)} (expire_nodest_conn is 0)`,
   };
 }

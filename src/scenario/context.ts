@@ -211,12 +211,12 @@ export class StepContext {
     const open = [...announced];
     for (const { id, subject } of this.results.slice(from)) {
       const at = open.findIndex((p) => p.id === id && p.subject === subject);
-      if (at < 0) throw new Error(`${id} of ${subject} was not announced by "${this.title}"`);
+      if (at < 0) throw new Error(`step "${this.title}" reported undeclared check ${id} for ${subject}`);
       open.splice(at, 1);
     }
     const [first] = open;
     if (first && !trouble)
-      throw new Error(`${first.id} of ${first.subject} was announced by "${this.title}" and has no result`);
+      throw new Error(`step "${this.title}" declared check ${first.id} for ${first.subject} but reported no result`);
     for (const promised of open)
       this.report(
         promised,

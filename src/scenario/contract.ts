@@ -12,7 +12,7 @@ import { serversListen, serviceAnswers } from './ready.ts';
 import type { StepOf, StepStory } from './step.ts';
 
 /** A placeholder traffic source for checks that are only listed, never run. */
-export const unasked = () => Promise.reject(new Error('announced checks take no traffic'));
+export const unasked = () => Promise.reject(new Error('cannot send traffic while listing checks'));
 const ANNOUNCED: Send = { toEvery: unasked, again: unasked, more: unasked, from: 0 };
 
 function contractPromises(lab: Lab, name: string): readonly Promised[] {
@@ -38,7 +38,7 @@ async function contractStep(context: StepContext, name: string): Promise<void> {
       return known;
     };
   };
-  context.wait('a master, and tables as in the lab file');
+  context.wait('a master to be elected and the tables to match the lab file');
   const domain = domainOf(bed.lab, service.name);
   const settled = Promise.all([
     ...instancesUnder(bed.lab, service).map((vrrp) => masterSettles(bed, vrrp)),
@@ -53,7 +53,7 @@ async function contractStep(context: StepContext, name: string): Promise<void> {
     meaningful.then(() => context.check(standingChecks(bed.lab, service), upset())),
     settled,
   ]);
-  context.wait('which node answers for which address');
+  context.wait('ARP and neighbour discovery replies');
   await context.check(neighbourChecks(bed.lab, service));
   context.wait('traffic');
   const from = bed.wire.newest;
@@ -76,7 +76,7 @@ async function contractStep(context: StepContext, name: string): Promise<void> {
 
 export const contract: StepStory<StepOf<'contract'>> = {
   timed: false,
-  title: (_lab, { service }) => `${service} fulfils the contract of its mode`,
+  title: (_lab, { service }) => `${service} forwards traffic correctly`,
   promises: (lab, { service }) => contractPromises(lab, service),
   run: (context, { service }) => contractStep(context, service),
 };

@@ -38,7 +38,7 @@ type CutStep = Step & { kind: 'cut' };
 type Bond = Extract<Device, { kind: 'bond' }>;
 
 function named({ links, node }: CutStep): string {
-  return `${links.join(' and ')} of ${node}`;
+  return `${links.join(' and ')} on ${node}`;
 }
 
 function cutPromises(lab: Lab, step: CutStep): readonly Promised[] {
@@ -66,14 +66,14 @@ async function cutStep(context: StepContext, step: CutStep): Promise<void> {
   let at = 0;
   for (const cut of cuts) at = await inject(bed, cut);
   context.fault(`${named(step)} cut`, at);
-  context.wait(step.answers ? 'the bond to stop using the cut wire' : 'the service to fall silent');
+  context.wait(step.answers ? 'the bond to stop using the cut link' : 'the service to stop responding');
   try {
     await context.check([whileCut(bed.lab, step)]);
   } finally {
     for (const cut of cuts) at = await heal(bed, cut, context.bootDeadline);
     context.faultOver(`${named(step)} restored`, at);
   }
-  context.wait('the service to answer');
+  context.wait('the service to respond');
   await context.check([onceMended(bed.lab, step)]);
 }
 
@@ -89,7 +89,7 @@ function mended(service: Service, node: LabNode, links: readonly string[], when:
   const plain = answering(service, 'cut.restored', when, REJOIN_MS);
   return {
     ...plain,
-    promise: `${plain.promise}${bonds.length > 0 ? `, and ${bonds.map((b) => b.name).join(', ')} has all its slaves` : ''}`,
+    promise: `${plain.promise}${bonds.length > 0 ? `, and all members of ${bonds.map((b) => b.name).join(', ')} are active` : ''}`,
     look: async (bed) => {
       const broken: string[] = [];
       for (const bond of bonds) if (!(await isWhole(bed, node, bond))) broken.push(bond.name);
@@ -97,7 +97,7 @@ function mended(service: Service, node: LabNode, links: readonly string[], when:
       return {
         ...seen,
         ok: seen.ok && broken.length === 0,
-        seen: `${seen.seen}${broken.map((b) => `, ${b} does not have all its slaves yet`).join('')}`,
+        seen: `${seen.seen}${broken.map((b) => `, ${b} still has inactive members`).join('')}`,
       };
     },
   };
@@ -141,7 +141,7 @@ function answering(service: Service, id: string, when: string, budget: number): 
   return {
     id,
     subject: service.name,
-    promise: `${when}, all ${ASKS} connections are answered within ${formatMs(budget)}, margin ${formatMs(MARGIN_MS)}`,
+    promise: `${when}, all ${ASKS} connections succeed within ${formatMs(budget)}, margin ${formatMs(MARGIN_MS)}`,
     within: budget + MARGIN_MS,
     every: 50,
     lasting: true,
@@ -158,7 +158,7 @@ function silent(service: Service, when: string, leave: number): CheckSpec {
   return {
     id: 'cut.unreachable',
     subject: service.name,
-    promise: `${when}, no connection is answered, not even ${formatMs(leave)} later`,
+    promise: `${when}, all connections fail, even after ${formatMs(leave)}`,
     within: leave + MARGIN_MS,
     every: 50,
     // A stall cannot explain a response over a cut link.
@@ -178,8 +178,8 @@ async function look(bed: Bed, service: Service): Promise<{ ok: number; words: st
     ok: answered.length,
     words:
       answered.length > 0
-        ? `${tally(answered.map((r) => r.server))} of ${requests.length} asked`
-        : `none of ${requests.length} asked`,
+        ? `${answered.length} of ${requests.length} requests succeeded (${tally(answered.map((r) => r.server))})`
+        : `0 of ${requests.length} requests succeeded`,
   };
 }
 
@@ -187,7 +187,7 @@ async function look(bed: Bed, service: Service): Promise<{ ok: number; words: st
 export const cut: StepStory<StepOf<'cut'>> = {
   timed: true,
   title: (_lab, step) =>
-    `${step.service} ${step.answers ? 'keeps answering' : 'stops answering'} without ${step.links.join(' and ')} of ${step.node}`,
+    `${step.service} ${step.answers ? 'stays available' : 'goes down'} when ${step.node} is disconnected from ${step.links.join(' and ')}`,
   promises: (lab, step) => cutPromises(lab, step),
   run: (context, step) => cutStep(context, step),
 };

@@ -30,9 +30,9 @@ export function expectationWords(lab: Lab, e: Expectation): string {
     case 'master':
       return `${e.nodes.join(' and ')} ${e.nodes.length > 1 ? 'are masters' : 'is master'} of ${instancesOf(lab, e).join(' and ')}`;
     case 'responds':
-      return `${e.service} answers${askersWords(lab, e)}${e.by.length > 0 ? `, only from ${e.by.join(' and ')}` : ''}`;
+      return `${e.service} responds${askersWords(lab, e)}${e.by.length > 0 ? `, served only by ${e.by.join(' and ')}` : ''}`;
     case 'unreachable':
-      return `${e.service} does not answer`;
+      return `${e.service} does not respond`;
     case 'weight':
       return e.weight === 'none'
         ? `${e.node} is not in the table of ${e.service}`
@@ -40,7 +40,7 @@ export function expectationWords(lab: Lab, e: Expectation): string {
     case 'run':
       return e.run.title;
     case 'output':
-      return `\`${e.shown.command}\` on ${e.shown.node} prints what ${e.shown.file} shows`;
+      return `the output of \`${e.shown.command}\` on ${e.shown.node} matches ${e.shown.file}`;
     default:
       return unreachable(e);
   }
@@ -49,8 +49,8 @@ export function expectationWords(lab: Lab, e: Expectation): string {
 /** Describes the request sources, or returns an empty string for the default client. */
 function askersWords(lab: Lab, e: Expectation & { kind: 'responds' }): string {
   if (e.from === undefined) return '';
-  if (e.from !== 'one-port') return ` ${e.from} client addresses`;
-  return ` datagrams from one port${askingOf(lab, e).one ? ', all of them by one real server' : ''}`;
+  if (e.from !== 'one-port') return ` to ${e.from} client addresses`;
+  return ` to datagrams from one port${askingOf(lab, e).one ? ' using a single real server' : ''}`;
 }
 
 type Asked = Expectation & { kind: 'responds' | 'unreachable' };
@@ -102,7 +102,7 @@ export function expectationCheck(lab: Lab, e: Expectation, slug: string): CheckS
       while (performance.now() - began < e.lasts) {
         await delay(e.every, undefined, { signal: bed.signal });
         seen = await look(bed);
-        if (!seen.ok) return { ...seen, final: true, seen: `${seen.seen}, after it had been as expected` };
+        if (!seen.ok) return { ...seen, final: true, seen: `${seen.seen} (the expectation was met at first)` };
       }
       return seen;
     },
@@ -154,7 +154,7 @@ function observable(lab: Lab, e: Expectation, slug: string): Observable {
             e.kind === 'unreachable'
               ? by.length === 0
               : by.length === count && !strangers && !(one && new Set(by).size > 1);
-          const seen = `${who} of ${requests.length} asked${missed.length > 0 ? ` (${tally(missed)})` : ''}`;
+          const seen = `${by.length} of ${requests.length} requests succeeded${who}${missed.length > 0 ? `, ${tally(missed)}` : ''}`;
           return { ok: holds, seen: holds ? seen : [seen, ...idleWords(lab, e)].join('; ') };
         },
       };
@@ -187,12 +187,15 @@ function idleWords(lab: Lab, e: Asked): readonly string[] {
   if (e.kind === 'unreachable') return [];
   return serviceOf(lab, e.service)
     .reals.filter((r) => r.weight === 0 && (e.by.includes(r.node) || e.by.includes(realName(r))))
-    .map((r) => `${realName(r)} has weight 0 in the lab file, and so gets no new connection, even if no other is left`);
+    .map(
+      (r) =>
+        `${realName(r)} has weight 0 in the lab file, so it gets no new connections even if it is the only server left`,
+    );
 }
 
 function missWords({ status, ms }: Request): string {
   if (status > 0) return `status ${status}`;
-  return ms < ASK_MS ? 'refused or reset' : `no answer within ${formatMs(ASK_MS)}`;
+  return ms < ASK_MS ? 'refused or reset' : `no response within ${formatMs(ASK_MS)}`;
 }
 
 /** Checks that a command's exit code and output are as expected. */
@@ -204,7 +207,7 @@ function runObservable(run: RunCommand, slug: string): Observable {
   return {
     id: 'run',
     subject: run.node,
-    promise: `\`${run.command}\` on ${run.node} has ${expected.join(' and ')}`,
+    promise: `\`${run.command}\` on ${run.node} returns ${expected.join(' and ')}`,
     look: async (bed) => {
       const { code, stdout, stderr } = await bed.tryRun(run.node, asWritten(run.command));
       const output = `${stdout}${stderr}`;

@@ -45,7 +45,7 @@ export function caseOf(lab: Lab, step: FaultStep): Case {
  * limit.
  */
 export function budgetOf({ lab, step, service, moves }: Case): Budget | undefined {
-  if (typeof step.outage === 'number') return { ms: step.outage, words: 'as given in the lab file' };
+  if (typeof step.outage === 'number') return { ms: step.outage, words: 'set in the lab file' };
   return outageBudget(lab, service, step.fault, moves);
 }
 

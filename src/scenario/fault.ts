@@ -101,7 +101,7 @@ function successorReaches({ lab, service, step, moves }: Case): readonly CheckSp
     {
       id: 'failover.clients',
       subject: service.name,
-      promise: `${eachOf(count)} is answered through ${successorWords(moves)}`,
+      promise: `${eachOf(count)} gets a response through ${successorWords(moves)}`,
       within: 0,
       every: 0,
       look: async (bed) => {
@@ -198,7 +198,7 @@ async function strike(run: Run, probes: readonly Probe[]): Promise<void> {
   const { at } = struck;
   context.fault(faults[fault.kind].words(fault)[0], at);
   const budget = budgetOf(run);
-  if (moves[0]) context.wait(`${successorWords([moves[0]])} to take over, at most ${formatMs(takeover(moves[0]).ms)}`);
+  if (moves[0]) context.wait(`${successorWords([moves[0]])} to take over (up to ${formatMs(takeover(moves[0]).ms)})`);
   for (const checks of strikeChecks(run, slug, struck)) await context.check(checks);
   if (step.outage === 'lasts') {
     await Promise.all(probes.map((probe) => lost(run, probe, at)));
@@ -214,7 +214,7 @@ async function strike(run: Run, probes: readonly Probe[]): Promise<void> {
     const held = step.flow !== undefined || step.flows > 1;
     return { probe, outage: await noticed(context, probe, { since: at, settled, budget, held }) };
   };
-  if (budget && budget.ms > 0) context.wait(`clients to be answered again, at most ${formatMs(budget.ms)}`);
+  if (budget && budget.ms > 0) context.wait(`the service to recover (up to ${formatMs(budget.ms)})`);
   for (const { probe, outage } of await Promise.all(probes.map(watch))) {
     if (budget) await judgeOutage(run, { half: 'fault', outage, budget, probe, since: at });
     else await tell(run, outage, probe);
@@ -368,11 +368,11 @@ function mastersExpected(lab: Lab, vrrp: VrrpInstance, nodes: readonly string[],
 
 function faultTitle(step: FaultStep, moves: readonly Move[]): string {
   const [made] = faults[step.fault.kind].words(step.fault);
-  const times = step.repeat > 1 ? `, ${step.repeat} times` : '';
-  if (step.outage === 'lasts') return `${step.service} fails with ${made}, and comes back${times}`;
+  const times = step.repeat > 1 ? ` (${step.repeat} runs)` : '';
+  if (step.outage === 'lasts') return `${step.service} goes down when ${made}, then recovers${times}`;
   return moves.length > 0
-    ? `${step.service} survives ${made}: ${successorWords(moves)} takes over${times}`
-    : `${step.service} survives ${made}${times}`;
+    ? `${step.service} stays available when ${made}: ${successorWords(moves)} takes over${times}`
+    : `${step.service} stays available when ${made}${times}`;
 }
 
 /** Injects a fault and checks its impact on clients. */

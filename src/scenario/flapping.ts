@@ -163,7 +163,7 @@ export function keptPromise({ step }: Case, half: 'fault' | 'heal'): Promised {
   return {
     id: `${half}.table`,
     subject: node,
-    expected: `no service in the table of ${node} flaps: each is as before, as afterwards, or half added or removed, at every moment; one that the configuration leaves alone ends as before`,
+    expected: `no service flaps in the table of ${node}: each is always in its old or new state, or being added or removed; services with unchanged configuration stay the same`,
   };
 }
 
@@ -188,8 +188,8 @@ export async function judgeKept(run: Run, half: 'fault' | 'heal', watch: TableWa
     return own.length === 0 ? [] : [`${end}: ${own.join(', ')}`];
   });
   const wrong = [
-    ...all.filter((c) => c.flapped > 0).map((c) => `${c.service} was otherwise for ${formatMs(c.flapped)}`),
-    ...lostIn(all).map((c) => `${c.service} is not as before, and the configuration says nothing else of it`),
+    ...all.filter((c) => c.flapped > 0).map((c) => `${c.service} flapped for ${formatMs(c.flapped)}`),
+    ...lostIn(all).map((c) => `${c.service} changed although its configuration did not`),
   ];
   // A stall only explains this if it had an effect, such as a health check removing a real server.
   let stall: string | undefined;

@@ -41,7 +41,7 @@ function healthChecks(lab: Lab, step: HealthStep, slug: string) {
     }),
     removed: weightCheck(service, real, slug, {
       id: 'health.removed',
-      promise: `${real.node} ${inhibit ? 'has weight 0 (inhibit)' : 'is removed from the table'} within ${formatMs(removal)} (every ${formatMs(every)} + ${counted(retry, 'retry')} × ${formatMs(pause)}), ${margin}`,
+      promise: `${real.node} ${inhibit ? 'has weight 0 (inhibit)' : 'is removed from the table'} within ${formatMs(removal)} (interval ${formatMs(every)} + ${counted(retry, 'retry')} × ${formatMs(pause)}), ${margin}`,
       budget: removal,
       holds: (weight) => weight === (inhibit ? 0 : 'none'),
     }),
@@ -64,7 +64,7 @@ async function healthStep(context: StepContext, step: HealthStep): Promise<void>
   const { bed } = context;
   const server = appOf(serviceOf(bed.lab, step.service)).program;
   if (server === undefined)
-    throw new CannotObserve(`the server of ${step.service} is run by a script of the lab's own`);
+    throw new CannotObserve(`cannot stop the server of ${step.service}: it is run by a custom script`);
   const { ready, removed, returned } = healthChecks(bed.lab, step, context.slug);
   context.wait(`${step.stop} to be in the table`);
   const before = await runCheck(ready, bed, context.title);
@@ -75,11 +75,11 @@ async function healthStep(context: StepContext, step: HealthStep): Promise<void>
   const stop = stopOf(step.stop, server);
   const at = await inject(bed, stop);
   context.fault(`${server} stopped on ${step.stop}`, at);
-  context.wait(`the health check to remove it`);
+  context.wait(`the health check to remove ${step.stop}`);
   await context.check([removed]);
   const back = await heal(bed, stop, context.bootDeadline);
   context.faultOver(`${server} started on ${step.stop}`, back);
-  context.wait(`the health check to add it again`);
+  context.wait(`the health check to restore ${step.stop}`);
   await context.check([returned]);
 }
 
@@ -119,7 +119,7 @@ export function weightCheck(service: Service, real: Real, slug: string, rule: We
       const ok = weights.length > 0 && weights.every((w) => rule.holds(w.weight));
       // A change first observed after the deadline may still have happened in time, between two polls.
       if (ok && [...since.values()].some((ms) => ms > within))
-        throw new Outpaced(`${seen.join(', ')}, and no earlier look ended by ${formatMs(within)}`);
+        throw new Outpaced(`${seen.join(', ')}; polling was too slow to confirm the ${formatMs(within)} limit`);
       return { ok, seen: seen.join(', '), evidence, figures: Object.fromEntries(since) };
     },
   };
@@ -128,7 +128,7 @@ export function weightCheck(service: Service, real: Real, slug: string, rule: We
 /** Stops and restarts a real server's program. */
 export const health: StepStory<StepOf<'health'>> = {
   timed: true,
-  title: (_lab, { service, stop }) => `${service} removes ${stop} while it is down, and adds it again`,
+  title: (_lab, { service, stop }) => `${service} removes ${stop} when it goes down and restores it when it recovers`,
   promises: (lab, step) => healthPromises(lab, step),
   run: (context, step) => healthStep(context, step),
 };

@@ -22,9 +22,9 @@ const MEASURED: readonly Measurement[] = [
     of: 'flows',
     name: 'held connections broken',
   },
-  { ids: ['return.master'], figure: 'firstAdvertMs', name: 'first advert back' },
-  { ids: ['return.outage', 'heal.outage'], figure: 'outageMs', name: 'outage on return' },
-  { ids: ['return.outage', 'heal.outage'], figure: 'flowsBroken', of: 'flows', name: 'held broken on return' },
+  { ids: ['return.master'], figure: 'firstAdvertMs', name: 'first advert on failback' },
+  { ids: ['return.outage', 'heal.outage'], figure: 'outageMs', name: 'outage on recovery' },
+  { ids: ['return.outage', 'heal.outage'], figure: 'flowsBroken', of: 'flows', name: 'held broken on recovery' },
 ];
 /** One metric across all runs. */
 export interface Measured {

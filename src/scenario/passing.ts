@@ -24,7 +24,7 @@ export function repliesPass({ lab, service, step, moves }: Case, since = 0): rea
     {
       id: 'failover.replies',
       subject: service.name,
-      promise: `clients get replies of each real server that ${names} asks`,
+      promise: `clients get replies from every real server that ${names} forwards to`,
       within: REPLY_MS,
       every: 50,
       look: (bed) => {
@@ -45,8 +45,9 @@ export function repliesPass({ lab, service, step, moves }: Case, since = 0): rea
         return Promise.resolve({
           ok: silent.length === 0,
           seen:
-            asked.map((a) => `${a.node} ${a.replies ? 'replied' : 'was asked, and no reply came'}`).join(', ') ||
-            'none asked',
+            asked
+              .map((a) => `${a.node} ${a.replies ? 'replied' : 'received requests but no reply arrived'}`)
+              .join(', ') || 'no requests were forwarded',
           evidence: [...new Set(given.map((p) => `${p.segment}.pcap (tcp)`))],
         });
       },

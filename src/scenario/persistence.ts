@@ -37,7 +37,7 @@ function promises(lab: Lab, service: Service) {
   });
   return {
     time,
-    sticks: promise('persistence.sticky', `${ASKS} connections of one client go to the same real server`),
+    sticks: promise('persistence.sticky', `${ASKS} connections from one client go to the same real server`),
     shared:
       other === undefined
         ? undefined
@@ -45,13 +45,10 @@ function promises(lab: Lab, service: Service) {
             other,
             promise: promise(
               'persistence.mask',
-              `${other} shares ${mask} leading bits with ${own}, and so its real server`,
+              `${other} is in the same /${mask} as ${own} and gets the same real server`,
             ),
           },
-    moves: promise(
-      'persistence.rescheduled',
-      'the next connection is scheduled again, and goes to another real server',
-    ),
+    moves: promise('persistence.rescheduled', 'the next connection is rescheduled to a different real server'),
   };
 }
 
@@ -69,7 +66,7 @@ async function persistenceStep(context: StepContext, name: string): Promise<void
   const { bed } = context;
   const service = serviceOf(bed.lab, name);
   const { time, sticks, shared, moves } = promises(bed.lab, service);
-  context.wait(`${name} to answer`);
+  context.wait(`${name} to respond`);
   await serviceAnswers(bed, service);
   await templatesGone(context, service);
   let asked = performance.now();
@@ -81,14 +78,14 @@ async function persistenceStep(context: StepContext, name: string): Promise<void
     const seen = await servedBy(context, service, { sources: [shared.other] });
     const took = performance.now() - asked;
     if (!isOnly(seen, server) && took > time)
-      throw new Outpaced(`asking took ${formatMs(took)}, longer than the persistence time`);
-    context.report(shared.promise, isOnly(seen, server) ? 'passed' : 'failed', `${tally(seen)}; before ${server}`);
+      throw new Outpaced(`the requests took ${formatMs(took)}, longer than the persistence timeout`);
+    context.report(shared.promise, isOnly(seen, server) ? 'passed' : 'failed', `${tally(seen)}; previously ${server}`);
   }
-  context.wait(`${formatMs(time)} of persistence to pass`);
+  context.wait(`the persistence timeout (${formatMs(time)}) to expire`);
   await context.check([expiryCheck(bed.lab, service, asked)]);
   const [next] = await servedBy(context, service, { count: 1 });
   const moved = next !== undefined && next !== NOBODY && next !== server;
-  context.report(moves, moved ? 'passed' : 'failed', `it went to ${next ?? NOBODY}; before, to ${server}`);
+  context.report(moves, moved ? 'passed' : 'failed', `it went to ${next ?? NOBODY}; previously ${server}`);
 }
 
 /**
@@ -105,10 +102,10 @@ async function templatesGone(context: StepContext, service: Service): Promise<vo
       return time + d.forgetsLate(time) + held + d.forgetsLate(held);
     }),
   );
-  context.wait(`earlier clients of ${service.name} to be forgotten`);
+  context.wait(`old persistence templates of ${service.name} to expire`);
   const gone = async () => ((await templatesOf(bed, service)).length === 0 ? true : undefined);
   if (!(await eventually(gone, { within, every: 100, signal: bed.signal })))
-    throw new CannotObserve(`${bed.inCharge(service).name} still has a template of an earlier client`);
+    throw new CannotObserve(`${bed.inCharge(service).name} still has a persistence template for an earlier client`);
 }
 
 /** Returns the templates of a service on its active director. */
@@ -128,7 +125,7 @@ async function servedBy(
 ): Promise<readonly string[]> {
   const requests = await ask(context.bed, service, { count: ASKS, ...asking });
   const stall = requests.some((r) => !r.server) ? await context.stall() : undefined;
-  if (stall !== undefined) throw new Outpaced(`a connection has no answer; ${stall}`);
+  if (stall !== undefined) throw new Outpaced(`a connection got no response; ${stall}`);
   return requests.map((r) => r.server || NOBODY);
 }
 
@@ -147,7 +144,7 @@ function expiryCheck(lab: Lab, service: Service, asked: number): CheckSpec {
   return {
     id: 'persistence.expires',
     subject: service.name,
-    promise: `the client's template expires ${formatMs(time)} after its last connection, up to ${formatMs(late)} late`,
+    promise: `the client's persistence template expires ${formatMs(time)} after its last connection (up to ${formatMs(late)} late)`,
     within: time + late,
     every: 50,
     lasting: true,
@@ -156,12 +153,12 @@ function expiryCheck(lab: Lab, service: Service, asked: number): CheckSpec {
       const stands = (await templatesOf(bed, service)).length > 0;
       const after = performance.now() - asked;
       stood ||= stands;
-      if (!stood) throw new CannotObserve(`${director} has no template of the client`);
+      if (!stood) throw new CannotObserve(`${director} has no persistence template for the client`);
       const early = !stands && after < time - late / 2;
       return {
         ok: !stands && !early,
         final: early,
-        seen: `${stands ? 'still there' : 'gone'} after ${formatMs(after)}`,
+        seen: `${stands ? 'still present' : 'expired'} after ${formatMs(after)}`,
         ...(stands ? {} : { figures: { expiryMs: after } }),
       };
     },
@@ -170,7 +167,7 @@ function expiryCheck(lab: Lab, service: Service, asked: number): CheckSpec {
 
 export const persistence: StepStory<StepOf<'persistence'>> = {
   timed: true,
-  title: (_lab, { service }) => `${service} keeps a client at its real server for the persistence time`,
+  title: (_lab, { service }) => `${service} keeps a client on the same real server until persistence expires`,
   promises: (lab, step) => persistencePromises(lab, step.service),
   run: (context, step) => persistenceStep(context, step.service),
 };

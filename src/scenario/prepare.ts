@@ -66,14 +66,14 @@ async function handOver(run: Run, held: readonly Handed[]): Promise<void> {
   // With the wrong master, the fault would not cause a failover.
   if (left)
     throw new CannotObserve(
-      `${left.to} cannot be made master of ${left.vrrp.name}: ${mastersOf(bed, left.vrrp).join(' and ') || 'no director'} is master`,
+      `could not make ${left.to} master of ${left.vrrp.name}: ${mastersOf(bed, left.vrrp).join(' and ') || 'no director'} is master`,
     );
 }
 
 async function handOverOnce({ context, service }: Run, held: readonly Handed[]): Promise<void> {
   const { bed } = context;
-  const words = held.map(({ vrrp, to }) => `${to} to be master of ${vrrp.name}`).join(' and ');
-  context.wait(`${words}, as the fault must find it`);
+  const words = held.map(({ vrrp, to }) => `${to} to become master of ${vrrp.name}`).join(' and ');
+  context.wait(`${words} before injecting the fault`);
   const rivals = held.flatMap(({ vrrp, to }) => {
     const all = [...mastersOf(bed, vrrp), ...bestOf(vrrp).map((m) => m.node)];
     return all.filter((name) => name !== to);

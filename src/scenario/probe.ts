@@ -69,7 +69,9 @@ export class Probe {
   ): Promise<Probe> {
     const file = `probe-${name}.ndjson`;
     if (appOf(service).oneWay && service.foreign)
-      throw new CannotObserve(`nobody tells which datagrams of ${service.name} your own containers receive`);
+      throw new CannotObserve(
+        `cannot measure ${service.name}: custom containers do not report which datagrams they receive`,
+      );
     const receipts = appOf(service).oneWay ? new Receipts(bed, service, client, Probe.timeoutMs) : undefined;
     const runs = await Promise.all(commandsFor(service, flows).map((command) => bed.spawn(client, command)));
     const probe = new Probe(client, runs, file, bed.evidence, paceOf(service));
@@ -80,8 +82,8 @@ export class Probe {
     probe.stop();
     throw new CannotObserve(
       steady
-        ? `service ${service.name} does not answer ${client} on connections that are held`
-        : `service ${service.name} does not answer ${client} steadily, so nothing can be measured`,
+        ? `service ${service.name} does not respond to ${client} on held connections`
+        : `cannot measure an outage: service ${service.name} is not responding reliably to ${client}`,
     );
   }
 

@@ -67,7 +67,7 @@ async function snatStep(context: StepContext, name: string): Promise<void> {
   const { bed } = context;
   const meant = ruleOf(bed.lab, name);
   const [rule] = await Promise.all([carried(bed, meant), bed.stalls.watch(), outsideListens(bed, meant)]);
-  context.wait('a table as in the lab file');
+  context.wait('the table to match the lab file');
   await context.check(standingChecks(bed.lab, rule));
   context.wait('traffic');
   let done: Promise<Exchange> | undefined;
@@ -81,7 +81,7 @@ async function snatStep(context: StepContext, name: string): Promise<void> {
 
 export const snat: StepStory<StepOf<'snat'>> = {
   timed: false,
-  title: (_lab, { rule }) => `${rule} lets inside hosts out with its address`,
+  title: (_lab, { rule }) => `${rule} translates the source address of outbound traffic`,
   promises: (lab, { rule }) => snatPromises(lab, rule),
   run: (context, { rule }) => snatStep(context, rule),
 };

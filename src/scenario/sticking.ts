@@ -50,10 +50,10 @@ export async function judgeSticking(run: Run, { servers, since }: Clients): Prom
   const passed = performance.now() - since;
   const { persistence } = service;
   if (moved.length > 0 && persistence && passed > persistence.time)
-    throw new Outpaced(`${formatMs(passed)} passed: the persistence time was over`);
+    throw new Outpaced(`the persistence timeout had already expired after ${formatMs(passed)}`);
   context.report(
     sticksPromise(run),
     moved.length === 0 ? 'passed' : 'failed',
-    `${moved.length} of ${servers.size} were sent to another real server`,
+    `${moved.length} of ${servers.size} clients moved to another real server`,
   );
 }

@@ -252,14 +252,14 @@ async function runTest(
     if (before.length > 0)
       emit({
         type: 'note',
-        text: `${running.name} is tested with active faults or changes (${before.map(wordsOf).join(', ')}): \`lab heal ${running.name}\` undoes it`,
+        text: `testing ${running.name} with active faults or changes (${before.map(wordsOf).join(', ')}); run \`lab heal ${running.name}\` to undo them`,
       });
     await runScenario(bed, lab.scenario, emit, { bootDeadline, bail }, results);
   } finally {
     bed.stalls.close();
     const { standing } = bed.changes;
     if (stays && standing.length > 0) {
-      const text = `to undo ${standing.join(', ')}, at most ${formatMs(SETTLE_MS + undoWithin)}`;
+      const text = `changes to be undone: ${standing.join(', ')} (up to ${formatMs(SETTLE_MS + undoWithin)})`;
       emit({ type: 'wait', lab: running.name, text });
       left.push(...(await bed.changes.undoAll()));
     }

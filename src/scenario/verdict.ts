@@ -14,10 +14,10 @@ export function standingPromise(of: Case, client: string): Promised {
   const { step } = of;
   const subject = subjectOf(of, client);
   if (step.outage === 'lasts')
-    return { id: 'fault.unreachable', subject, expected: `no answer while ${step.fault.text} is active` };
+    return { id: 'fault.unreachable', subject, expected: `no responses while ${step.fault.text} is active` };
   const budget = budgetOf(of);
   if (budget) return outagePromise(of, 'fault', budget, client);
-  const promised = `no budget for this fault: impact reported, not judged${step.flow === undefined ? '' : `, except that ${flowWords(step)}`}`;
+  const promised = `this fault has no outage limit, so its impact is only measured${step.flow === undefined ? '' : `; ${flowWords(step)}`}`;
   return { id: 'fault.impact', subject, expected: promised };
 }
 
@@ -25,12 +25,12 @@ export function standingPromise(of: Case, client: string): Promised {
 export function outagePromise(of: Case, half: 'fault' | 'heal', budget: Budget, client: string): Promised {
   const fate = half === 'fault' && of.step.flow !== undefined ? `, and ${flowWords(of.step)}` : '';
   const own = half === 'fault' ? flowBudget(of.lab, of.service, of.step.fault, budget) : budget;
-  const flow = `${fate}${own === budget ? '' : `; of a flow from one port ${limitWords(own)}`}`;
+  const flow = `${fate}${own === budget ? '' : `; for a single UDP flow, ${limitWords(own)}`}`;
   return {
     id: idOf(of, half),
     subject: subjectOf(of, client),
     expected: budget.lossless
-      ? `no request is lost (${budget.words})${flow}`
+      ? `no requests are lost (${budget.words})${flow}`
       : `outage at most ${formatMs(budget.ms)} (${budget.words}), margin ${formatMs(SCHEDULING_MARGIN_MS)}${flow}`,
   };
 }
@@ -46,7 +46,7 @@ export async function lost(run: Run, probe: Probe, at: number): Promise<void> {
   context.report(
     standingPromise(run, probe.client),
     gone ? 'passed' : 'failed',
-    gone ? 'the newest connections all failed' : 'connections are still answered',
+    gone ? 'the most recent connections all failed' : 'connections still succeed',
     { evidence: [evidenceOf(probe)] },
   );
 }
@@ -69,7 +69,7 @@ export async function tell(run: Run, o: Outage, probe: Probe): Promise<void> {
 }
 
 function evidenceOf({ file, pace }: Probe): string {
-  return `${file} (a connection every ${pace} ms, each given ${Probe.timeoutMs} ms)`;
+  return `${file} (one connection every ${pace} ms, timeout ${Probe.timeoutMs} ms)`;
 }
 
 /** A measured outage and the budget to compare it with. */
@@ -152,11 +152,11 @@ function outageWords(o: Outage): string[] {
   return [
     o.over
       ? `outage ${formatMs(o.outage)}`
-      : `the service did not come back${o.recoveredAt === undefined ? '' : ' steadily'}`,
+      : `the service did not ${o.recoveredAt === undefined ? 'recover' : 'fully recover'}`,
     `± ${formatMs(Probe.everyMs + o.worstLag)}`,
     `${o.lost} of ${o.attempts} connections lost`,
-    ...(o.firstLossAfter === undefined ? [] : [`first after ${formatMs(o.firstLossAfter)}`]),
-    ...(o.recoveryAfter === undefined ? [] : [`answered again after ${formatMs(o.recoveryAfter)}`]),
+    ...(o.firstLossAfter === undefined ? [] : [`first loss after ${formatMs(o.firstLossAfter)}`]),
+    ...(o.recoveryAfter === undefined ? [] : [`recovered after ${formatMs(o.recoveryAfter)}`]),
     ...(o.flaps > 0 ? [`${o.flaps} flaps`] : []),
     ...(o.flows.open > 0 ? [heldWords(o.flows)] : []),
     ...(o.stream ? [streamWords(o.stream)] : []),
@@ -168,11 +168,11 @@ function heldWords({ open, survived, broken, first }: Flows): string {
   if (open === 1 && first) return `held connection: ${how}`;
   if (open === 1) return `held connection: ${survived === 1 ? 'alive' : 'no response yet'}`;
   const silent = open - survived - broken;
-  return `of ${open} held connections ${survived} survived${first ? `, ${broken} broke (the first: ${how})` : ''}${silent > 0 ? `, ${silent} had no answer yet` : ''}`;
+  return `${survived} of ${open} held connections survived${first ? `, ${broken} broke (first: ${how})` : ''}${silent > 0 ? `, ${silent} had no response yet` : ''}`;
 }
 
 function streamWords({ sent, lost, again, gap }: Stream): string {
-  return `of a stream of ${sent} datagrams ${lost} lost, ${again} answered twice, longest gap ${formatMs(gap)}`;
+  return `${lost} of ${sent} streamed datagrams lost, ${again} duplicate responses, longest gap ${formatMs(gap)}`;
 }
 
 function figuresOf(o: Outage): Record<string, number> {
@@ -192,5 +192,5 @@ function figuresOf(o: Outage): Record<string, number> {
 function reignWords(all: ReturnType<typeof reigns>, since: number): string {
   const at = (t: number) => formatMs(Math.max(0, (t - since) / 1000));
   const both = twoMasters(all);
-  return `${all.map((r) => `${r.node} ${at(r.from)} to ${at(r.to)}`).join(', ') || 'no master'}${both > 0 ? `, two for ${formatMs(both)}` : ''}`;
+  return `${all.map((r) => `${r.node} ${at(r.from)} to ${at(r.to)}`).join(', ') || 'no master'}${both > 0 ? `, two masters for ${formatMs(both)}` : ''}`;
 }

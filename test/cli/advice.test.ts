@@ -29,14 +29,14 @@ vrrp:
 const FOUND = 'lab.yaml:14:24 advice equal-priorities: lb2 and lb1 have priority 90 in V: the first master';
 
 describe('lint warnings', () => {
-  it('is told by validate at its place, with how to turn it off, and is no mistake', async () => {
+  it('are shown by validate with their location and how to suppress them, without failing', async () => {
     const { code, stdout } = await lab(['validate', './lab.yaml'], NO_ENGINE);
     expect(code).toBe(0);
     expect(stdout).toContain(`${FOUND} stays it\n        priorities: { lb1: 90, lb2: 90 }\n`);
     expect(stdout).toContain('`lint_ignore: { equal-priorities: "the reason" }` in the lab file turns it off');
   });
 
-  it('is in the JSON of validate', async () => {
+  it('are included in validate --json', async () => {
     const { stdout } = await lab(['validate', './lab.yaml', '--json'], NO_ENGINE);
     expect(JSON.parse(stdout)).toMatchObject([
       {
@@ -55,7 +55,7 @@ describe('lint warnings', () => {
     ]);
   });
 
-  it('is told by up in two lines on stderr', async () => {
+  it('are shown by up in two lines on stderr', async () => {
     const { stderr } = await lab(['up', './lab.yaml', '--name', 'advised'], NO_ENGINE);
     expect(stderr.split('\n').slice(0, 2)).toEqual([
       expect.stringMatching(/^advice equal-priorities: lab\.yaml:14:24 lb2 and lb1 have priority 90 in V/),
@@ -63,7 +63,7 @@ describe('lint warnings', () => {
     ]);
   });
 
-  it('is told by import, with the place in the configuration', async () => {
+  it('are shown by import with their location in the configuration', async () => {
     const conf = (more: string) => `vrrp_instance V {
   interface eth0
   virtual_router_id 1

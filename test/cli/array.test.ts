@@ -45,7 +45,7 @@ describe('lab test --on array', () => {
     expect(job.how).toEqual({ timeout: 60_000, retries: 2 });
   });
 
-  it('has a task for each lab with each combination of a matrix', async () => {
+  it('creates a task for each lab and matrix combination', async () => {
     const { tasks } = await jobOf('dr-one-arm', 'nat-one-arm', '--matrix', 'qemu=6.1,6.12');
     expect(tasks).toHaveLength(4);
     expect(tasks).toContainEqual({
@@ -53,7 +53,7 @@ describe('lab test --on array', () => {
     });
   });
 
-  it('has programs in versions that Debian carries: each machine can install them', async () => {
+  it('accepts Debian package versions, which every machine can install', async () => {
     const { tasks } = await jobOf('dr-one-arm', '--frr', '8.4.4', '--matrix', 'keepalived=image,2.2.7');
     expect(tasks).toMatchObject([
       { name: 'dr-one-arm-1', keepalived: '', frr: '8.4.4' },
@@ -69,13 +69,13 @@ describe('lab test --on array', () => {
     [['dr-one-arm', '--keepalived', './mine'], '--keepalived FILE cannot be given'],
     [['dr-one-arm', '--qemu', './linux'], '--qemu FILE cannot be given'],
     [['dr-one-arm', '--attach', 'abc23'], '--attach takes up a job as it is'],
-  ])('refuses what other machines do not have: %j', async (args, why) => {
+  ])('rejects arguments that cannot work on other machines: %j', async (args, why) => {
     const { code, stderr } = await lab(['test', ...args, '--on', 'array']);
     expect([code, stderr]).toEqual([2, expect.stringContaining(why)]);
   });
 });
 
-describe('flags that say something in other places only', () => {
+describe('flags that do not apply to the chosen backend', () => {
   it.each([
     [['--engine', 'socket'], '--engine has no effect without --on'],
     [['--captures', 'x'], '--captures has no effect without --on'],
@@ -84,7 +84,7 @@ describe('flags that say something in other places only', () => {
     [['--on', 'array', '--captures', 'x'], '--captures has no effect with --on array'],
     [['--on', 'swarm', '--dry-run'], '--dry-run has no effect with --on swarm'],
     [['--attach', 'abcde', '--engine', 'socket'], '--engine has no effect with --attach'],
-  ])('are refused: %j', async (args, why) => {
+  ])('are rejected: %j', async (args, why) => {
     const { code, stderr } = await lab(['test', ...(args[0] === '--attach' ? [] : ['dr-one-arm']), ...args]);
     expect([code, stderr]).toEqual([2, expect.stringContaining(why)]);
   });
@@ -98,7 +98,7 @@ describe('lab task', () => {
     [{ LAB_JOB: '/none' }, 'LAB_JOB is no job: ENOENT'],
     [{ LAB_JOB: job }, 'nothing says which task'],
     [{ LAB_JOB: job, SLURM_ARRAY_TASK_ID: '1' }, 'SLURM_ARRAY_TASK_ID=1 names no task'],
-  ])('says what its scheduler must say: %j', async (env, why) => {
+  ])('reports missing or invalid scheduler variables: %j', async (env, why) => {
     const { code, stderr } = await lab(['task'], { env });
     expect([code, stderr]).toEqual([2, expect.stringContaining(why)]);
   });
@@ -106,7 +106,7 @@ describe('lab task', () => {
   it.each([
     ['s3://', 'address of the store for captures is malformed'],
     ['s3://captures', 'needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY'],
-  ])('and a job on a swarm start nothing if captures cannot go to %s', async (captures, why) => {
+  ])('starts nothing, alone or on a swarm, if captures cannot be stored at %s', async (captures, why) => {
     const nobody = { AWS_ACCESS_KEY_ID: '', AWS_SECRET_ACCESS_KEY: '' };
     const task = await lab(['task'], { env: { ...nobody, LAB_JOB: job, LAB_TASK: '0', LAB_CAPTURES: captures } });
     expect(task).toMatchObject({ code: 2, stdout: '', stderr: expect.stringContaining(why) });
@@ -114,12 +114,12 @@ describe('lab task', () => {
     expect(swarm).toMatchObject({ code: 2, stdout: '', stderr: expect.stringContaining(why) });
   });
 
-  it('knows what it can do', async () => {
+  it('rejects an unknown action', async () => {
     const { code, stderr } = await lab(['task', 'cleanupp'], { env: { LAB_JOB: job } });
     expect([code, stderr]).toEqual([2, expect.stringMatching(/there is no work "cleanupp".*did you mean "cleanup"/)]);
   });
 
-  it('prints why it has no verdict, too: nobody may wait for it for ever', async () => {
+  it('reports why it has no verdict, so that the caller does not wait forever', async () => {
     const { code, stdout } = await lab(['task'], { env: { LAB_JOB: job, LAB_TASK: '0' } });
     expect(code).not.toBe(0);
     const file = join(folder, 'unable.out');
@@ -132,8 +132,8 @@ describe('lab task', () => {
   });
 });
 
-describe('lab report merge of outputs', () => {
-  it('has every task once, and says which has no verdict', async () => {
+describe('lab report merge with task outputs', () => {
+  it('counts each task once and reports tasks without a verdict', async () => {
     const names = ['one', 'two'];
     const [first, again] = [output('a', 0, names, ended('one')), output('b', 0, names, ended('one'))];
     const out = join(folder, 'once');
@@ -149,7 +149,7 @@ describe('lab report merge of outputs', () => {
     expect(await lab(['report', 'merge', ...whole, '--out', join(folder, 'whole')])).toMatchObject({ code: 0 });
   });
 
-  it('refuses outputs of different jobs, and other files', async () => {
+  it('rejects outputs of different jobs, and unrelated files', async () => {
     const files = [output('d', 0, ['one'], ended('one')), output('e', 0, ['one'], ended('one'), 'other')];
     const differ = await lab(['report', 'merge', ...files, '--out', join(folder, 'differ')]);
     expect([differ.code, differ.stderr]).toEqual([2, expect.stringContaining('has no output of a task of job abc23')]);
@@ -162,7 +162,7 @@ describe('lab test --on kubernetes --dry-run', () => {
   const LAB_PUSHED = join(folder, 'pushed.json');
   const digest = `sha256:${'1'.repeat(64)}`;
 
-  it('prints an Indexed Job, whose image is the one that was pushed', async () => {
+  it('prints an Indexed Job that uses the pushed image', async () => {
     writeFileSync(LAB_PUSHED, JSON.stringify({ [`${imageTag(LAB)}-arm64`]: digest }));
     const env = { LAB_REGISTRY: 'registry.example.org', LAB_PUSHED };
     const words = ['test', 'dr-one-arm', 'tun-one-arm', '--on', 'kubernetes', '--dry-run', '-j', '1'];
@@ -178,7 +178,7 @@ describe('lab test --on kubernetes --dry-run', () => {
   it.each([
     [{ LAB_REGISTRY: '' }, 'pods take their images from a registry'],
     [{ LAB_REGISTRY: 'registry.example.org', LAB_PUSHED: join(folder, 'none') }, 'nothing records that it was pushed'],
-  ])('needs an image for pods: %j', async (env, why) => {
+  ])('requires a pushed image: %j', async (env, why) => {
     const { code, stderr } = await lab(['test', 'dr-one-arm', '--on', 'kubernetes'], { env });
     expect([code, stderr]).toEqual([2, expect.stringContaining(why)]);
   });

@@ -69,7 +69,7 @@ describe('lab', () => {
     expect([code, stdout]).toEqual([0, expect.stringContaining(`Examples:\n  $ lab ${verb}`)]);
   });
 
-  it('fault without a lab lists every fault and how it is written', async () => {
+  it('fault without a lab lists every fault and its syntax', async () => {
     const { code, stdout } = await lab(['fault']);
     expect(code).toBe(0);
     expect(stdout).toMatch(/^kill:NODE or kill:NODE\/PROGRAM +a power failure/m);
@@ -83,7 +83,7 @@ describe('lab', () => {
       ['up', 'fnat-keepalived', '--recreat'],
       /unknown option '--recreat'[\s\S]*Did you mean --recreate\?/,
     ],
-    ['no argument', ['up'], /missing required argument 'lab'/],
+    ['a missing argument', ['up'], /missing required argument 'lab'/],
     [
       'an unknown lab',
       ['validate', 'fnat-keepalivd'],
@@ -92,10 +92,10 @@ describe('lab', () => {
     ['an unknown path', ['validate', './nope/lab.yaml'], /there is no lab file at \.\/nope\/lab\.yaml/],
     ['a bad name', ['up', 'fnat-keepalived', '--name', 'A B'], /invalid lab name "A B"/],
     ['an unknown kernel', ['up', 'fnat-keepalived', '--kernel', 'vms'], /Allowed choices are auto, host, uml/],
-    ['a bad time', ['up', 'fnat-keepalived', '--timeout', 'soon'], /expected a time such as/],
+    ['an invalid duration', ['up', 'fnat-keepalived', '--timeout', 'soon'], /expected a time such as/],
     ['down without a lab', ['down'], /no lab is named/],
     ['measure without a fault', ['measure', 'fnat-keepalived'], /required option '--fault <fault>' not specified/],
-  ])('refuses %s with 2 and says what to do', async (_what, args, expected) => {
+  ])('rejects %s with exit code 2 and a hint', async (_what, args, expected) => {
     const { code, stderr } = await lab(args, NO_ENGINE);
     expect(stderr).toMatch(expected);
     expect(stderr).not.toMatch(/\n\s+at /);
@@ -103,7 +103,7 @@ describe('lab', () => {
   });
 
   it.each(['', ' images', ' config', ' completion', ' report'])(
-    'lab%s without a verb ends with 2 and its help',
+    'lab%s without a command prints help and exits with 2',
     async (group) => {
       const { code, stderr } = await lab(group.split(' ').slice(1));
       expect([code, stderr]).toEqual([2, expect.stringContaining(`Usage: lab${group}`)]);
@@ -118,7 +118,7 @@ describe('lab', () => {
     expect(JSON.parse(stdout)).toMatchObject([{ ok: false, errors: [{ place: { line: 3 } }, { place: { line: 4 } }] }]);
   });
 
-  it('names the path of a folder here that is given like a name', async () => {
+  it('suggests the path when a lab name matches a local folder', async () => {
     mkdirSync(join(folder, 'near'));
     writeFileSync(join(folder, 'near', 'lab.yaml'), '');
     expect(await lab(['validate', 'near'], { cwd: folder })).toMatchObject({
@@ -127,7 +127,7 @@ describe('lab', () => {
     });
   });
 
-  it('init writes a lab that validates, and never over another', async () => {
+  it('init writes a valid lab and never overwrites one', async () => {
     const dir = join(folder, 'made');
     const made = await lab(
       ['init', 'made', '--mode', 'tun', '--family', '6', '--protocol', 'both', '--dir', dir],
@@ -155,7 +155,7 @@ describe('lab', () => {
     expect([code, stdout]).toEqual([0, expect.stringMatching(picture)]);
   });
 
-  it('graph takes one kind of picture, and names the nearest lab', async () => {
+  it('graph accepts only one format and suggests a similar lab name', async () => {
     expect((await lab(['graph', 'fnat-two-arm', '--svg', '--mermaid'])).code).toBe(2);
     expect(await lab(['graph', 'fnat-two-arn'], NO_ENGINE)).toMatchObject({
       code: 2,
@@ -163,7 +163,7 @@ describe('lab', () => {
     });
   });
 
-  it('test wants labs, or all of them', async () => {
+  it('test requires either lab names or --all', async () => {
     expect(await lab(['test'])).toMatchObject({ code: 2, stderr: expect.stringContaining('no lab is named') });
     expect((await lab(['test', 'snat', '--all'])).code).toBe(2);
     expect((await lab(['test', 'snat', 'vlan', '--name', 'x'])).code).toBe(2);
@@ -174,7 +174,7 @@ describe('lab', () => {
     expect([code, stdout]).toEqual([0, expect.stringContaining('valid (5 nodes, 1 service)')]);
   });
 
-  it('shows what a lab file says, and obeys nothing of it', async () => {
+  it('escapes terminal control sequences from a lab file', async () => {
     const hostile = '\u001b]0;title\u0007\u001b[2J\u009b1m\u202e\u007f';
     const written = JSON.stringify(hostile).replaceAll('\u007f', '\\u007f').replaceAll('\u202e', '\\u202e');
     const source = written.replaceAll('\u009b', '\\u009b');
@@ -201,7 +201,7 @@ describe('lab', () => {
     }
   });
 
-  it('keeps its exit code when its reader leaves, and tells when the disk is full', () => {
+  it('keeps its exit code on a closed pipe and reports a full disk', () => {
     const run = (line: string) =>
       spawnSync('bash', ['-c', line], { encoding: 'utf8', env: { ...process.env, ...NO_ENGINE.env } });
     writeFileSync(join(folder, 'wrong.yaml'), `lab: x\n${'a: 1\n'.repeat(5000)}`);
@@ -214,7 +214,7 @@ describe('lab', () => {
     ]);
   });
 
-  it('says that a folder cannot be written to', async () => {
+  it('reports an unwritable folder', async () => {
     const { code, stderr } = await lab(['init', 'mine', '--dir', '/proc/mine'], NO_ENGINE);
     expect([code, stderr]).toEqual([
       3,

@@ -42,14 +42,14 @@ const compare = (before: string, after: string, ...more: string[]) =>
   lab(['compare', join(folder, before), join(folder, after), ...more], NO_ENGINE);
 
 describe('lab compare', () => {
-  it('of reports in which nothing changed says so, and ends with 0', async () => {
+  it('exits with 0 when nothing changed', async () => {
     const { code, stdout } = await compare('before', 'before/run/results.json');
     expect([code, stdout]).toEqual([0, expect.stringContaining('1 check as before, 0 not')]);
     expect(stdout).toContain('1 figure compared by ranks');
     expect(stdout).not.toContain('worse');
   });
 
-  it('tells a longer outage and what it ran on, and ends with 1', async () => {
+  it('reports a longer outage and the changed versions, and exits with 1', async () => {
     const { code, stdout } = await compare('before', 'slower');
     expect(code).toBe(1);
     expect(stdout).toContain('keepalived: 2.2.7, now 2.3.3');
@@ -59,7 +59,7 @@ describe('lab compare', () => {
     expect((await compare('slower', 'before')).code).toBe(0);
   });
 
-  it('tells a verdict that changed, as JSON too', async () => {
+  it('reports a changed verdict as JSON', async () => {
     const { code, stdout } = await compare('before', 'broken', '--json');
     expect(code).toBe(1);
     expect(JSON.parse(stdout)).toMatchObject({
@@ -73,7 +73,7 @@ describe('lab compare', () => {
     ['empty', /empty is no report: the folder has no results\.json/],
     ['text.json', /text\.json is no report: it is no JSON/],
     ['other.json', /other\.json is no report: it is not what `lab test --json` or `--report` writes/],
-  ])('refuses %s, with what to give', async (path, why) => {
+  ])('rejects %s with a hint', async (path, why) => {
     const { code, stderr } = await compare('before', path);
     expect([code, stderr]).toEqual([2, expect.stringMatching(why)]);
     expect(stderr).toContain('lab measure --report');

@@ -54,8 +54,8 @@ async function asked(words: readonly string[], more: Record<string, string> = en
   return { how, words: lines.map((line) => line.split('\t')[0]) };
 }
 
-describe('the hidden call of a shell', () => {
-  it('offers running labs, their nodes, faults and programs, and no name that a shell would act on', async () => {
+describe('lab __complete', () => {
+  it('offers running labs, nodes, faults and programs, but no names with shell metacharacters', async () => {
     expect(await asked(['exec', ''])).toEqual({ how: 'words', words: ['mine'] });
     expect((await asked(['exec', 'mine', 'lb'])).words).toEqual(['lb1', 'lb2']);
     expect(await asked(['fault', 'mine', 'ki'])).toEqual({ how: 'parts', words: ['kill:'] });
@@ -65,7 +65,7 @@ describe('the hidden call of a shell', () => {
     expect((await asked(['down', 'mine', ''])).words).toEqual([]);
   });
 
-  it('without an engine offers the rest, and says nothing of it', async () => {
+  it('silently falls back to offline candidates without an engine', async () => {
     expect(await asked(['exec', ''], NO_ENGINE)).toEqual({ how: 'words', words: [] });
     expect((await asked(['graph', 'dr-one'], NO_ENGINE)).words).toEqual(['dr-one-arm']);
     expect((await asked(['measure', 'fnat-keepalived', '--fault=kill:lb1/'], NO_ENGINE)).words).toEqual([
@@ -102,7 +102,7 @@ describe.runIf(there('bash'))('bash', () => {
     expect(await shell('bash', '--norc', '-c', script, 'bash', line)).toEqual(expected);
   });
 
-  it('has it after `lab completion install`, once, and not after --uninstall', async () => {
+  it('installs completion idempotently and removes it with --uninstall', async () => {
     const rc = join(folder, '.bashrc');
     const run = (...more: string[]) =>
       lab(['completion', 'install', '--shell', 'bash', ...more], {
@@ -122,7 +122,7 @@ describe.runIf(there('bash'))('bash', () => {
 });
 
 describe.runIf(there('fish'))('fish', () => {
-  it('completes verbs, choices and faults', async () => {
+  it('completes commands, choices and faults', async () => {
     const script = `source ${folder}/lab.fish; complete -C $argv[1]`;
     const complete = async (line: string) =>
       (await shell('fish', '-N', '-c', script, line)).map((word) => word.split('\t')[0]);
@@ -133,7 +133,7 @@ describe.runIf(there('fish'))('fish', () => {
 });
 
 describe.runIf(there('zsh'))('zsh', () => {
-  it('completes verbs, choices and faults', async () => {
+  it('completes commands, choices and faults', async () => {
     const script = `compdef() { : }; source ${folder}/lab.zsh; compadd() { print -rl -- $values }
       words=("$@"); CURRENT=$#words; PREFIX=$words[-1]; _lab`;
     const complete = (...words: string[]) => shell('zsh', '-f', '-c', script, 'zsh', 'lab', ...words);
@@ -143,7 +143,7 @@ describe.runIf(there('zsh'))('zsh', () => {
   });
 });
 
-it('install refuses a shell that it does not know', async () => {
+it('install rejects an unsupported shell', async () => {
   const refused = await lab(['completion', 'install'], { env: { ...NO_ENGINE, SHELL: '/bin/tcsh' } });
   expect(refused).toMatchObject({ code: 2, stderr: expect.stringContaining('there is no completion for tcsh') });
 });

@@ -18,7 +18,7 @@ async function registryOf(args: readonly string[], more: Record<string, string> 
 }
 
 describe('lab config', () => {
-  it('sets, tells and takes out a setting; nothing is left then', async () => {
+  it('sets, gets and unsets a setting, leaving no file behind', async () => {
     expect((await lab(['config', 'get', 'registry'], { env })).code).toBe(1);
     await labOk(['config', 'set', 'registry', 'registry.example.org/team'], { env });
     expect((await labOk(['config', 'get', 'registry'], { env })).stdout).toBe('registry.example.org/team\n');
@@ -30,7 +30,7 @@ describe('lab config', () => {
     expect([existsSync(file), (await lab(['config', 'get', 'registry'], { env })).code]).toEqual([false, 1]);
   });
 
-  it('says what goes before it: the environment, not the value that it had', async () => {
+  it('warns about an environment override, but not about the previous value', async () => {
     await labOk(['config', 'set', 'registry', 'localhost:1'], { env });
     expect((await labOk(['config', 'set', 'registry', 'localhost:2'], { env })).stdout).not.toContain('goes before it');
     const over = await labOk(['config', 'set', 'registry', 'localhost:3'], {
@@ -39,7 +39,7 @@ describe('lab config', () => {
     expect(over.stdout).toContain('here $LAB_REGISTRY goes before it');
   });
 
-  it('keeps a path as it is meant from where it is given', async () => {
+  it('resolves a relative path against the current folder', async () => {
     await labOk(['config', 'set', 'pushed', './mine'], { env });
     await labOk(['config', 'set', 'qemu', '6.1'], { env });
     expect(JSON.parse(readFileSync(file, 'utf8'))).toEqual({ pushed: join(process.cwd(), 'mine'), qemu: '6.1' });
@@ -49,13 +49,13 @@ describe('lab config', () => {
     ['keepalived', './none', 'none, which does not exist'],
     ['dpvs', './none', 'none, which is no folder'],
     ['qemu', '5.9', 'kernel 5.9, which no Debian release is known to carry'],
-  ])('refuses a build or kernel that is not there: %s %s', async (name, value, why) => {
+  ])('rejects a build or kernel that does not exist: %s %s', async (name, value, why) => {
     const { code, stderr } = await lab(['config', 'set', name, value], { env });
     expect([code, stderr]).toEqual([2, expect.stringContaining(why)]);
     expect(stderr).toContain(`lab: ${name} is not set: `);
   });
 
-  it('comes after the environment, which comes after a flag', async () => {
+  it('prefers flags to the environment, and the environment to the file', async () => {
     await labOk(['config', 'set', 'registry', 'localhost'], { env });
     writeFileSync(file, JSON.stringify({ registry: 'http://file' }));
     expect(await registryOf([])).toBe('http://file');
@@ -72,7 +72,7 @@ describe('lab config', () => {
     [['set', 'registri', 'x'], 'did you mean "registry"'],
     [['get', 'x'], 'settings: registry'],
     [['set', 'qemu', ''], 'qemu needs a value'],
-  ])('refuses %j', async (args, why) => {
+  ])('rejects %j', async (args, why) => {
     const { code, stderr } = await lab(['config', ...args], { env });
     expect([code, stderr]).toEqual([2, expect.stringContaining(why)]);
     expect(existsSync(file)).toBe(false);
@@ -83,7 +83,7 @@ describe('lab config', () => {
     ['[]', 'it is no JSON object'],
     ['{"x":"y"}', 'there is no setting "x"'],
     ['{"qemu":6}', 'qemu is no text'],
-  ])('a file with %s is told by every command, and help comes all the same', async (text, why) => {
+  ])('fails commands other than --help when the file contains %s', async (text, why) => {
     await labOk(['config', 'set', 'qemu', '6.1'], { env });
     writeFileSync(file, text);
     const { code, stderr } = await lab(['validate', 'dr-one-arm'], { env });

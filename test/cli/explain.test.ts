@@ -5,7 +5,7 @@ const NO_ENGINE = { env: { DOCKER_HOST: 'tcp://127.0.0.1:1' } };
 const explain = (...args: string[]) => lab(['explain', ...args], NO_ENGINE);
 
 describe('lab explain', () => {
-  it('tells each hop with its cards, why it is taken, and the check that proves it', async () => {
+  it('shows each hop with its interfaces, its reason and the check that verifies it', async () => {
     const { code, stdout } = await explain('tun-one-arm', 'web');
     expect(code).toBe(0);
     expect(stdout).toMatch(/^ {2}1 {2}client eth0 \(02:[0-9a-f:]+\) → lb eth0 \(02:[0-9a-f:]+\) on lan$/m);
@@ -13,7 +13,7 @@ describe('lab explain', () => {
     expect(stdout).toContain('     proved by tun.source: real servers see the client itself');
   });
 
-  it('tells one service, or one SNAT rule, also as JSON and of another driver', async () => {
+  it('supports a single service or SNAT rule, --json and --driver', async () => {
     const { stdout } = await explain('snat-gre', 'by-gre', '--json');
     expect(JSON.parse(stdout)).toMatchObject([
       {
@@ -28,7 +28,7 @@ describe('lab explain', () => {
     [['dr-two-arm', 'wob'], /has no service or SNAT rule "wob"; did you mean "web"\?/],
     [['arp-problem'], /has no service and no SNAT rule/],
     [['dr-two-rm'], /there is no lab "dr-two-rm"; did you mean "dr-two-arm"\?/],
-  ])('refuses %j with 2', async (args, why) => {
+  ])('rejects %j with exit code 2', async (args, why) => {
     const { code, stderr } = await explain(...args);
     expect([code, stderr]).toEqual([2, expect.stringMatching(why)]);
   });

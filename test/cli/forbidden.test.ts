@@ -41,7 +41,7 @@ const server = createServer((request, response) => {
 beforeAll(() => new Promise<void>((done) => server.listen(0, '127.0.0.1', done)));
 afterAll(() => server.close());
 
-describe('an engine that lets one read only', () => {
+describe('a read-only engine', () => {
   const ask = (...args: string[]) =>
     lab(args, { env: { DOCKER_HOST: `tcp://127.0.0.1:${(server.address() as AddressInfo).port}` } });
 
@@ -50,7 +50,7 @@ describe('an engine that lets one read only', () => {
     ['lab doctor', ['doctor']],
     ['lab doctor LAB', ['doctor', 'dr-one-arm']],
     ['lab images build', ['images', 'build', '--all']],
-  ])('%s says in one sentence what refuses, and what to do', async (_what, args) => {
+  ])('%s reports the denial in one sentence, with a hint', async (_what, args) => {
     const { code, stderr } = await ask(...args);
     expect(code).toBe(3);
     expect(stderr.trim().split('\n').slice(-2)).toEqual([
@@ -59,12 +59,12 @@ describe('an engine that lets one read only', () => {
     ]);
   });
 
-  it('is described by lab doctor all the same', async () => {
+  it('is still described by lab doctor', async () => {
     expect((await ask('doctor')).stdout).toMatch(/^engine +Docker 26\.1\.5, API 1\.45/);
     expect(JSON.parse((await ask('doctor', '--json')).stdout)).toMatchObject({ engine: { version: '26.1.5' } });
   });
 
-  it('shows its labs, as far as they can be seen from outside', async () => {
+  it('shows the lab details that are available without exec', async () => {
     expect(await ask('ls')).toMatchObject({ code: 0, stdout: expect.stringContaining('mine') });
     expect(await ask('inspect', 'mine')).toMatchObject({
       code: 3,

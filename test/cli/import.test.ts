@@ -24,7 +24,7 @@ virtual_server 10.0.0.100 81 { protocol TCP
 `;
 
 describe('lab import', () => {
-  it('writes a lab that is valid, and tells guesses and what is not carried over', async () => {
+  it('writes a valid lab and reports guesses and anything not imported', async () => {
     writeFileSync(join(folder, 'a.conf'), conf(90));
     writeFileSync(join(folder, 'b.conf'), conf(100));
     const { code, stdout } = await lab(
@@ -42,12 +42,12 @@ describe('lab import', () => {
     expect((await lab(['validate', 'Mine_1/lab.yaml'], NO_ENGINE)).code).toBe(0);
   });
 
-  it('overwrites no lab', async () => {
+  it('does not overwrite an existing lab', async () => {
     const { code, stderr } = await lab(['import', 'a.conf', '--dir', 'Mine_1'], NO_ENGINE);
     expect([code, stderr]).toEqual([2, expect.stringContaining('Mine_1/lab.yaml exists already')]);
   });
 
-  it('writes nothing outside its folder, wherever a configuration and links lead', async () => {
+  it('writes nothing outside its folder, despite path traversal and symlinks', async () => {
     const out = join(folder, 'stranger');
     mkdirSync(join(out, 'links'), { recursive: true });
     writeFileSync(join(folder, 'victim'), 'mine');
@@ -66,7 +66,7 @@ describe('lab import', () => {
     expect(existsSync(join(folder, 'keepalived.conf'))).toBe(false);
   });
 
-  it('tells mistakes of a configuration with their places, and writes nothing', async () => {
+  it('reports configuration errors with their locations and writes nothing', async () => {
     writeFileSync(
       join(folder, 'bad.conf'),
       'virtual_server 10.0.0.1 80 { protocol TCP\n  real_server 10.0.0.2 80 {\n}\n',
@@ -79,7 +79,7 @@ describe('lab import', () => {
     expect(existsSync(join(folder, 'bad'))).toBe(false);
   });
 
-  it('tells a file or a folder that is not there', async () => {
+  it('reports a missing file or folder', async () => {
     const gone = await lab(['import', 'gone.conf', '--dir', 'gone'], NO_ENGINE);
     expect([gone.code, gone.stderr]).toEqual([2, 'gone.conf: does not exist\n']);
     const facts = await lab(['import', 'a.conf', '--facts', 'nowhere', '--dir', 'gone'], NO_ENGINE);

@@ -59,8 +59,8 @@ function writeTaking(paths: readonly string[], key = 'files'): string {
   return file;
 }
 
-describe('a file that a lab takes', () => {
-  it('lies in its folder when links are followed', async () => {
+describe('a file referenced by a lab', () => {
+  it('is accepted if it resolves to a path inside the lab folder', async () => {
     const right = ['good.sh', './folder/../good.sh', 'link-inside', join(mine, 'good.sh')];
     for (const file of [writeTaking(right), join(folder, 'mine-linked', 'lab.yaml')])
       expect(await lab(['validate', file], AT_ONCE)).toMatchObject({ code: 0, stderr: '' });
@@ -87,7 +87,7 @@ describe('a file that a lab takes', () => {
     ['x'.repeat(5000), /has a name that is too long/],
   ];
 
-  it('is refused otherwise, with its place, at once', async () => {
+  it('is otherwise rejected immediately, with its location', async () => {
     const { code, stderr } = await lab(['validate', writeTaking(wrong.map(([path]) => path))], AT_ONCE);
     expect(code).toBe(2);
     for (const [i, [path, words]] of wrong.entries()) {
@@ -96,19 +96,19 @@ describe('a file that a lab takes', () => {
     }
   });
 
-  it.each(['setup', 'keepalived'])('is held to the same as %s', async (key) => {
+  it.each(['setup', 'keepalived'])('has the same restrictions under the %s key', async (key) => {
     const { code, stderr } = await lab(['validate', writeTaking(['link'], key)], AT_ONCE);
     expect([code, stderr]).toEqual([2, expect.stringMatching(/lab\.yaml:4:\d+ .*is outside the lab's folder/)]);
   });
 
-  it('may come from elsewhere with --allow-outside, but is a file even then', async () => {
+  it('may be elsewhere with --allow-outside, but must still be a regular file', async () => {
     const file = writeTaking(['../outside/secret', 'link', '/etc/passwd', '/proc/self/status']);
     expect(await lab(['validate', '--allow-outside', file], AT_ONCE)).toMatchObject({ code: 0, stderr: '' });
     const { stderr } = await lab(['validate', '--allow-outside', writeTaking(['/dev/zero', 'fifo'])], AT_ONCE);
     expect(stderr).toMatch(/lab\.yaml:5:.*is a device, not a file[\s\S]*lab\.yaml:6:.*is a FIFO, not a file/);
   });
 
-  it.each(['up', 'test', 'graph', 'measure'])('is held to the same by lab %s', async (verb) => {
+  it.each(['up', 'test', 'graph', 'measure'])('has the same restrictions in lab %s', async (verb) => {
     const file = writeTaking(['link']);
     const more = verb === 'measure' ? ['--fault', 'kill:c'] : [];
     const { code, stderr } = await lab([verb, file, ...more], AT_ONCE);
@@ -117,14 +117,14 @@ describe('a file that a lab takes', () => {
     expect(allowed.stderr).not.toContain("is outside the lab's folder");
   });
 
-  it('has together with the others no more than a lab may carry', async () => {
+  it('counts toward the total size limit', async () => {
     writeFileSync(join(mine, 'half'), Buffer.alloc(512 * 1024));
     expect((await lab(['validate', writeTaking(Array(16).fill('half'))], AT_ONCE)).code).toBe(0);
     const { stderr } = await lab(['validate', writeTaking(Array(17).fill('half'))], AT_ONCE);
     expect(stderr).toMatch(/lab\.yaml:21:.*exceeds the limit for all files of a lab, 8 MB/);
   });
 
-  it.skipIf(process.getuid?.() === 0)('is one that the caller may read', async () => {
+  it.skipIf(process.getuid?.() === 0)('must be readable', async () => {
     writeFileSync(join(mine, 'locked'), '');
     chmodSync(join(mine, 'locked'), 0);
     expect((await lab(['validate', writeTaking(['locked'])], AT_ONCE)).stderr).toMatch(
@@ -140,13 +140,13 @@ describe('a lab file', () => {
     ['mine/secret.yaml', /the lab file is outside the lab's folder/],
     ['mine/large', /has 5120 MB; the limit is 1 MB/],
     ['mine/socket', /the lab file is a socket, not a file/],
-  ])('that is %s is refused at once', async (name, words) => {
+  ])('at %s is rejected immediately', async (name, words) => {
     const { code, stderr } = await lab(['validate', join(folder, name)], AT_ONCE);
     expect([code, stderr]).toEqual([2, expect.stringMatching(words)]);
     expect(stderr).not.toContain('the password');
   });
 
-  it('that is a device is refused with --allow-outside, too', async () =>
+  it('that is a device is rejected even with --allow-outside', async () =>
     expect((await lab(['validate', '--allow-outside', '/dev/zero'], AT_ONCE)).stderr).toMatch(
       /\/dev\/zero: the lab file is a device, not a file/,
     ));

@@ -87,7 +87,7 @@ function testing(): typeof answer {
 describe('lab test --on kubernetes', () => {
   const words = ['test', 'dr-one-arm', '--on', 'kubernetes'];
 
-  it('keeps the verdicts of a job that cannot be removed, and says that it is still there', async () => {
+  it('keeps the verdicts and warns if the job cannot be deleted', async () => {
     const cluster = testing();
     answer = (asked, body) => (asked.startsWith('DELETE') ? [500, { message: 'etcd is full' }] : cluster(asked, body));
     const report = join(folder, 'report');
@@ -102,7 +102,7 @@ describe('lab test --on kubernetes', () => {
   it.each([
     [403, 'the cluster refuses: jobs are not yours', 'kubectl auth can-i'],
     [502, 'no cluster answers `kubectl`: jobs are not yours', 'kubectl config get-contexts'],
-  ])('says who refuses a job that is taken up: status %i', async (status, why, hint) => {
+  ])('explains why attaching to a job failed: status %i', async (status, why, hint) => {
     answer = () => [status, { message: 'jobs are not yours' }];
     const { code, stderr } = await lab(['test', '--on', 'kubernetes', '--attach', 'abcde'], { env });
     expect([code, stderr]).toEqual([3, expect.stringContaining(`lab: ${why}`)]);
@@ -110,7 +110,7 @@ describe('lab test --on kubernetes', () => {
   });
 });
 
-it('a machine takes pods if it is ready, and no taint keeps them away', async () => {
+it('a cluster node is schedulable if it is ready and has no blocking taint', async () => {
   const machine = (name: string, ready: string, spec: object) => ({
     ...{ metadata: { name }, spec, status: { conditions: [{ type: 'Ready', status: ready }] } },
   });

@@ -44,7 +44,7 @@ beforeAll(() => {
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 describe('the package', () => {
-  it('holds what it needs, and nothing else', () => {
+  it('contains only the required files', () => {
     expect(readdirSync(installed).sort()).toEqual([
       'CHANGELOG.md',
       'LICENSE',
@@ -60,7 +60,7 @@ describe('the package', () => {
     expect(readdirSync(join(installed, 'dist')).filter((f) => f.endsWith('.map'))).toEqual([]);
   });
 
-  it('has its libraries in it, with their licences, and depends on those only that it imports', async () => {
+  it('bundles libraries with their licenses and depends only on what it imports', async () => {
     const dist = join(installed, 'dist');
     const entryPoints = ['main.js', 'library.js', 'testcontainers.js'];
     const { metafile } = await build({
@@ -78,7 +78,7 @@ describe('the package', () => {
     expect(readFileSync(join(dist, 'report.html'), 'utf8')).toMatch(/^preact .*\n\nThe MIT License/m);
   });
 
-  it('has the manual, whose links lead to pages that are there', () => {
+  it('includes the manual, with no broken links', () => {
     const pages = readdirSync(join(installed, 'site'));
     expect(pages).toEqual(expect.arrayContaining(['index.html', 'mode-dr.html', 'fault-kill.html', 'tutorial.html']));
     const lost = pages
@@ -95,12 +95,12 @@ describe('the package', () => {
     expect(() => opened('killl')).toThrow('did you mean "kill"');
   });
 
-  it('runs where nothing else is installed', () =>
+  it('runs with no other packages installed', () =>
     expect(run(process.execPath, [join(installed, 'bin', 'lab'), 'validate', 'dr-one-arm'])).toContain(
       'valid (4 nodes, 1 service)',
     ));
 
-  it('is a library with types', () => {
+  it('works as a typed library', () => {
     writeFileSync(join(folder, 'program.mts'), PROGRAM);
     const compiler = { module: 'nodenext', target: 'es2023', lib: ['es2023', 'esnext.disposable'], strict: true };
     // Users may have no third-party types other than @types/node.
@@ -112,7 +112,7 @@ describe('the package', () => {
     expect(run(process.execPath, ['program.mjs'])).toBe('no-such-lab');
   });
 
-  it('has the surface that its users know: a change of it shows here', async () => {
+  it('matches the public API snapshot', async () => {
     const types = join(installed, 'dist', 'types');
     const surface = readdirSync(types, { recursive: true, encoding: 'utf8' })
       .filter((file) => file.endsWith('.d.ts'))

@@ -50,7 +50,7 @@ async function merge(...folders: readonly string[]) {
 }
 
 describe('lab report merge', () => {
-  it('makes one report of those of shards, with everything in it', async () => {
+  it('combines shard reports and their files into one report', async () => {
     shard('good/1', 1, ['a', 'c']);
     write('good/1/c', 'c', { started: '09:00' });
     write('good/1/a', 'a', { started: '11:00' });
@@ -73,7 +73,7 @@ describe('lab report merge', () => {
     expect([again.code, again.read('c/lan.pcap')]).toEqual([0, 'packets of c']);
   });
 
-  it('counts a lab that was tested again once: the test that started last; it is flaky', async () => {
+  it('counts only the latest run of a retried lab and marks it as flaky', async () => {
     write('twice/2/a', 'a', { started: '12:00' });
     write('twice/1/a', 'a', { verdict: 'failed', started: '11:00' });
     const { code, stdout, read } = await merge('twice/2', 'twice/1');
@@ -95,7 +95,7 @@ describe('lab report merge', () => {
     expect(existsSync(join(out, 'a', 'run-2', 'lan.pcap'))).toBe(true);
   });
 
-  it('ends with 3 if a shard or a lab of a shard is missing, and says which', async () => {
+  it('exits with 3 and names any missing shard or lab', async () => {
     shard('part/1', 1, ['a', 'c']);
     write('part/1/a', 'a');
     const { code, stdout, read } = await merge('part');
@@ -111,16 +111,16 @@ describe('lab report merge', () => {
     ['skipped', { error: 'no kernel', errorKind: 'environment' }, 3],
     ['passed', { error: 'these nodes did not come up', errorKind: 'failed' }, 1],
     ['failed', { error: 'gone', errorKind: 'environment' }, 1],
-  ])('of a run that is %s, with %j, ends with %d, as the run did', async (verdict, more, expected) => {
+  ])('for a %s run with %j, exits with %d as the run did', async (verdict, more, expected) => {
     write(`ends-${verdict}/a`, 'a', { verdict, more });
     expect((await merge(`ends-${verdict}`)).code).toBe(expected);
   });
 
   it.each([
-    ['shards of other numbers', 3, ['b'], ALL, /shard 1 is one of 2, shard 2 one of 3/],
-    ['shards of other labs', 2, ['b'], ['a', 'b'], /shards 1 and 2 divide different labs/],
-    ['shards that were divided otherwise', 2, ['a', 'b'], ALL, /shards 1 and 2 both have a/],
-  ])('refuses %s', async (what, of, labs, all, why) => {
+    ['shards with different shard counts', 3, ['b'], ALL, /shard 1 is one of 2, shard 2 one of 3/],
+    ['shards of different lab sets', 2, ['b'], ['a', 'b'], /shards 1 and 2 divide different labs/],
+    ['overlapping shards', 2, ['a', 'b'], ALL, /shards 1 and 2 both have a/],
+  ])('rejects %s', async (what, of, labs, all, why) => {
     shard(`${what}/1`, 1, ['a', 'c']);
     shard(`${what}/2`, 2, labs, of, all);
     const { code, stderr } = await merge(what);
@@ -128,7 +128,7 @@ describe('lab report merge', () => {
     expect(stderr).toContain('the same --durations on every machine');
   });
 
-  it('refuses a folder without a report, a lab whose name leads elsewhere, and an --out that is not empty', async () => {
+  it('rejects a folder without a report, path traversal in a lab name, and a non-empty --out', async () => {
     mkdirSync(join(folder, 'none'));
     expect(await merge('none')).toMatchObject({ code: 2, stderr: expect.stringContaining('has no results.json') });
     expect(await merge('nowhere')).toMatchObject({ code: 2, stderr: expect.stringContaining('no such folder') });
@@ -144,7 +144,7 @@ describe('lab report merge', () => {
 });
 
 describe('lab report open', () => {
-  it('prints the address of the page, or says that there is none', async () => {
+  it('prints the URL of the page, or reports that it is missing', async () => {
     write('page', 'a');
     const open = () => lab(['report', 'open', join(folder, 'page')], NO_ENGINE);
     expect(await open()).toMatchObject({ code: 2, stderr: expect.stringContaining('has no report.html') });

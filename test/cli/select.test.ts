@@ -39,12 +39,12 @@ describe('lab test', () => {
     [['dr-one-arm', '--durations', 'x'], /--durations is for --shard/],
     [['dr-one-arm', '--shard', '1/1', '--durations', 'labs/vrrp/lab.yaml'], /lab\.yaml has no durations: /],
     [['--failed-in', './no-such-report'], /no-such-report is no report: there is nothing/],
-  ])('refuses %j with 2 and says what to do', async (args, why) => {
+  ])('rejects %j with exit code 2 and a hint', async (args, why) => {
     const { code, stderr } = await test(args);
     expect([code, stderr]).toEqual([2, expect.stringMatching(why)]);
   });
 
-  it('of a shard without labs says so, notes it in the report, and ends with 0', async () => {
+  it('reports an empty shard, records it and exits with 0', async () => {
     const dir = join(folder, 'shard');
     const { code, stdout } = await test(['vrrp', 'dr-one-arm', '--shard', '3/3', '--report', dir]);
     expect([code, stdout]).toEqual([0, 'shard 3 of 3 has no lab: there are 2 in all\n']);
@@ -56,7 +56,7 @@ describe('lab test', () => {
     expect(readFileSync(join(dir, 'junit.xml'), 'utf8')).toContain('<testsuites tests="0"');
   });
 
-  it('divides by durations, of a file or of labs/durations.json, after --grep', async () => {
+  it('shards by --durations or labs/durations.json after applying --grep', async () => {
     const dir = join(folder, 'divided');
     mkdirSync(join(dir, 'labs'), { recursive: true });
     const labs = ['dr-one-arm', 'dr-two-arm', 'tun-one-arm', 'vrrp'];
@@ -73,7 +73,7 @@ describe('lab test', () => {
     expect(await noted()).toEqual(['tun-one-arm']);
   });
 
-  it('--last-failed takes the labs that did not pass, and ends with 0 if there is none', async () => {
+  it('--last-failed selects the labs that did not pass, and exits with 0 if there are none', async () => {
     remember({ vrrp: true, 'dr-one-arm': true });
     expect(await test(['--last-failed'], folder)).toMatchObject({
       code: 0,
@@ -85,7 +85,7 @@ describe('lab test', () => {
     expect((await test(['--last-failed', '--shard', '2/2'], folder)).stdout).toContain('there is 1 in all');
   });
 
-  it('--failed-in takes the labs that did not pass in a report', async () => {
+  it('--failed-in selects the labs that did not pass in a report', async () => {
     report('vrrp', 0);
     report('dr-one-arm', 1);
     const args = ['--failed-in', join(folder, 'earlier'), '--shard', '2/2', '--report', join(folder, 'rest')];

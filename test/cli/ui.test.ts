@@ -53,7 +53,7 @@ const heard = async (page: WebSocket, type: string) => {
 };
 
 describe('lab ui', () => {
-  it('serves one page, which fetches nothing from elsewhere', async () => {
+  it('serves a self-contained page', async () => {
     const { status, body, headers } = await get('/');
     expect(status).toBe(200);
     expect(headers).toMatchObject({ 'cache-control': 'no-store', 'x-frame-options': 'DENY' });
@@ -65,7 +65,7 @@ describe('lab ui', () => {
     expect(body).not.toContain(token);
   });
 
-  it('refuses other hosts, other sites, and whoever has no token', async () => {
+  it('rejects other hosts, other origins and requests without the token', async () => {
     expect((await get('/', { host: 'evil.example' })).status).toBe(403);
     expect((await get('/', { origin: 'http://evil.example' })).status).toBe(403);
     expect((await get('/live')).status).toBe(401);
@@ -80,7 +80,7 @@ describe('lab ui', () => {
     expect(await socket(['lvslab'], own)).toBe(401);
   });
 
-  it('tells the page that no engine answers, and the reason why something cannot be done', async () => {
+  it('reports an unreachable engine and invalid requests to the page', async () => {
     const page = await socket(['lvslab', token], { origin: `http://127.0.0.1:${port}` });
     if (!(page instanceof WebSocket)) throw new Error(`refused with ${page}`);
     expect(await heard(page, 'labs')).toMatchObject({
@@ -92,19 +92,19 @@ describe('lab ui', () => {
     page.close();
   });
 
-  it('says why a port cannot be had', async () => {
+  it('reports a port that is in use', async () => {
     const { code, stderr } = await lab(['ui', '--no-open', '--port', port], NO_ENGINE);
     expect([code, stderr]).toEqual([3, expect.stringContaining(`at port ${port} (EADDRINUSE)`)]);
   });
 
-  it('ends with the first signal', async () => {
+  it('exits on the first signal', async () => {
     ui.child.kill('SIGINT');
     expect((await ui.done).code).toBe(0);
   });
 });
 
 describe('lab watch', () => {
-  it('says that no engine answers', async () => {
+  it('reports an unreachable engine', async () => {
     const { code, stderr } = await lab(['watch', 'x'], NO_ENGINE);
     expect([code, stderr]).toEqual([3, expect.stringContaining('no container engine answers')]);
   });

@@ -54,12 +54,12 @@ function sample(): readonly (readonly [kinds: string, file: LabFile])[] {
     for (const kind of kinds) open.delete(kind);
     if (kinds.length > 0) taken.push([kinds.join(', '), file]);
   }
-  if (open.size > 0) throw new Error(`no altered lab has ${[...open].join(', ')}`);
+  if (open.size > 0) throw new Error(`no mutated lab uses ${[...open].join(', ')}`);
   return taken;
 }
 
-describe('a lab that validates', () => {
-  it.each(sample())('comes up, or is refused by a node’s own words (%s)', async (_kinds, file) => {
+describe('a valid lab', () => {
+  it.each(sample())('either starts or fails with the output of the failing node (%s)', async (_kinds, file) => {
     const { code, stderr } = await lab(['up', writeLab(folder, file)]);
     if (code !== 0) {
       expect(stderr).toMatch(/these nodes did not come up: [\s\S]*\n {4}\S+\| /);

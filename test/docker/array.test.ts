@@ -12,7 +12,7 @@ import { containersOf, leavesNothing } from './state.ts';
 const folder = leavesNothing('array', (name) => /^dr-one-arm-job-/.test(name));
 const mine = async (id: string) => (await containersOf()).filter((name) => name.includes(`-job-${id}`));
 
-it('a task tests its lab, and its output is a report', async () => {
+it('a task tests its lab and prints output that merges into a report', async () => {
   const { stdout } = await labOk(['test', 'dr-one-arm', '--on', 'array']);
   const captures = join(folder, 'captures');
   const done = await labOk(['task'], { env: { LAB_JOB: stdout, LAB_TASK: '0', LAB_CAPTURES: captures } });
@@ -38,7 +38,7 @@ it('a task tests its lab, and its output is a report', async () => {
   expect(existsSync(join(out, 'dr-one-arm', 'log-lb.txt'))).toBe(true);
 });
 
-it('a store that does not take captures changes no verdict, and the report says so once', async () => {
+it('a failed capture upload is reported once and does not affect verdicts', async () => {
   const { stdout } = await labOk(['test', 'dr-one-arm', '--on', 'array']);
   const done = await labOk(['task'], {
     env: {
@@ -55,7 +55,7 @@ it('a store that does not take captures changes no verdict, and the report says 
   expect(done.stdout + done.stderr + merged.stdout).not.toMatch(/somebody|a-secret/);
 });
 
-it('a task that is told to end takes its lab down; what a killed one left is swept', async () => {
+it('a task removes its lab on SIGTERM, and `lab task sweep` cleans up after SIGKILL', async () => {
   const { stdout: job } = await labOk(['test', 'dr-one-arm', '--on', 'array']);
   const { id } = parseJob(job);
   const env = { LAB_JOB: job, LAB_TASK: '0' };

@@ -14,7 +14,7 @@ const git = (...args: readonly string[]) =>
 /** The request line of keepalived's health check, and a replacement of the same length that web servers reject. */
 const [ASKS, REFUSED] = ['GET %s HTTP/1', 'GET %s HTTX/1'];
 
-it('the commit with which a check begins to fail is found; one that cannot be built is skipped', async () => {
+it('finds the first commit that fails a check and skips commits that do not build', async () => {
   const { services, ...rest } = fnatFile();
   const web = { ...services['web'], health: { http: { path: '/', status: 200 }, timeout: '1s', interval: '1s' } };
   const file = writeLab(folder, {

@@ -62,7 +62,7 @@ export function broken(folder: string, control: Control, name: string): string {
     if (control.routes) node['routes'] = control.routes;
     if (control.conf) {
       const made = readLab(`labs/${control.lab}/lab.yaml`);
-      if (!made.ok) throw new Error(`labs/${control.lab} is wrong`);
+      if (!made.ok) throw new Error(`labs/${control.lab} is invalid`);
       const right = keepalivedConf(made.value, nodeOf(made.value, name), DIALECT);
       const wrong = right.replace(...control.conf);
       expect(wrong).not.toBe(right);
@@ -140,7 +140,7 @@ function chosen(controls: readonly Control[]): readonly Control[] {
  */
 export function itIsCaught(folder: string, prefix: string, controls: readonly Control[]): void {
   it.concurrent.each(chosen(controls).map((c, i) => ({ ...c, name: `${prefix}${i}-${c.lab}` })))(
-    '$lab in which $broken is caught by $caughtBy',
+    '$lab: $caughtBy fails when $broken',
     async (control) => {
       const outcome = await results(broken(folder, control, control.name), [control.caughtBy, ...(control.also ?? [])]);
       const caught = outcome.results.filter((r) => r.id === control.caughtBy && r.verdict === 'failed');

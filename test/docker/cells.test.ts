@@ -10,7 +10,7 @@ const folder = leavesNothing(NAME, (name) => name.startsWith(`${NAME}-`));
 const file = writeLab(folder, { ...fnatFile(), lab: NAME, scenario: [{ contract: 'web' }] });
 const MATRIX = ['--matrix', 'kernel=uml,qemu', '--timeout', '300s', '--retries', '2'];
 
-it('a lab is tested with every combination; JSON, JUnit and the page tell them apart', async () => {
+it('tests every matrix combination and lists each separately in the JSON, JUnit and HTML reports', async () => {
   const report = join(folder, 'report');
   const { stdout } = await labOk(['test', file, ...MATRIX, '--report', report, '--json']);
   const reports = JSON.parse(stdout) as { lab: string; cell: string; counts: { failed: number; passed: number } }[];
@@ -25,14 +25,14 @@ it('a lab is tested with every combination; JSON, JUnit and the page tell them a
   expect(pageOf(report, '', { fileBytes: 0, samples: 1 }).labs.map((l) => l.name)).toEqual(['cells-1', 'cells-2']);
 }, 600_000);
 
-it('a combination that cannot run is told, and the others run', async () => {
+it('reports a combination that cannot run and still runs the others', async () => {
   const none = join(folder, 'none');
   const { code, stdout } = await lab(['test', file, '--matrix', `keepalived=${none},image`, '--retries', '2']);
   expect([code, stdout]).toEqual([3, expect.stringMatching(/^pass +keepalived=image +cells-2 +\d+ passed, 0 failed/m)]);
   expect(stdout).toMatch(new RegExp(`keepalived=${none} +cells-1 .*which does not exist`));
 }, 300_000);
 
-it('a combination that the lab itself refuses is skipped, with the reason', async () => {
+it('skips a combination that the lab does not support and gives the reason', async () => {
   const { VI_1, ...others } = fnatFile().vrrp;
   const refused = writeLab(folder, {
     ...fnatFile(),

@@ -41,7 +41,7 @@ const statusOf = (port: number) =>
 const found = await composeCommand();
 
 describe.skipIf(found === undefined || !host.startsWith('unix://') || process.getuid?.() !== 0)(
-  'lab in a container (needs compose, an engine at a socket, and root, to give a folder to another user)',
+  'lab in a container (requires Compose, a Unix engine socket, and root for chown)',
   () => {
     const [file, ...before] = found ?? [''];
     let port = 0;
@@ -69,7 +69,7 @@ describe.skipIf(found === undefined || !host.startsWith('unix://') || process.ge
     }, 600_000);
     afterAll(() => compose('down'));
 
-    it('tests a lab of the working folder, and its report is the user’s', async () => {
+    it('tests a lab in the working folder and writes a report owned by the user', async () => {
       writeLab(work, { ...fnatFile(), lab: LAB, scenario: [{ contract: 'web' }] });
       const { stdout } = await inLab('test', `./${LAB}`, '--report', './report');
       expect(stdout).toMatch(/in-container: \d+ passed, 0 failed/);
@@ -79,7 +79,7 @@ describe.skipIf(found === undefined || !host.startsWith('unix://') || process.ge
       expect(await containersOf(LAB)).toEqual([]);
     });
 
-    it('has no right of root, and refuses as the command does', async () => {
+    it('runs without root privileges and passes the exit code through', async () => {
       const { stdout } = await compose(
         ...['run', '--rm', '-T', '--entrypoint', 'sh', 'lab', '-c'],
         // A fake `node` prints the privileges that the CLI would run with.
@@ -101,7 +101,7 @@ describe.skipIf(found === undefined || !host.startsWith('unix://') || process.ge
       expect((await compose('logs', '--no-color', 'ui')).stdout).toMatch(`http://127.0.0.1:${port}/#`);
     });
 
-    it('is small', async () => {
+    it('has an image smaller than 200 MB', async () => {
       const { Size } = await docker.getImage('lvslab/lab').inspect();
       expect(Size).toBeLessThan(200e6);
     });

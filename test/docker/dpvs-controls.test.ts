@@ -57,7 +57,7 @@ const CONTROLS: readonly Control[] = [
     seen: /192\.168\.100\.200: no answer/,
   },
   {
-    broken: 'the service has the LIP of another one, too',
+    broken: 'the service also has the LIP of another service',
     by: `ipvsadm --add-laddr -z 192.168.100.201 ${SERVICE} -F dpdk1`,
     mended: `ipvsadm --del-laddr -z 192.168.100.201 ${SERVICE} -F dpdk1`,
     caughtBy: 'fnat.source',
@@ -85,21 +85,21 @@ const CONTROLS: readonly Control[] = [
     seen: /^192\.168\.100\.3:80 on lb/,
   },
   {
-    broken: 'a real server has another weight',
+    broken: 'a real server has the wrong weight',
     by: `ipvsadm -e ${SERVICE} -r 192.168.100.2:80 -b -w 5`,
     mended: `ipvsadm -e ${SERVICE} -r 192.168.100.2:80 -b -w 1`,
     caughtBy: 'table.weight',
     seen: /192\.168\.100\.2:80 5/,
   },
   {
-    broken: 'a real server is forwarded to by NAT',
+    broken: 'a real server uses NAT forwarding',
     by: `ipvsadm -d ${SERVICE} -r 192.168.100.2:80 && ipvsadm -a ${SERVICE} -r 192.168.100.2:80 -m -w 1`,
     mended: `ipvsadm -d ${SERVICE} -r 192.168.100.2:80 && ipvsadm -a ${SERVICE} -r 192.168.100.2:80 -b -w 1`,
     caughtBy: 'table.forward',
     seen: /192\.168\.100\.2:80 Masq/,
   },
   {
-    broken: 'the scheduler is another one',
+    broken: 'the service uses the wrong scheduler',
     by: `ipvsadm -E ${SERVICE} -s wlc`,
     mended: `ipvsadm -E ${SERVICE} -s rr`,
     caughtBy: 'table.scheduler',
@@ -113,28 +113,28 @@ const CONTROLS: readonly Control[] = [
     seen: /30/,
   },
   {
-    broken: 'the director has a service more',
+    broken: 'the director has an extra service',
     by: 'ipvsadm -A -t 10.0.0.100:81 -s rr',
     mended: 'ipvsadm -D -t 10.0.0.100:81',
     caughtBy: 'table.services',
     seen: /10\.0\.0\.100:81/,
   },
   {
-    broken: 'a list denies the client',
+    broken: 'the client is on the deny list',
     by: `ipvsadm -U ${SERVICE} -k 10.0.0.48`,
     mended: `ipvsadm -V ${SERVICE} -k 10.0.0.48`,
     caughtBy: 'service.responds',
     seen: /0 answered/,
   },
   {
-    broken: 'DPVS holds the address of a real server, too',
+    broken: 'DPVS also has the address of a real server',
     by: 'dpip addr add 192.168.100.2/32 dev dpdk1',
     mended: 'dpip addr del 192.168.100.2/32 dev dpdk1',
     caughtBy: 'nodes.config',
     seen: /dpdk1 has 192\.168\.100\.2\/32, which is not its own/,
   },
   {
-    broken: 'the kernel answers for the VIP, too',
+    broken: 'the kernel also responds on the VIP',
     by: 'ip addr add 10.0.0.100/16 dev eth0 && ip link set eth0 arp on',
     mended: 'ip link set eth0 arp off && ip addr del 10.0.0.100/16 dev eth0',
     caughtBy: 'traffic.errors',
@@ -142,7 +142,7 @@ const CONTROLS: readonly Control[] = [
   },
 ];
 
-describe.skipIf(missing !== undefined)('a director with DPVS that is broken', () => {
+describe.skipIf(missing !== undefined)('a broken DPVS director', () => {
   beforeAll(async () => {
     const file = { ...fnatFile(), ...twoArm(), lab: NAME };
     await labOk(['up', writeLab(folder, file)]);
@@ -151,7 +151,7 @@ describe.skipIf(missing !== undefined)('a director with DPVS that is broken', ()
     await labOk(['down', NAME]);
   });
 
-  it.each(CONTROLS)('$broken: $caughtBy', async ({ by, mended, caughtBy, seen }) => {
+  it.each(CONTROLS)('$caughtBy fails when $broken', async ({ by, mended, caughtBy, seen }) => {
     await labOk(['exec', NAME, 'lb', '--', 'sh', '-ec', by]);
     const { stdout } = await lab(['test', NAME, '--json', '--report', mkdtempSync(join(folder, 'c-'))]);
     await labOk(['exec', NAME, 'lb', '--', 'sh', '-ec', mended]);
@@ -160,7 +160,7 @@ describe.skipIf(missing !== undefined)('a director with DPVS that is broken', ()
     expect(found?.actual ?? '', stdout).toMatch(seen);
   });
 
-  it('offloads are on at rs1 and on the wire to the director: long answers stall', async () => {
+  it('large responses time out when offloads are enabled on the real servers and the director link', async () => {
     const offloads = async (state: 'on' | 'off') => {
       const words = ['tx', state, 'tso', state, 'gso', state];
       for (const [node, card] of [
@@ -179,7 +179,7 @@ describe.skipIf(missing !== undefined)('a director with DPVS that is broken', ()
     expect(results.find((r) => r.id === 'run')?.actual ?? '', stdout).toMatch(/^exit code 124/);
   });
 
-  it('the LIP has no free port: fnat.ports', async () => {
+  it('fnat.ports fails when the LIP has no free ports', async () => {
     // Use up all 64,511 ports of the LIP within the 300 s UDP connection timeout.
     const addresses = (change: 'add' | 'del') =>
       labOk(['exec', NAME, 'client', '--', 'ip', 'addr', change, '10.0.0.49/16', 'dev', 'eth0']);
@@ -195,13 +195,13 @@ describe.skipIf(missing !== undefined)('a director with DPVS that is broken', ()
     );
   });
 
-  it('passes again when it is mended', async () => {
+  it('passes again after all repairs', async () => {
     await labOk(['test', NAME, '--retries', '2', '--report', mkdtempSync(join(folder, 'c-'))]);
   });
 });
 
-describe.skipIf(missing !== undefined)('a director with DPVS whose keepalived does not know it', () => {
-  it('VRRP has no port of DPVS (dpdk_interface): vip.arp', async () => {
+describe.skipIf(missing !== undefined)('a DPVS director whose keepalived is not configured for DPVS', () => {
+  it('vip.arp fails when the VRRP instance has no dpdk_interface', async () => {
     await labOk(['up', writeLab(folder, { ...oneArm(), lab: KEPT })]);
     const unnamed =
       "sed -i '/dpdk_interface/d' /etc/keepalived/keepalived.conf; svc stop keepalived; svc start keepalived";

@@ -14,7 +14,7 @@ import { docker, leavesNothing } from './state.ts';
 
 const build = buildNamed();
 const given = build.kind === 'folder' ? build.folder : undefined;
-const missing = given === undefined ? 'the build is no folder' : whyNoBuild();
+const missing = given === undefined ? 'the build is not a folder' : whyNoBuild();
 const BARE = 'lvslab-test/dpvs:bare';
 const WHOLE = 'lvslab-test/dpvs:whole';
 const NAME = 'dpvs-image';
@@ -63,7 +63,7 @@ async function removeMade(reference: string): Promise<void> {
     await docker.getImage(image.Id).remove({ force: true });
 }
 
-describe.skipIf(missing !== undefined)(`a build of DPVS in an image (${missing ?? 'a build is here'})`, () => {
+describe.skipIf(missing !== undefined)(`a DPVS build in an image (${missing ?? 'build available'})`, () => {
   beforeAll(async () => {
     await labOk(['images', 'build']);
     const [repo = '', tag = ''] = BARE.split(':');
@@ -81,7 +81,7 @@ describe.skipIf(missing !== undefined)(`a build of DPVS in an image (${missing ?
     }
   });
 
-  it.each([BARE, WHOLE])('%s: is found, named by `lab doctor`, and starts', async (image) => {
+  it.each([BARE, WHOLE])('%s is detected and reported as usable by `lab doctor`', async (image) => {
     const doctor = async () => JSON.parse((await labOk(['doctor', '--json', '--dpvs', image])).stdout) as Doctor;
     const { Id: id } = await docker.getImage(image).inspect();
     await labOk(['images', 'build'], { env: { LAB_DPVS: image } });
@@ -92,7 +92,7 @@ describe.skipIf(missing !== undefined)(`a build of DPVS in an image (${missing ?
     expect(kernels.find((k) => k.driver === 'dpvs')).toMatchObject({ usable: true });
   });
 
-  it('carries a lab, as a folder does, with the library that only its image has', async () => {
+  it('runs a lab using a library that only the image provides', async () => {
     const args = ['--driver', 'dpvs', '--dpvs', WHOLE, '--name', NAME];
     await labOk(['up', 'fnat-two-arm', ...args]);
     const libraries = await labOk(['exec', NAME, 'lb', '--', 'ldd', '/opt/dpvs/bin/dpvs']);
@@ -101,7 +101,7 @@ describe.skipIf(missing !== undefined)(`a build of DPVS in an image (${missing ?
     await labOk(['down', NAME]);
   });
 
-  it('that the engine does not have is a reason to skip, with what to do', async () => {
+  it('skips the lab and suggests a fix if the image does not exist', async () => {
     const { code, stdout, stderr } = await lab(['test', 'fnat-two-arm', '--driver', 'dpvs', '--json'], {
       env: { LAB_DPVS: 'lvslab-test/none:1' },
     });
@@ -113,7 +113,7 @@ describe.skipIf(missing !== undefined)(`a build of DPVS in an image (${missing ?
     expect(new Set(results.map((r) => r.verdict))).toEqual(new Set(['skipped']));
   });
 
-  it('that lacks a program is told by its name', async () => {
+  it('names the program that is missing from the image', async () => {
     const { code, stderr } = await lab(['test', 'fnat-two-arm', '--driver', 'dpvs', '--json'], {
       env: { LAB_DPVS: 'lvslab/base:trixie' },
     });

@@ -36,28 +36,28 @@ const until = (command: string) => `timeout 30 sh -c 'until ${command}; do sleep
 const TRANSLATES = until('[ "$(ipvsadm -ln | grep -c SNAT)" = 3 ] && dpip addr show | grep -q 123.1.2.3');
 const CONTROLS: readonly Control[] = [
   {
-    broken: 'its scheduler is another one',
+    broken: 'the service uses the wrong scheduler',
     by: `ipvsadm -E ${TCP} -s wlc`,
     mended: `ipvsadm -E ${TCP} -s rr`,
     caughtBy: 'table.snat',
     seen: /oif=dpdk0 wlc →/,
   },
   {
-    broken: 'the director translates for another network, too',
+    broken: 'the director also translates another network',
     by: `ipvsadm -A -s rr ${OTHER}`,
     mended: `ipvsadm -D ${OTHER}`,
     caughtBy: 'table.services',
     seen: /from=192\.168\.7\.1-192\.168\.7\.254/,
   },
   {
-    broken: 'its address has no ports to give (sapool)',
+    broken: 'the SNAT address has no port pool (sapool)',
     by: 'dpip addr del 123.1.2.3/24 dev dpdk0 && dpip addr add 123.1.2.3/24 dev dpdk0',
     mended: 'dpip addr del 123.1.2.3/24 dev dpdk0 && dpip addr add 123.1.2.3/24 dev dpdk0 sapool',
     caughtBy: 'nodes.config',
     seen: /123\.1\.2\.3\/24 on dpdk0 has no ports to give/,
   },
   {
-    broken: 'the check of its address fails',
+    broken: 'the SNAT address is unhealthy',
     by: `touch /run/aside && ${until('! ipvsadm -ln | grep -q SNAT')}`,
     mended: `rm /run/aside && ${TRANSLATES}`,
     caughtBy: 'table.snat',
@@ -76,7 +76,7 @@ interface Report {
   readonly results: readonly (Result & { readonly step: string })[];
 }
 
-describe.skipIf(missing !== undefined)(`SNAT by keepalived (${missing ?? 'a build is here'})`, () => {
+describe.skipIf(missing !== undefined)(`SNAT configured by keepalived (${missing ?? 'build available'})`, () => {
   const report = () => mkdtempSync(join(folder, 'c-'));
   beforeAll(async () => {
     await labOk(['up', writeLab(folder, { ...snatLab(CHANGED), scenario: [{ contract: 'out1' }] })]);
@@ -85,7 +85,7 @@ describe.skipIf(missing !== undefined)(`SNAT by keepalived (${missing ?? 'a buil
     await labOk(['down', CHANGED]);
   });
 
-  it.each(CONTROLS)('$broken: $caughtBy', async ({ by, mended, caughtBy, seen }) => {
+  it.each(CONTROLS)('$caughtBy fails when $broken', async ({ by, mended, caughtBy, seen }) => {
     await labOk(['exec', CHANGED, 'lb', '--', 'sh', '-ec', by]);
     const { stdout } = await lab(['test', CHANGED, '--json', '--report', report()]);
     await labOk(['exec', CHANGED, 'lb', '--', 'sh', '-ec', mended]);
@@ -93,7 +93,7 @@ describe.skipIf(missing !== undefined)(`SNAT by keepalived (${missing ?? 'a buil
     expect(results.find((r) => r.id === caughtBy && r.verdict === 'failed')?.actual ?? '', stdout).toMatch(seen);
   });
 
-  it('passes again when it is mended', async () => {
+  it('passes again after all repairs', async () => {
     await labOk(['test', CHANGED, '--retries', '2', '--report', report()]);
   });
 });

@@ -19,7 +19,7 @@ interface Report {
   readonly results: readonly Result[];
 }
 
-describe.skipIf(missing !== undefined)(`labs of kernel LVS, with DPVS (${missing ?? 'a build is here'})`, () => {
+describe.skipIf(missing !== undefined)(`kernel LVS labs run with DPVS (${missing ?? 'build available'})`, () => {
   let reports: readonly Report[] = [];
   let stderr = '';
   beforeAll(async () => {
@@ -39,7 +39,7 @@ describe.skipIf(missing !== undefined)(`labs of kernel LVS, with DPVS (${missing
   });
 });
 
-describe('a lab with DPVS and without a build of it', () => {
+describe('a DPVS lab without a DPVS build', () => {
   it('is skipped, with the reason and exit code 3', async () => {
     const nowhere = join(mkdtempSync(join(tmpdir(), 'lvslab-no-dpvs-')), 'bin');
     const { code, stdout, stderr } = await lab(['test', 'fnat-two-arm', '--driver', 'dpvs', '--json'], {

@@ -38,7 +38,7 @@ beforeAll(() => {
 });
 
 describe('the package', () => {
-  it('installs into an empty folder, and brings up a lab that answers', { timeout: 300_000 }, async () => {
+  it('installs into an empty folder and starts a working lab', { timeout: 300_000 }, async () => {
     const cwd = join(folder, 'empty');
     mkdirSync(cwd);
     await run('npm', ['install', '--no-audit', '--no-fund', '--prefer-offline', tarball], { cwd });

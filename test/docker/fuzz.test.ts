@@ -79,8 +79,8 @@ function sanitized(line: string) {
   ]);
 }
 
-describe('parsers of the node’s own programs', () => {
-  it.each(Object.entries(HARNESSES))('%s takes any bytes', { timeout: 300_000 }, async (harness, sources) => {
+describe('parsers of the node utilities', () => {
+  it.each(Object.entries(HARNESSES))('%s handles arbitrary input', { timeout: 300_000 }, async (harness, sources) => {
     expect(await fuzz(harness, SEED, INPUTS, sources)).toMatchObject({
       code: 0,
       stdout: `${INPUTS} inputs from seed ${SEED}\n`,
@@ -88,7 +88,7 @@ describe('parsers of the node’s own programs', () => {
     });
   });
 
-  it('a reader that trusts its input is found, by the same input each time', async () => {
+  it('the fuzzer finds a planted buffer overflow with the same input every time', async () => {
     const [one, two] = [await fuzz('known-bug', '1', '100000', []), await fuzz('known-bug', '1', '100000', [])];
     expect(one.code).not.toBe(0);
     expect(one.stderr).toContain('heap-buffer-overflow');
@@ -97,7 +97,7 @@ describe('parsers of the node’s own programs', () => {
     expect(two.stderr).toContain(input);
   });
 
-  it('gcc’s analyzer has no doubts', { timeout: 300_000 }, async () => {
+  it('gcc -fanalyzer reports no warnings', { timeout: 300_000 }, async () => {
     // File descriptors that stay open until the program exits are not leaks.
     const flags = ['-fanalyzer', '-Wno-analyzer-fd-leak', '-Wno-analyzer-fd-use-without-check'];
     const { code, stdout, stderr } = await engine.exec(container, ['sh', `/${SOURCES}/build.sh`, '/tmp/out', ...flags]);
@@ -120,7 +120,7 @@ describe('User-Mode Linux', () => {
   });
 });
 
-describe('the node’s own programs, under sanitizers', () => {
+describe('node utilities under sanitizers', () => {
   beforeAll(async () => {
     const build = `LINK= sh /${SOURCES}/build.sh /tmp/sanitized -fsanitize=address,undefined -fno-sanitize-recover=all`;
     const { code, stderr } = await engine.exec(container, [
@@ -153,20 +153,20 @@ describe('the node’s own programs, under sanitizers', () => {
     ['nodectl mark 99999999999 lan', 'NUMBER: expected an integer from 0 to 4294967295'],
     ['nodectl offload a-name-of-seventeen', 'interface name too long'],
     ['svc restart nginx', 'usage: svc'],
-  ])('%s is refused in words', async (command, words) => {
+  ])('rejects `%s` with an error message', async (command, words) => {
     const { code, stderr } = await sanitized(command);
     expect(stderr).toContain(words);
     expect(stderr).not.toContain('Sanitizer');
     expect(code).not.toBe(0);
   });
 
-  it('ask sends a path of any length', async () => {
+  it('`ask` sends a path of any length', async () => {
     const { code, stdout, stderr } = await sanitized(`request -g /${'x'.repeat(5000)} 127.0.0.1 9`);
     expect([code, stderr]).toEqual([0, '']);
     expect(JSON.parse(stdout)).toMatchObject({ status: 0, answer: '' });
   });
 
-  it('servers read the client from TOA and UOA, over both families, and from the connection where there is none', async () => {
+  it('servers read the client address from TOA and UOA over IPv4 and IPv6, and fall back to the peer address', async () => {
     const start = [
       `gcc -o /tmp/fnat-client /test/fuzz/fnat-client.c /${SOURCES}/common/address.c`,
       '(toa rs1 8080 8081 & udp-server -u rs1 8080 &) > /tmp/servers.log 2>&1',
@@ -201,7 +201,7 @@ describe('the node’s own programs, under sanitizers', () => {
     expect((await sanitized('cat /tmp/servers.log')).stdout).toBe('');
   });
 
-  it('the server that reads TOA answers many at once, behind one that is slow, and what is no request', async () => {
+  it('the TOA server handles concurrent clients, slow clients and malformed requests', async () => {
     // Two clients stay connected throughout: one never reads its 6 MB, and the other never finishes its request.
     const clients = String.raw`
 exec 8<> /dev/tcp/127.0.0.1/8080 9<> /dev/tcp/127.0.0.1/8081
@@ -230,7 +230,7 @@ request -g /big 127.0.0.1 8080
     expect(probed.filter((s) => s.kind === 'new').length).toBeGreaterThan(10);
   });
 
-  it('holds WebSockets and downloads, and tells of those that break', async () => {
+  it('`probe` keeps WebSockets and downloads open and reports those that break', async () => {
     const clients = `
 toa rs2 8090 & server=$!
 timeout 60 nodectl await tcp:8090
@@ -256,7 +256,7 @@ wait
     expect(broken.every((s) => s.why === 'reset' || s.why === 'closed')).toBe(true);
   });
 
-  it('process 1 runs any number of programs, tells of all, and of one that is not there', async () => {
+  it('init runs hundreds of services, lists them all and rejects unknown names', async () => {
     const names = Array.from({ length: 300 }, (_, i) => `${String(i).padStart(3, '0')}-${'n'.repeat(60)}`);
     const lines = names.map((name) => `${name}\t\t\tsleep\t1000\n`).join('');
     // Opening a FIFO in place of the state file would block init forever.
@@ -277,7 +277,7 @@ wait
     expect((await sanitized('cat /tmp/init.log')).stdout).not.toContain('Sanitizer');
   });
 
-  it('process 1 starts a program when those that it is after are ready, at boot and by svc', async () => {
+  it('init starts a service only after its dependencies are ready, both at boot and through svc', async () => {
     // "one" becomes ready when /tmp/go exists. "two" exits with 9 unless "one" is ready. "three" exits if /tmp/end
     // exists.
     const hold = 'until [ -e /tmp/go ]; do sleep 0.01; done; echo $$ > /run/one; exec sleep 1000';

@@ -26,14 +26,14 @@ const CONTROLS: readonly Control[] = [
   // Reload
   {
     lab: 'reload',
-    broken: 'the new configuration has no such service',
+    broken: 'the new configuration omits the service',
     caughtBy: 'fault.outage',
     seen: /the service did not come back/,
     scenario: [{ fault: { inject: 'reload:lb/keepalived', with: './without.conf' } }],
   },
   {
     lab: 'reload',
-    broken: 'a reload takes a real server away for a moment',
+    broken: 'a reload briefly removes a real server',
     caughtBy: 'fault.table',
     seen: /10\.20\.0\.100:80 was otherwise for/,
     node: 'lb',
@@ -42,7 +42,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'reload',
-    broken: 'a reload takes a real server away for good',
+    broken: 'a reload permanently removes a real server',
     caughtBy: 'fault.table',
     seen: /10\.20\.0\.100:80 is not as before/,
     node: 'lb',
@@ -52,7 +52,7 @@ const CONTROLS: readonly Control[] = [
   // VRRP
   {
     lab: 'nat-keepalived',
-    broken: 'the gateway of the real servers stays with the former master',
+    broken: 'the real servers still route through the old master',
     caughtBy: 'failover.replies',
     seen: /rs[12] was asked, and no reply came/,
     node: ['rs1', 'rs2'],
@@ -61,7 +61,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'nat-keepalived',
-    broken: 'the backup does not reach one of the real servers',
+    broken: 'the backup cannot reach one real server',
     caughtBy: 'failover.clients',
     seen: /^1 of 2 requests were answered \(rs[12] ×1\)$/,
     node: 'lb2',
@@ -70,7 +70,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'nat-keepalived',
-    broken: 'the gateway’s VRRP ids differ',
+    broken: 'the VRRP IDs for the gateway differ',
     caughtBy: 'vrrp.id',
     seen: /lb2 id 173/,
     node: 'lb2',
@@ -87,7 +87,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'dr-keepalived-persistent',
-    broken: 'the master sends adverts at other times',
+    broken: 'the master has a different advert interval',
     caughtBy: 'vip.arp',
     seen: /lb1 and lb2 answered|lb2 and lb1 answered/,
     node: 'lb1',
@@ -96,7 +96,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'dr-keepalived-persistent',
-    broken: 'both directors send adverts at other times than the lab file says',
+    broken: 'both advert intervals differ from the lab file',
     caughtBy: 'vrrp.adverts',
     seen: /every 2\.00 s/,
     node: ['lb1', 'lb2'],
@@ -104,7 +104,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'dr-keepalived-persistent',
-    broken: 'the backup speaks another version',
+    broken: 'the backup uses a different VRRP version',
     caughtBy: 'vip.arp',
     seen: /lb1 and lb2 answered|lb2 and lb1 answered/,
     node: 'lb2',
@@ -114,7 +114,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'dr-keepalived',
-    broken: 'the backup listens to another multicast group',
+    broken: 'the backup uses the wrong multicast group',
     caughtBy: 'vrrp.master',
     seen: /c2 .* and c5|c5 .* and c2/,
     node: 'c5',
@@ -122,7 +122,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'dr-keepalived',
-    broken: 'a firewall keeps adverts from the backup',
+    broken: 'a firewall drops adverts to the backup',
     caughtBy: 'vrrp.master',
     seen: /c2 .* and c5|c5 .* and c2/,
     node: 'c5',
@@ -131,7 +131,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'vrrp-equal',
-    broken: 'a director has more than the others, and takes the VIP back',
+    broken: 'one director has a higher priority and preempts',
     caughtBy: 'return.nopreempt',
     seen: /lb2 sent an advert/,
     node: 'lb2',
@@ -140,7 +140,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'vrrp-vmac',
-    broken: 'two masters have one virtual MAC address',
+    broken: 'two masters share a virtual MAC address',
     caughtBy: 'vrrp.master',
     seen: /lb1 .* and lb2|lb2 .* and lb1/,
     node: 'lb2',
@@ -150,7 +150,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'vrrp-vmac',
-    broken: 'the card answers for a VIP under the virtual MAC address',
+    broken: 'the parent interface also replies to ARP for a VMAC VIP',
     caughtBy: 'vip.arp',
     seen: /lb1 and|and lb1/,
     node: 'lb1',
@@ -159,7 +159,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'vrrp',
-    broken: 'the master’s unicast peer is somebody else',
+    broken: 'the master has the wrong unicast peer',
     caughtBy: 'vrrp.master',
     seen: /^lb2 \(priority 80\)/,
     node: 'lb1',
@@ -168,7 +168,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'vrrp',
-    broken: 'the master does not run its script',
+    broken: 'the master does not run its track script',
     caughtBy: 'expect.master',
     seen: /SCRIPT: lb1 in/,
     node: 'lb1',
@@ -181,7 +181,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'vrrp',
-    broken: 'the master takes its script’s word late',
+    broken: 'the master reacts late to its track script',
     caughtBy: 'expect.master',
     seen: /SCRIPT: lb1 in/,
     node: 'lb1',
@@ -194,7 +194,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'vrrp',
-    broken: 'the master does not watch its card',
+    broken: 'the master does not track its interface',
     caughtBy: 'expect.master',
     seen: /CARD: lb1 in/,
     node: 'lb1',
@@ -203,7 +203,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'nat-keepalived',
-    broken: 'the backup does not take the gateway over',
+    broken: 'the backup does not take over the gateway address',
     caughtBy: 'failover.garp',
     seen: /none|none for 172\.16\.0\.252/,
     node: 'lb2',
@@ -212,7 +212,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'fnat-keepalived-two-arm',
-    broken: 'the backup’s gratuitous ARP does not get out',
+    broken: 'gratuitous ARP from the backup is dropped',
     caughtBy: 'failover.garp',
     seen: /none/,
     node: 'lb2',
@@ -222,7 +222,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'fnat-keepalived-two-arm',
-    broken: 'the backup has one service less',
+    broken: 'the backup is missing a service',
     caughtBy: 'expect.responds',
     seen: /none of/,
     node: 'lb2',
@@ -240,7 +240,7 @@ const CONTROLS: readonly Control[] = [
   // Connection survival
   {
     lab: 'nat-mysql',
-    broken: 'connections are promised to survive, and no sync daemon runs',
+    broken: 'connections must survive but no sync daemon is running',
     caughtBy: 'failover.outage',
     seen: /held connection: (lost|reset|closed|no answer)/,
     node: 'director1',
@@ -249,7 +249,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'nat-mysql',
-    broken: 'the master’s instances are in no group',
+    broken: 'the master has no VRRP sync group',
     caughtBy: 'failover.master',
     seen: /no advert of director2/,
     node: 'director1',
@@ -259,7 +259,7 @@ const CONTROLS: readonly Control[] = [
   // Health checks
   {
     lab: 'health-checks',
-    broken: 'TLS is checked on a wrong port',
+    broken: 'the TLS health check uses the wrong port',
     caughtBy: 'expect.weight',
     seen: /lb: weight none/,
     node: 'lb',
@@ -268,7 +268,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'health-checks',
-    broken: 'the digest is of something else',
+    broken: 'the health check expects the wrong digest',
     caughtBy: 'expect.weight',
     seen: /lb: weight none/,
     node: 'lb',
@@ -277,7 +277,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'health-checks',
-    broken: 'a name is asked for that nobody knows',
+    broken: 'the DNS health check queries an unknown name',
     caughtBy: 'expect.weight',
     seen: /lb: weight none/,
     node: 'lb',
@@ -286,7 +286,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'health-checks',
-    broken: 'nobody hears that the quorum is lost',
+    broken: 'the quorum_down hook is missing',
     caughtBy: 'run',
     seen: /exit code 0: up/,
     node: 'lb',
@@ -300,7 +300,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'health-checks',
-    broken: 'nobody is sorry',
+    broken: 'the sorry server is missing',
     caughtBy: 'expect.responds',
     seen: /none of/,
     node: 'lb',
@@ -313,7 +313,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'dr-keepalived',
-    broken: 'the master takes its time to check again',
+    broken: 'the master retries health checks too slowly',
     caughtBy: 'fault.outage',
     seen: /did not come back/,
     node: 'c2',
@@ -323,7 +323,7 @@ const CONTROLS: readonly Control[] = [
   // OSPF
   {
     lab: 'fnat-ospf-bfd',
-    broken: 'a director is in another area',
+    broken: 'a director is in the wrong OSPF area',
     caughtBy: 'ospf.nexthops',
     seen: /123\.1\.2\.3 to lb1, lb3/,
     node: 'lb2',
@@ -331,7 +331,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'fnat-ospf-bfd',
-    broken: 'a director’s dead interval differs',
+    broken: 'a director has the wrong dead interval',
     caughtBy: 'ospf.nexthops',
     seen: /123\.1\.2\.3 to lb1, lb3/,
     node: 'lb2',
@@ -339,7 +339,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'fnat-ospf-bfd',
-    broken: 'a director’s hellos come at other times',
+    broken: 'a director has the wrong hello interval',
     caughtBy: 'ospf.nexthops',
     seen: /123\.1\.2\.3 to lb1, lb2/,
     node: 'lb3',
@@ -355,7 +355,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'fnat-ospf-bfd',
-    broken: 'a director does not speak BFD',
+    broken: 'BFD is disabled on a director',
     caughtBy: 'ospf.nexthops',
     seen: /BFD with lb1, lb3/,
     node: 'lb2',
@@ -363,7 +363,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'fnat-ospf-bfd',
-    broken: 'the switch tells connections apart by addresses alone',
+    broken: 'the switch hashes on addresses only',
     caughtBy: 'ospf.spread',
     seen: /^lb\d ×\d+$/,
     node: 'switch',
@@ -371,7 +371,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'vrrp',
-    broken: 'clients are promised to stay at their real servers, and no sync daemon runs',
+    broken: 'clients must keep their real servers but no sync daemon is running',
     caughtBy: 'fault.sticky',
     seen: /^[1-9]\d* of 32 were sent to another real server/,
     node: 'lb1',
@@ -380,7 +380,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'long-connections',
-    broken: 'the backup knows no connection, and downloads stand still',
+    broken: 'downloads hang because the backup has no connection state',
     caughtBy: 'failover.outage',
     seen: /of 8 held connections 0 survived, 8 had no answer yet/,
     node: 'lb1',
@@ -389,14 +389,14 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'long-connections',
-    broken: 'a real server is promised to take no connection with it',
+    broken: 'connections to a killed real server are expected to survive',
     caughtBy: 'fault.impact',
     seen: /of 8 held connections 4 survived, 4 broke/,
     scenario: [{ fault: { inject: 'kill:rs1', service: 'files', flows: 8, flow: 'survives' } }],
   },
   {
     lab: 'dr-ospf',
-    broken: 'the other directors schedule no connection that they have not seen begin',
+    broken: 'sloppy_tcp is off on the other directors',
     caughtBy: 'fault.outage',
     seen: /of 64 held connections \d+ survived, \d+ broke \(the first: reset/,
     node: OTHERS,
@@ -405,7 +405,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'dr-ospf',
-    broken: 'the other directors hash another way',
+    broken: 'the other directors hash differently',
     caughtBy: 'fault.outage',
     seen: /of 64 held connections \d+ survived, \d+ broke \(the first: reset/,
     node: OTHERS,

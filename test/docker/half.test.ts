@@ -28,8 +28,8 @@ function inOurWords(outcome: Outcome): void {
 /** Ways to damage a running lab directly through the engine. */
 const breaks = {
   'node a removed': () => docker.getContainer(`lvslab.${NAME}.a`).remove({ force: true }),
-  'node a ended': () => docker.getContainer(`lvslab.${NAME}.a`).kill(),
-  'its fabric ended': () => docker.getContainer(`lvslab.${NAME}`).kill(),
+  'node a killed': () => docker.getContainer(`lvslab.${NAME}.a`).kill(),
+  'its fabric killed': () => docker.getContainer(`lvslab.${NAME}`).kill(),
   'its fabric removed': () => docker.getContainer(`lvslab.${NAME}`).remove({ force: true }),
 } as const;
 const EXEC = ['exec', NAME, 'a', '--', 'true'];
@@ -42,12 +42,12 @@ const CAPTURE_WIRE = ['capture', '-c', '1', NAME, 'lan'];
 describe.each([
   ['node a removed', /node "a" of lab "half" is gone/, 'node a is gone', [EXEC, LOGS, FAULT, CAPTURE]],
   [
-    'node a ended',
+    'node a killed',
     /node "a" of lab "half" (has ended|is not running)/,
     'node a is not running',
     [EXEC, FAULT, CAPTURE],
   ],
-  ['its fabric ended', /fabric of lab "half" is not running/, 'its fabric has ended', [FAULT, STANDING, CAPTURE_WIRE]],
+  ['its fabric killed', /fabric of lab "half" is not running/, 'its fabric has ended', [FAULT, STANDING, CAPTURE_WIRE]],
   ['its fabric removed', /its fabric is gone/, 'its fabric is gone', [EXEC, LOGS, FAULT, STANDING, CAPTURE_WIRE]],
 ] as const)('a lab with %s', (what, expected, shown, commands) => {
   beforeAll(async () => {
@@ -58,14 +58,14 @@ describe.each([
     await labOk(['down', NAME]);
   });
 
-  it('is shown by inspect, with what mends it', async () => {
+  it('is shown as broken by lab inspect, with a repair hint', async () => {
     const { stdout } = await labOk(['inspect', NAME]);
     expect(stdout).toMatch(new RegExp(`^BROKEN: ${shown}.*\\n {8}.*\`lab up (${path}|${NAME})\``, 'm'));
     const { broken } = JSON.parse((await labOk(['inspect', NAME, '--json'])).stdout) as { broken: { what: string }[] };
     expect(broken[0]?.what).toContain(shown);
   });
 
-  it('is told by every command that needs it', async () => {
+  it('gives a clear error in every affected command', async () => {
     for (const args of commands) {
       const outcome = await lab(args);
       expect([args, outcome.code, outcome.stderr]).toEqual([
@@ -77,7 +77,7 @@ describe.each([
     }
   });
 
-  it.skipIf(what.includes('fabric'))('is not tested', async () => {
+  it.skipIf(what.includes('fabric'))('is rejected by lab test and lab measure', async () => {
     for (const args of [
       ['test', NAME],
       ['measure', NAME, '--fault', 'kill:a', '--runs', '1'],
@@ -91,7 +91,7 @@ describe.each([
     }
   });
 
-  it('is mended by lab up', async () => {
+  it('is repaired by lab up', async () => {
     await labOk(['up', path]);
     await labOk(['exec', NAME, 'a', '--', 'ping', '-c', '1', '-W', '5', '10.0.0.2']);
     expect(JSON.parse((await labOk(['inspect', NAME, '--json'])).stdout)).toMatchObject({ broken: [] });
@@ -122,7 +122,7 @@ describe('a node that writes control characters', () => {
     await labOk(['down', NAME]);
   });
 
-  it('has them shown by logs on a terminal, and handed on elsewhere or when asked', async () => {
+  it('lab logs escapes them on a terminal, but not in a pipe or with --raw', async () => {
     const shown = await onTerminal(['logs', NAME, 'a']);
     expect(shown).toContain('mark \\x1b]0;title\\x07 \\x1b[2J \\x1b[31mred \\x9b');
     expect(shown).not.toContain('\x1b');
@@ -131,12 +131,12 @@ describe('a node that writes control characters', () => {
     expect((await labOk(['logs', NAME, 'a'])).stdout).toContain('mark \x1b]0;title\x07');
   });
 
-  it('has them handed through by exec', async () => {
+  it('lab exec passes them through', async () => {
     const { stdout } = await labOk(['exec', NAME, 'a', '--', 'printf', '\\033[31mred']);
     expect(stdout).toBe('\x1b[31mred');
   });
 
-  it('and fails: its last words are shown, not obeyed', async () => {
+  it('lab up escapes them in the output of a failed node', async () => {
     const fails = { ...nodes, a: { ...nodes.a, setup: './fail.sh' } };
     const failing = writeLab(`${folder}/fail`, { ...FILE, nodes: fails } as never, {
       'fail.sh': `printf 'mark ${ESCAPES}\\n'\nfalse\n`,
@@ -147,12 +147,12 @@ describe('a node that writes control characters', () => {
   });
 });
 
-describe('a node whose container somebody has restarted', () => {
+describe('a node whose container was restarted externally', () => {
   afterAll(async () => {
     await labOk(['down', NAME]);
   });
 
-  it('has lost its wires, and gets them back by `lab up`', async () => {
+  it('is reconnected by `lab up`', async () => {
     await labOk(['up', path]);
     await docker.getContainer(`lvslab.${NAME}.a`).restart({ t: 1 });
     expect((await labOk(['up', path])).stderr).not.toContain('unchanged');

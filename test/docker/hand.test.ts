@@ -20,13 +20,13 @@ afterAll(async () => {
 /** Polls the service until it responds, starting immediately. */
 const ANSWERS = ['timeout', '10', 'sh', '-c', 'until curl -s -m 1 http://192.168.100.254; do sleep 0.1; done'];
 
-it('a node has the programs that `lab import` takes for granted', async () => {
+it('nodes have every program that `lab import` assumes is installed', async () => {
   const missing = 'for p; do command -v "$p" > /dev/null || echo "$p"; done';
   expect((await labOk(['exec', 'hand', 'lb1', '--', 'sh', '-c', missing, 'sh', ...IN_NODES])).stdout).toBe('');
 });
 
-describe('faults by hand', () => {
-  it('stand until they are healed: a killed node comes back with its wires', async () => {
+describe('manually injected faults', () => {
+  it('stay active until healed, and healing a killed node restores its links', async () => {
     expect((await labOk(['fault', 'hand'])).stdout).toBe('no active faults\n');
     expect((await labOk(['fault', 'hand', 'kill:lb1'])).stdout).toMatch(/^\S+Z lb1 killed\n$/);
     expect((await labOk(['fault', 'hand', 'loss:rs1=5%'])).stdout).toContain('5% of the frames of rs1 on lan lost');
@@ -42,7 +42,7 @@ describe('faults by hand', () => {
     await labOk(['test', 'hand', '--retries', '2']);
   });
 
-  it('that cannot be are refused, and nothing is done', async () => {
+  it('are rejected without side effects if invalid', async () => {
     for (const [text, expected] of [
       ['kil:lb1', /there is no fault "kil"; did you mean "kill"\?/],
       ['cut:lb1@wan', /"lb1" has no card on segment "wan"/],
@@ -55,7 +55,7 @@ describe('faults by hand', () => {
     expect((await labOk(['heal', 'hand'])).code).toBe(0);
   });
 
-  it('whose program ends again when it is healed says so', async () => {
+  it('report a program that exits again after healing', async () => {
     const nginx = (...command: readonly string[]) => labOk(['exec', 'hand', 'rs2', '--', ...command]);
     await labOk(['fault', 'hand', 'stop:rs2/nginx']);
     await nginx('mv', '/etc/nginx/nginx.conf', '/etc/nginx/away');
@@ -65,7 +65,7 @@ describe('faults by hand', () => {
     await nginx('svc', 'start', 'nginx');
   });
 
-  it('that shape one wire stand beside each other, through a restart of the node too, and in a hop where it has no netem', async () => {
+  it('can be combined on one link and survive a node restart, using an extra hop if netem is unavailable', async () => {
     const pings = async () =>
       (await labOk(['exec', 'hand', 'client', '--', 'ping', '-c', '3', '192.168.100.2'])).stdout;
     const twice = (output: string) => output.includes('duplicates');
@@ -91,7 +91,7 @@ describe('faults by hand', () => {
     expect([twice(healed), shortest(healed) >= 40]).toEqual([false, false]);
   });
 
-  it('are measured by clients that there are', async () => {
+  it('cannot be measured with an unknown client or too many flows', async () => {
     for (const [args, expected] of [
       [['--clients', 'clint'], /has no client "clint"; did you mean "client"\?/],
       [['--flows', '1000'], /--flows must be from 1 to 256, not 1000/],
@@ -101,7 +101,7 @@ describe('faults by hand', () => {
     }
   });
 
-  it('are measured, again and again', async () => {
+  it('can be measured over several runs', async () => {
     const { code, stdout } = await lab(['measure', 'hand', '--fault', 'stop:lb1/keepalived', '--runs', '2', '--json']);
     expect([0, 3]).toContain(code); // 3 means that a node stalled
     const measurement = JSON.parse(stdout) as {
@@ -119,7 +119,7 @@ describe('faults by hand', () => {
   });
 });
 
-describe('commands of one lane', () => {
+describe('commands that share an exec lane', () => {
   const engine = dockerEngine();
   afterAll(() => engine.close());
   const options = { lane: LOOK } as const;
@@ -129,7 +129,7 @@ describe('commands of one lane', () => {
     return found.id;
   };
 
-  it('run at once, each with its own output, errors and exit code', async () => {
+  it('run concurrently with separate stdout, stderr and exit codes', async () => {
     const id = await idOf('client');
     const ran = await Promise.all(
       [0, 1, 2, 3].map((n) => engine.exec(id, ['sh', '-c', `seq ${n * 100000}; echo ${n} >&2; exit ${n}`], options)),
@@ -141,7 +141,7 @@ describe('commands of one lane', () => {
     expect([missing.code, missing.stderr]).toEqual([127, 'no-such-program: command not found\n']);
   });
 
-  it('are one command of the engine, which says what it runs and ends what is abandoned', async () => {
+  it('are listed while running and killed when aborted', async () => {
     const id = await idOf('client');
     const stop = new AbortController();
     const tethered = ['nodectl', 'exec', '--tether', '--', 'sleep', '1000'];
@@ -156,7 +156,7 @@ describe('commands of one lane', () => {
     ).toBe(true);
   });
 
-  it('are refused where the node is paused, and run again where it was started again', async () => {
+  it('fail while the node is paused or stopped, and work again once it is back', async () => {
     const id = await idOf('rs1');
     expect((await engine.exec(id, ['true'], options)).code).toBe(0);
     await engine.pause(id);
@@ -171,7 +171,7 @@ describe('commands of one lane', () => {
 });
 
 describe('lab test --retries', () => {
-  it('tests a lab once more where a node stood still, and not where a check failed', async () => {
+  it('retries a lab after a stall but not after a failed check', async () => {
     // With a zero timeout, a stall can explain the failure.
     const command = 'sleep 2; false';
     const scenario = [{ check: { run: { on: 'client', command, within: '0s' } } }];

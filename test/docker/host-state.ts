@@ -29,6 +29,6 @@ export default async function keepsHost(): Promise<() => Promise<void>> {
   const images = await ownKeepalived();
   return async () => {
     for (const id of await ownKeepalived()) if (!images.includes(id)) await docker.getImage(id).remove({ force: true });
-    deepEqual(await hostState(), before, 'the tests left something, or removed something');
+    deepEqual(await hostState(), before, 'the tests changed the state of the host');
   };
 }

@@ -143,9 +143,9 @@ async function soon(args: readonly string[]): Promise<Outcome> {
   return outcome;
 }
 
-describe('a node that means ill', () => {
+describe('a hostile node', () => {
   it.each([...Object.keys(SCRIPTS), 'etc'])(
-    '(%s) is killed, and its files are laid anew: nothing is written outside',
+    'cannot redirect writes to the host when it is restarted (%s)',
     async (node) => {
       if (node === 'etc') await labOk(['exec', 'hostile', node, '--', 'sh', '-c', LATER]);
       await labOk(['fault', 'hostile', `kill:${node}`]);
@@ -157,13 +157,13 @@ describe('a node that means ill', () => {
     DEADLINE_MS,
   );
 
-  it('has none of the known ways to the machine', async () => {
+  it('cannot use well-known container escapes', async () => {
     const logs = await Promise.all(['mounts', 'babbler'].map((node) => labOk(['logs', 'hostile', node])));
     for (const { stdout } of logs) expect(stdout.match(/CAN .*/g)).toBeNull();
   });
 
   it(
-    'is told by name where its programs say what nobody can read, and the others are shown',
+    'is named by lab inspect if its output is unreadable, without hiding other nodes',
     async () => {
       const { stdout } = await soon(['inspect', 'hostile']);
       expect(stdout).toMatch(/^programs: `svc status` printed more than 32 MB$/m);
@@ -178,7 +178,7 @@ describe('a node that means ill', () => {
     ['test', ['test', 'hostile', '--report', join(folder, 'report')]],
     ['graph', ['graph', 'hostile']],
   ])(
-    'does not make `lab %s` hang, fail without words, or send its own to the terminal',
+    'cannot make `lab %s` hang, crash or print control characters',
     async (_verb, args) => {
       const { stdout, stderr } = await soon(args);
       // biome-ignore lint/suspicious/noControlCharactersInRegex: the test searches for control characters
@@ -188,7 +188,7 @@ describe('a node that means ill', () => {
   );
 
   it(
-    'is not believed where it is a director: what clients get decides',
+    'cannot pass as a working director by faking its IPVS table',
     async () => {
       const path = writeLab(folder, {
         lab: 'liars',
@@ -214,7 +214,7 @@ describe('a node that means ill', () => {
     2 * DEADLINE_MS,
   );
 
-  it('has nothing of this machine read to anybody: no command prints, reports or keeps it', async () => {
+  it('cannot leak host files into output, reports or saved state', async () => {
     await Promise.all(Object.keys(SCRIPTS).map((node) => soon(['logs', 'hostile', node])));
     expect(said.join('').includes(SECRET)).toBe(false);
     const files = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((file) => {

@@ -39,12 +39,12 @@ function write(more: Readonly<Record<string, string>> = {}): string {
   return file;
 }
 
-describe('names of a lab that mean something to a shell', () => {
+describe('file names with shell metacharacters', () => {
   beforeAll(async () => void (await labOk(['up', write(), '--no-wait'])), 300_000);
   afterAll(() => labOk(['down', NAME]));
 
   it.each(KERNELS.flatMap((kernel) => ODD.map((name, i) => [name, `${kernel}${i}`] as const)))(
-    '%s is only the name of a script that runs, and of a file: %s',
+    'treats %s as a literal script and file name on %s',
     async (name, node) => {
       const run = (...command: readonly string[]) => lab(['exec', NAME, node, '--', ...command]);
       expect(await run('cat', '/ran', `/root/${name}`)).toMatchObject({ code: 0, stdout: 'ran\necho ran > /ran\n' });
@@ -53,12 +53,12 @@ describe('names of a lab that mean something to a shell', () => {
   );
 });
 
-it('a script of such a name that fails is told by it', async () => {
+it('names a failing script whose name contains shell metacharacters', async () => {
   const { code, stdout, stderr } = await lab(['up', write({ [ODD[1] ?? '']: 'true\nfalse\n' }), '--no-wait']);
   expect([code, stdout + stderr]).toEqual([1, expect.stringMatching(/\.\/p\(1\)\.sh:2: "false" exited with code 1/)]);
 }, 300_000);
 
-it('a node and a segment called constructor are there as any other, and only there', async () => {
+it('treats "constructor" as an ordinary node and segment name', async () => {
   await labOk(['up', write(), '--no-wait']);
   try {
     const links = async (node: string) =>
@@ -73,7 +73,7 @@ it('a node and a segment called constructor are there as any other, and only the
   }
 }, 300_000);
 
-describe('a file of the user', () => {
+describe('a user-supplied file', () => {
   /** All 256 byte values, in an order that is not valid UTF-8. */
   const BYTES = Buffer.from(Array.from({ length: 4096 }, (_, i) => (i * 167) % 256));
   const PLACES = ['/root/bytes', '/run/bytes', '/run/deep/er/bytes', '/var/run/linked', '/tmp/bytes', '/dev/shm/bytes'];
@@ -119,15 +119,12 @@ describe('a file of the user', () => {
 
   const run = (node: string, ...command: readonly string[]) => lab(['exec', NAME, node, '--', ...command]);
 
-  it.each(KERNELS)(
-    'is byte for byte where it was meant to be, on the kernel %s, before the setup script runs',
-    async (node) => {
-      const { stdout } = await run(node, 'sha256sum', ...PLACES, '/root/seen');
-      expect(stdout.trim().split('\n')).toEqual([...PLACES, '/root/seen'].map((place) => `${SUM}  ${place}`));
-    },
-  );
+  it.each(KERNELS)('is copied byte for byte before the setup script runs (%s kernel)', async (node) => {
+    const { stdout } = await run(node, 'sha256sum', ...PLACES, '/root/seen');
+    expect(stdout.trim().split('\n')).toEqual([...PLACES, '/root/seen'].map((place) => `${SUM}  ${place}`));
+  });
 
-  it.each(KERNELS)('may be empty, and keeps its mode, on the kernel %s', async (node) => {
+  it.each(KERNELS)('can be empty and keeps its mode (%s kernel)', async (node) => {
     expect(
       await run(node, 'stat', '-c', '%s %a %U', '/root/empty', '/root/text', '/root/bytes', '/root/program'),
     ).toMatchObject({
@@ -139,7 +136,7 @@ describe('a file of the user', () => {
     });
   });
 
-  it.each(KERNELS)('is a script as it is, also where it is no UTF-8, on the kernel %s', async (node) =>
+  it.each(KERNELS)('runs unmodified as a script even if it is not valid UTF-8 (%s kernel)', async (node) =>
     expect((await run(node, 'od', '-An', '-tx1', '/root/said')).stdout.trim()).toBe('ff fe'),
   );
 });

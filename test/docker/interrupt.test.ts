@@ -35,20 +35,20 @@ const UP_STEPS = Array.from({ length: 14 }, (_, i) => i + 1);
 const DOWN_STEPS = [1, 2, 4, 6, 9, 12, 15, 18];
 
 describe('lab up', () => {
-  it.concurrent.each(UP_STEPS)('killed at step %i leaves only what lab down removes', async (step) => {
+  it.concurrent.each(UP_STEPS)('can be cleaned up by lab down after SIGKILL at step %i', async (step) => {
     const name = `${NAME}-kill-${step}`;
     expect((await interrupt(name, up(name), 'SIGKILL', step)).reached).toBe(true);
     await labOk(['down', name]);
     expect(await containersOf(name)).toEqual([]);
   });
 
-  it.concurrent.each(UP_STEPS)('interrupted at step %i ends with 130 and leaves nothing', async (step) => {
+  it.concurrent.each(UP_STEPS)('cleans up and exits with 130 on SIGINT at step %i', async (step) => {
     const name = `${NAME}-int-${step}`;
     expect(await interrupt(name, up(name), 'SIGINT', step)).toEqual({ code: 130, reached: true });
     expect(await containersOf(name)).toEqual([]);
   });
 
-  it('interrupted before it began leaves nothing', async () => {
+  it('leaves nothing behind if terminated immediately', async () => {
     const { child, done } = startLab(up(NAME));
     child.kill('SIGTERM');
     await done;
@@ -58,7 +58,7 @@ describe('lab up', () => {
 });
 
 describe('lab down', () => {
-  it.concurrent.each(DOWN_STEPS)('killed at step %i leaves only what lab down removes', async (step) => {
+  it.concurrent.each(DOWN_STEPS)('can be completed by a second lab down after SIGKILL at step %i', async (step) => {
     const name = `${NAME}-down-${step}`;
     await labOk(up(name));
     await interrupt(name, ['down', name], 'SIGKILL', step);
@@ -66,7 +66,7 @@ describe('lab down', () => {
     expect(await containersOf(name)).toEqual([]);
   });
 
-  it('interrupted goes on to the end', async () => {
+  it('runs to completion despite SIGINT', async () => {
     await labOk(up(NAME));
     await interrupt(NAME, ['down', NAME], 'SIGINT', 2);
     expect(await containersOf(NAME)).toEqual([]);
@@ -74,21 +74,24 @@ describe('lab down', () => {
 });
 
 describe('lab test', () => {
-  it.each([1, 4, 8, 12, 16, 24, 40])('whose lab is taken down at command %i of it ends and says so', async (nth) => {
-    const { child, done } = startLab(['test', 'fnat-keepalived', '--name', NAME], { env: TELLS_COMMANDS });
-    let up = false;
-    child.stdout?.on('data', (chunk: Buffer) => {
-      up ||= chunk.toString().includes(`${NAME} up`);
-    });
-    let seen = 0;
-    const down = new Promise((resolve, reject) => {
-      eachCommand(child, () => {
-        if (up && ++seen === nth) labOk(['down', NAME]).then(resolve, reject);
+  it.each([1, 4, 8, 12, 16, 24, 40])(
+    'exits with an explanation if the lab is taken down at command %i',
+    async (nth) => {
+      const { child, done } = startLab(['test', 'fnat-keepalived', '--name', NAME], { env: TELLS_COMMANDS });
+      let up = false;
+      child.stdout?.on('data', (chunk: Buffer) => {
+        up ||= chunk.toString().includes(`${NAME} up`);
       });
-    });
-    const [{ code, stderr }] = await Promise.all([done, Promise.race([down, done])]);
-    expect(stderr).toContain(`lab: ${NAME} was taken down while it was tested`);
-    expect(code).toBe(3);
-    expect(await containersOf(NAME)).toEqual([]);
-  });
+      let seen = 0;
+      const down = new Promise((resolve, reject) => {
+        eachCommand(child, () => {
+          if (up && ++seen === nth) labOk(['down', NAME]).then(resolve, reject);
+        });
+      });
+      const [{ code, stderr }] = await Promise.all([done, Promise.race([down, done])]);
+      expect(stderr).toContain(`lab: ${NAME} was taken down while it was tested`);
+      expect(code).toBe(3);
+      expect(await containersOf(NAME)).toEqual([]);
+    },
+  );
 });

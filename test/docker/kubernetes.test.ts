@@ -73,7 +73,9 @@ async function startCluster(): Promise<void> {
   chmodSync(join(folder, 'kubectl'), 0o755);
   const there = () => (existsSync(join(bed, 'kubeconfig')) ? true : undefined);
   if (!(await eventually(there, { within: 120_000, every: 200 })))
-    throw new Error(`no cluster: ${readFileSync(join(bed, 'machine1/apiserver.log'), 'utf8').slice(-2000)}`);
+    throw new Error(
+      `the cluster did not start: ${readFileSync(join(bed, 'machine1/apiserver.log'), 'utf8').slice(-2000)}`,
+    );
 }
 
 /** Populates the cluster's registry through a second registry on loopback that shares its storage. */
@@ -128,7 +130,7 @@ describe.skipIf(missing !== undefined)(`lab test --on kubernetes${missing ? ` ($
     for (const stop of stops.reverse()) await stop();
   }, 60_000);
 
-  it('has a verdict for each lab, of engines in their own pods', async () => {
+  it('reports a verdict for every lab, using one engine per pod', async () => {
     const report = join(folder, 'report');
     const words = ['test', 'dr-one-arm', 'dpvs-workers', '--on', 'kubernetes', '--retries', '2', '--report', report];
     const { code, stdout, stderr } = await lab(words, { env });
@@ -144,7 +146,7 @@ describe.skipIf(missing !== undefined)(`lab test --on kubernetes${missing ? ` ($
     expect([code, pods()]).toEqual([3, '']);
   }, 300_000);
 
-  it('is taken up with --attach when its caller is gone, with the engine of the node', async () => {
+  it('resumes with --attach after the CLI is killed, using the engine of the node', async () => {
     const words = ['--on', 'kubernetes', '--engine', 'socket', '--retries', '2'];
     const { child, done } = startLab(['test', 'dr-one-arm', ...words], { env });
     await aLab();
@@ -157,7 +159,7 @@ describe.skipIf(missing !== undefined)(`lab test --on kubernetes${missing ? ` ($
     expect(gone).toMatchObject({ code: 2, stderr: expect.stringContaining(`has no job ${id}`) });
   }, 300_000);
 
-  it('leaves nothing when it is cancelled', async () => {
+  it('cleans up when cancelled', async () => {
     const { child, done } = startLab(['test', 'dr-one-arm', '--on', 'kubernetes', '--engine', 'socket'], { env });
     await aLab();
     child.kill('SIGINT');
@@ -165,7 +167,7 @@ describe.skipIf(missing !== undefined)(`lab test --on kubernetes${missing ? ` ($
     expect([pods(), await labs()]).toEqual(['', []]);
   }, 300_000);
 
-  it('gives the lab of a machine that dies to another one', async () => {
+  it('reschedules a lab when its machine dies', async () => {
     const dies = startMachine('join');
     stops.push(dies);
     await shows(/^machine2 +Ready/m, 'get', 'nodes');
@@ -187,7 +189,7 @@ describe.skipIf(missing !== undefined)(`lab test --on kubernetes${missing ? ` ($
     expect(pods()).toBe('');
   }, 400_000);
 
-  it('says so if the cluster allows no such pods', async () => {
+  it('reports that the cluster forbids privileged pods', async () => {
     kubectl('label', 'namespace', 'default', 'pod-security.kubernetes.io/enforce=baseline');
     const { code, stderr } = await lab(['test', 'dr-one-arm', '--on', 'kubernetes'], { env });
     expect([code, stderr]).toEqual([

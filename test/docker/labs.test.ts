@@ -43,7 +43,7 @@ function whySkipped(of: Lab): string | undefined {
 }
 
 describe('lab test --all', () => {
-  it.each(labs)('%s passes, and says what it is', (name) => {
+  it.each(labs)('%s passes and is documented', (name) => {
     const report = reports.find((r) => r.lab === name);
     const file = readLab(`labs/${name}/lab.yaml`);
     // Labs are skipped if their driver's program is not available.
@@ -62,14 +62,14 @@ describe('lab test --all', () => {
     expect(readFileSync('README.md', 'utf8')).toContain(`(labs/${name})`);
   });
 
-  it('tells the programs of all images of a lab', () => {
+  it('lists the software in every image that a lab uses', () => {
     const programs = (lab: string) => reports.find((r) => r.lab === lab)?.software.map((line) => line.split(' ')[0]);
     const usual = programs('dr-one-arm');
     expect(usual).toContain('keepalived');
     expect(programs('tun-mysql')?.sort()).toEqual([...(usual ?? []), 'mariadb-server-core'].sort());
   });
 
-  it('ends with 0 and leaves one report of all', () => {
+  it('writes a combined report and exits with 0, or 3 if labs were skipped', () => {
     const skipped = labs.some((name) => {
       const file = readLab(`labs/${name}/lab.yaml`);
       return file.ok && whySkipped(file.value) !== undefined;

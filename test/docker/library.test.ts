@@ -11,7 +11,7 @@ const path = () => writeLab(folder, { ...fnatFile(), lab: 'library', scenario: [
 const VIP = 'http://192.168.100.254';
 
 describe('the library', () => {
-  it('brings a lab up, works with it, and removes it', async () => {
+  it('starts, drives and removes a lab', async () => {
     const events: Event[] = [];
     const lab = await Lab.up(path(), { onEvent: (event) => events.push(event) });
     try {
@@ -69,7 +69,7 @@ describe('the library', () => {
     expect(await containersOf('library')).toEqual([]);
   });
 
-  it('leaves a lab that it has not started, and says why it cannot do something', async () => {
+  it('leaves a lab running if it did not start it, and rejects invalid calls with a reason', async () => {
     const mine = await Lab.up(path());
     try {
       const other = await Lab.running('library');
@@ -88,7 +88,7 @@ describe('the library', () => {
     }
   });
 
-  it('takes back what it has begun when its signal says so', async () => {
+  it('rolls back startup when the signal is aborted', async () => {
     const controller = new AbortController();
     const up = Lab.up(path(), {
       signal: controller.signal,

@@ -61,7 +61,7 @@ describe('mode × family × protocol × arm', () => {
   const table: Cell[] = [];
   for (const of of LABS)
     for (const { protocol, mine } of cells(of))
-      it(`${of.mode} over IPv${of.family} and ${protocol}, ${of.arm}-arm, keeps its contract`, () => {
+      it(`${of.arm}-arm ${of.mode} passes its contract for ${protocol} over IPv${of.family}`, () => {
         const report = reports.find((r) => r.lab === of.name);
         const results = report?.results.filter(mine) ?? [];
         const wrong = results.filter((r) => r.verdict !== 'passed').map((r) => `${r.id}: ${r.actual}`);
@@ -70,7 +70,7 @@ describe('mode × family × protocol × arm', () => {
         expect(results.length).toBeGreaterThan(0);
       });
 
-  it('stands in docs/measured.md as it came out', () => {
+  it('matches the table in docs/measured.md', () => {
     expect(readFileSync('docs/measured.md', 'utf8'), matrixTable(table)).toContain(matrixTable(table));
   });
 });

@@ -22,7 +22,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'fwmark',
-    broken: 'the mark is not persistent',
+    broken: 'the fwmark service is not persistent',
     caughtBy: 'service.affinity',
     seen: /rs1 ×2, rs2 ×2|rs2 ×2, rs1 ×2/,
     node: 'lb',
@@ -32,7 +32,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'fwmark',
-    broken: 'the director has one port of the site only',
+    broken: 'the director serves only one port of the site',
     caughtBy: 'table.servers',
     seen: /no such service \(the table has .*tcp 10\.20\.0\.100:80/,
     node: 'lb',
@@ -41,7 +41,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'all-ports',
-    broken: 'the director has one port of the VIP only',
+    broken: 'the director serves only one port of the VIP',
     caughtBy: 'table.servers',
     seen: /no such service \(the table has .*tcp 10\.20\.0\.100:8080/,
     node: 'lb',
@@ -51,7 +51,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'all-ports',
-    broken: 'datagrams of one port stay together',
+    broken: 'one-packet scheduling is off',
     caughtBy: 'scheduler.ops',
     seen: /^rs[12] ×20$/,
     node: 'lb',
@@ -61,7 +61,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'hybrid',
-    broken: 'rs1 gets its packets by a tunnel',
+    broken: 'rs1 receives packets through a tunnel',
     caughtBy: 'dr.source',
     seen: /inside ipip/,
     node: 'lb',
@@ -70,7 +70,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'hybrid',
-    broken: 'the director does not forward the replies of rs3',
+    broken: 'the director does not forward replies from rs3',
     caughtBy: 'nat.reply',
     seen: /^nothing|from gw/,
     node: 'lb',
@@ -79,7 +79,7 @@ const CONTROLS: readonly Control[] = [
   // NAT
   {
     lab: 'nat-one-arm',
-    broken: 'rs1 has no way back',
+    broken: 'rs1 has no return route',
     caughtBy: 'nat.return',
     seen: /rs1 was asked and sent nothing/,
     node: 'rs1',
@@ -87,7 +87,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'nat-one-arm',
-    broken: 'rs1 replies around the director',
+    broken: 'replies from rs1 bypass the director',
     caughtBy: 'nat.return',
     seen: /to 192\.168\.0\.100 via client/,
     node: 'rs1',
@@ -95,7 +95,7 @@ const CONTROLS: readonly Control[] = [
   },
   {
     lab: 'nat-one-arm',
-    broken: 'the director does not forward',
+    broken: 'IP forwarding is off on the director',
     caughtBy: 'nat.reply',
     seen: /^nothing/,
     node: 'lb',
@@ -114,7 +114,7 @@ tc filter add dev eth0 ingress protocol ip flower ip_proto tcp dst_ip 10.140.31.
   },
   {
     lab: 'nat-one-arm',
-    broken: 'a firewall stands before rs1',
+    broken: 'a firewall blocks requests to rs1',
     caughtBy: 'nat.return',
     seen: /rs1 was asked and sent nothing/,
     node: 'rs1',
@@ -122,7 +122,7 @@ tc filter add dev eth0 ingress protocol ip flower ip_proto tcp dst_ip 10.140.31.
   },
   {
     lab: 'nat-one-arm',
-    broken: 'long packets of rs1 are lost',
+    broken: 'large packets from rs1 are dropped',
     caughtBy: 'service.integrity',
     seen: /^\d of 8 answers whole; 8 of 8 POSTs whole/,
     node: 'rs1',
@@ -140,7 +140,7 @@ add rule inet long in meta length > 1000 numgen inc mod 40 0 drop'`,
   },
   {
     lab: 'nat-one-arm',
-    broken: 'the director forwards by DR',
+    broken: 'the director uses DR forwarding',
     caughtBy: 'table.forward',
     seen: /Route/,
     node: 'lb',
@@ -148,7 +148,7 @@ add rule inet long in meta length > 1000 numgen inc mod 40 0 drop'`,
   },
   {
     lab: 'nat-one-arm',
-    broken: 'the director does not hold the VIP',
+    broken: 'the director does not have the VIP',
     caughtBy: 'vip.arp',
     seen: /no node answered/,
     node: 'lb',
@@ -157,7 +157,7 @@ add rule inet long in meta length > 1000 numgen inc mod 40 0 drop'`,
   // Full-NAT
   {
     lab: 'fnat-two-arm',
-    broken: 'the director does not forward',
+    broken: 'IP forwarding is off on the director',
     caughtBy: 'fnat.reply',
     seen: /^nothing/,
     node: 'lb',
@@ -174,7 +174,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'fnat-ipv6',
-    broken: 'the director lacks its IPv6 LIP',
+    broken: 'the director is missing its IPv6 LIP',
     caughtBy: 'fnat.lip',
     seen: /2407::201: no answer/,
     node: 'lb',
@@ -190,7 +190,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'dr-ospf',
-    broken: 'the second client has no way to the VIP',
+    broken: 'the second client has no route to the VIP',
     caughtBy: 'service.clients',
     seen: /0 of \d requests of two were answered/,
     node: 'two',
@@ -200,7 +200,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   // Comparison with documented output
   {
     lab: 'dr-host-route',
-    broken: 'the document shows another real server',
+    broken: 'the documented output lists a different real server',
     caughtBy: 'expect.output',
     seen: /missing: "TCP 10\.0\.0\.100:80 rr \| -> 10\.1\.1\.246:80 Route 1"; not in the document: "TCP 10\.0\.0\.100:80 rr \| -> 10\.1\.1\.245:80 Route 1"/,
     scenario: [
@@ -218,7 +218,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'dr-host-route',
-    broken: 'a real server has another weight than the document shows',
+    broken: 'a weight differs from the documented output',
     caughtBy: 'expect.output',
     seen: /missing: .*10\.1\.1\.245:80 Route 1"; not in the document: .*10\.1\.1\.245:80 Route 5"/,
     node: 'c2',
@@ -228,7 +228,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   // DR
   {
     lab: 'dr-one-arm',
-    broken: 'rs1 answers ARP for the VIP (no arp_ignore)',
+    broken: 'rs1 replies to ARP for the VIP (no arp_ignore)',
     caughtBy: 'vip.arp',
     seen: /rs1/,
     node: 'rs1',
@@ -236,7 +236,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'dr-one-arm',
-    broken: 'rs1 does not hold the VIP',
+    broken: 'rs1 does not have the VIP',
     caughtBy: 'dr.bypass',
     seen: /rs1 was asked and sent nothing/,
     node: 'rs1',
@@ -252,7 +252,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'dr-gateway',
-    broken: 'the gateway takes its own VIP for a martian',
+    broken: 'the gateway treats its own VIP as a martian source',
     caughtBy: 'dr.reply',
     seen: /lb does not pass on the replies of rs[12]: net\.ipv4\.conf\.eth1\.accept_local is 0/,
     node: 'lb',
@@ -260,7 +260,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'dr-gateway',
-    broken: 'the gateway checks the way back',
+    broken: 'the gateway uses strict rp_filter',
     caughtBy: 'dr.reply',
     seen: /rp_filter is 1 on eth1/,
     node: 'lb',
@@ -268,7 +268,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'dr-localnode',
-    broken: 'the backup balances what the master forwards',
+    broken: 'the backup rebalances packets from the master',
     caughtBy: 'dr.localnode',
     seen: /forwarded again: .* lb1 to lb2, then lb2 to lb1/,
     node: 'lb2',
@@ -276,7 +276,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'dr-gateway',
-    broken: 'rs1 replies around its gateway',
+    broken: 'replies from rs1 bypass its gateway',
     caughtBy: 'dr.return',
     seen: /via rs2/,
     node: 'rs1',
@@ -284,7 +284,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'dr-one-arm',
-    broken: 'the director has a wrong MAC address for rs1',
+    broken: 'the director has the wrong MAC address for rs1',
     caughtBy: 'dr.source',
     seen: /no request reached rs1/,
     node: 'lb',
@@ -292,7 +292,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'dr-one-arm',
-    broken: 'the director forwards by NAT',
+    broken: 'the director uses NAT forwarding',
     caughtBy: 'dr.reply',
     seen: /192\.168\.100\.[23]:80 from rs[12]/,
     node: 'lb',
@@ -300,7 +300,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'dr-one-arm',
-    broken: 'the director wraps packets (TUN)',
+    broken: 'the director uses TUN forwarding',
     caughtBy: 'dr.source',
     seen: /inside ipip/,
     node: 'lb',
@@ -308,7 +308,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'dr-two-arm',
-    broken: 'the real servers’ gateway does not forward',
+    broken: 'IP forwarding is off on the gateway',
     caughtBy: 'dr.reply',
     seen: /^nothing/,
     node: 'gw',
@@ -317,7 +317,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   // TUN
   {
     lab: 'tun-gre-gue',
-    broken: 'the director wraps in another way than the lab says',
+    broken: 'the director uses the wrong encapsulation',
     caughtBy: 'tun.source',
     seen: /inside gre/,
     node: 'lb',
@@ -336,7 +336,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'tun-one-arm',
-    broken: 'tunl0 of rs1 is down',
+    broken: 'tunl0 is down on rs1',
     caughtBy: 'tun.bypass',
     seen: /rs1 was asked and sent nothing/,
     node: 'rs1',
@@ -344,7 +344,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'tun-one-arm',
-    broken: 'rs1 does not hold the VIP',
+    broken: 'rs1 does not have the VIP',
     caughtBy: 'tun.bypass',
     seen: /rs1 was asked and sent nothing/,
     node: 'rs1',
@@ -352,7 +352,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'tun-one-arm',
-    broken: 'rs2 looks for the return path strictly (rp_filter)',
+    broken: 'rs2 uses strict rp_filter',
     caughtBy: 'tun.bypass',
     seen: /rs2 was asked and sent nothing/,
     node: 'rs2',
@@ -360,7 +360,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'tun-one-arm',
-    broken: 'rs1 answers ARP for the VIP',
+    broken: 'rs1 replies to ARP for the VIP',
     caughtBy: 'vip.arp',
     seen: /rs1/,
     node: 'rs1',
@@ -368,7 +368,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'tun-one-arm',
-    broken: 'the director does not tell what fits the tunnel',
+    broken: 'the director does not report the tunnel MTU',
     caughtBy: 'tun.mtu',
     seen: /no path MTU told to the client/,
     node: 'lb',
@@ -376,7 +376,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'tun-one-arm',
-    broken: 'the router before rs2 does not forward',
+    broken: 'IP forwarding is off on the router to rs2',
     caughtBy: 'tun.source',
     seen: /no request reached rs2/,
     node: 'gw',
@@ -384,7 +384,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'tun-one-arm',
-    broken: 'the director does not wrap packets (DR)',
+    broken: 'the director uses DR forwarding',
     caughtBy: 'tun.ttl',
     seen: /none outside/,
     node: 'lb',
@@ -410,7 +410,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'snat',
-    broken: 'the director does not forward',
+    broken: 'IP forwarding is off on the director',
     caughtBy: 'snat.source',
     seen: /^nothing on the wire/,
     node: 'lb',
@@ -419,7 +419,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'snat',
-    broken: 'the director does not translate',
+    broken: 'the director does not translate the source',
     caughtBy: 'snat.source',
     seen: /192\.168\.100\.2/,
     node: 'lb',
@@ -446,7 +446,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'snat',
-    broken: 'the director does not undo the translation',
+    broken: 'the director does not translate replies',
     caughtBy: 'snat.return',
     seen: /, 0 on to host1/,
     node: 'lb',
@@ -455,7 +455,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'snat',
-    broken: 'a firewall of the outside host drops connections',
+    broken: 'a firewall on the external host drops TCP',
     caughtBy: 'snat.tcp',
     seen: /^0 answered/,
     node: 'www',
@@ -465,21 +465,21 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   // Reachability of every real server
   {
     lab: 'tun-keepalived',
-    broken: 'the program of one of two servers of a persistent service is stopped',
+    broken: 'nginx is stopped on one server of a persistent service',
     caughtBy: 'service.servers',
     seen: /from 2 more client addresses: rs2 ×1 of 2|directly: nothing of 3/, // the client may be assigned to either server
     scenario: [{ run: { on: 'rs1', command: 'svc stop nginx' } }, { contract: 'web' }],
   },
   {
     lab: 'tun-keepalived',
-    broken: 'the tunnel of one of two servers of a persistent service is down',
+    broken: 'the tunnel is down on one server of a persistent service',
     caughtBy: 'tun.bypass',
     seen: /rs1 was asked and sent nothing/,
     scenario: [{ run: { on: 'rs1', command: 'ip link set tunl0 down' } }, { contract: 'web' }],
   },
   {
     lab: 'persistence',
-    broken: 'one of two servers that a whole subnet is kept from lacks the VIP',
+    broken: 'a server hidden by subnet persistence is missing the VIP',
     caughtBy: 'dr.bypass',
     seen: /rs2 was asked and sent nothing/,
     node: 'rs2',
@@ -497,7 +497,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'dr-two-arm',
-    broken: 'the way to the client ends at the gateway',
+    broken: 'the gateway has no route to the client',
     caughtBy: 'traffic.errors',
     seen: /ICMP unreachable from gw/,
     node: 'gw',
@@ -505,14 +505,14 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'nat-one-arm',
-    broken: 'nobody listens on rs1',
+    broken: 'nothing is listening on rs1',
     caughtBy: 'traffic.errors',
     seen: /reset from rs1: 10\.140\.18\.33:80 to 192\.168\.0\.100/,
     scenario: [{ run: { on: 'rs1', command: 'svc stop nginx' } }, { contract: 'web' }],
   },
   {
     lab: 'pmtu',
-    broken: 'the director does not pass on what fits',
+    broken: 'the director drops ICMP path MTU messages',
     caughtBy: 'path.mtu',
     seen: /1300 bytes told by 10\.20\.0\.254 did not reach rs[12]/,
     node: 'lb',
@@ -521,7 +521,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'pmtu',
-    broken: 'a real server has small frames on a wire of jumbo frames',
+    broken: 'a real server has MTU 1500 on a jumbo-frame segment',
     caughtBy: 'run',
     seen: /exit code [12]/,
     node: 'rs1',
@@ -530,7 +530,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'dr-one-arm',
-    broken: 'packets to rs1 are lost now and then',
+    broken: 'packets to rs1 are dropped intermittently',
     caughtBy: 'traffic.retransmissions',
     seen: /192\.168\.100\.46:\d+ to 192\.168\.100\.254:80 retransmitted by client on lan/,
     node: 'rs1',
@@ -540,7 +540,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   // SCTP
   {
     lab: 'sctp',
-    broken: 'a real server loses data',
+    broken: 'a real server drops DATA chunks',
     caughtBy: 'traffic.retransmissions',
     seen: /to 10\.20\.0\.102:3868 retransmitted by client/,
     node: 'rs3',
@@ -549,7 +549,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'snat',
-    broken: 'the outside host lets no TCP in',
+    broken: 'the external host rejects TCP',
     caughtBy: 'traffic.errors',
     seen: /ICMP unreachable from www \(203\.0\.113\.80\) to 123\.1\.2\.3/,
     node: 'www',
@@ -560,7 +560,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   // keepalived warnings
   {
     lab: 'dr-one-arm',
-    broken: 'a script that keepalived should run may not run',
+    broken: 'a keepalived script is not executable',
     caughtBy: 'configuration.clean',
     seen: /^lb: WARNING - script '\/etc\/hostname' is not executable for uid:gid 0:0 - disabling\.$/,
     node: 'lb',
@@ -572,7 +572,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   // Health check requests
   {
     lab: 'applications',
-    broken: 'the director asks for no virtual host',
+    broken: 'the health check omits the virtual host',
     caughtBy: 'health.check',
     seen: /lb \(10\.20\.0\.1\) to 10\.20\.0\.[23]:80, \/healthz of 10\.20\.0\.[23]/,
     node: 'lb',
@@ -581,7 +581,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'applications',
-    broken: 'the director queries another name',
+    broken: 'the health check queries the wrong name',
     caughtBy: 'health.check',
     seen: /lb \(10\.20\.0\.1\) to 10\.20\.0\.[23]:53, ftp\.lab A/,
     node: 'lb',
@@ -590,7 +590,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'applications',
-    broken: 'the director connects where it should ping',
+    broken: 'the health check uses TCP instead of ping',
     caughtBy: 'health.check',
     seen: /^nothing$/,
     node: 'lb',
@@ -600,7 +600,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   // IPVS table contents
   {
     lab: 'dr-one-arm',
-    broken: 'the director has a service that the lab does not have',
+    broken: 'the director has an extra service',
     caughtBy: 'table.services',
     seen: /lb has tcp 192\.168\.100\.254:8080, which the lab does not have/,
     node: 'lb',
@@ -608,7 +608,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'dr-one-arm',
-    broken: 'the director has a persistence, and a mask, that the lab does not have',
+    broken: 'the director has unexpected persistence with a netmask',
     caughtBy: 'table.persistence',
     seen: /^300 s for clients that share 24 leading bits on lb/,
     node: 'lb',
@@ -616,7 +616,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'fnat-simple',
-    broken: 'the director has a persistence that the lab does not have',
+    broken: 'the director has unexpected persistence',
     caughtBy: 'table.persistence',
     seen: /^60 s on lb/,
     node: 'lb',
@@ -624,7 +624,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'persistence',
-    broken: 'persistence takes a whole subnet for one client',
+    broken: 'persistence treats a subnet as one client',
     caughtBy: 'table.persistence',
     seen: /^3 s for clients that share 24 leading bits on lb/,
     node: 'lb',
@@ -633,7 +633,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'schedulers',
-    broken: 'a scheduler hashes ports, too',
+    broken: 'the scheduler also hashes ports',
     caughtBy: 'table.flags',
     seen: /^\(sh-port\) on lb/,
     node: 'lb',
@@ -642,7 +642,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'nat-one-arm',
-    broken: 'the director sends a server a few connections only',
+    broken: 'a server has an unexpected connection limit',
     caughtBy: 'table.limits',
     seen: /10\.140\.18\.33:80 at most 9, free again below three quarters/,
     node: 'lb',
@@ -650,7 +650,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'applications',
-    broken: 'datagrams that nobody answers all go to one server',
+    broken: 'all one-way datagrams go to one server',
     caughtBy: 'scheduler.rr',
     seen: /20 more at one than at another/,
     node: 'lb',
@@ -659,7 +659,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'connection-limits',
-    broken: 'the director keeps to no limit',
+    broken: 'the director has no connection limits',
     caughtBy: 'scheduler.limit',
     seen: /rs1 ×6[1-9]/,
     node: 'lb',
@@ -668,7 +668,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'connection-limits',
-    broken: 'a client is kept at a real server that takes no more',
+    broken: 'clients stay pinned to a drained real server',
     caughtBy: 'scheduler.fallback',
     seen: /drained, 0 of its \d+ clients are answered/,
     node: 'lb',
@@ -677,7 +677,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'nat-one-arm',
-    broken: 'the director forgets connections sooner',
+    broken: 'the TCP connection timeout is too short',
     caughtBy: 'table.timeouts',
     seen: /^tcp 60 s, after a FIN 120 s, udp 300 s on lb/,
     node: 'lb',
@@ -685,7 +685,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   },
   {
     lab: 'nat-one-arm',
-    broken: 'the director has a service of nobody’s',
+    broken: 'the director has an extra fwmark service',
     caughtBy: 'table.services',
     seen: /lb has fwm 7, which the lab does not have/,
     scenario: [
@@ -696,7 +696,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   // Network devices
   {
     lab: 'vlan',
-    broken: 'the director speaks another VLAN',
+    broken: 'the director uses the wrong VLAN ID',
     caughtBy: 'vip.arp',
     seen: /no node answered/,
     node: 'lb',
@@ -709,7 +709,7 @@ ip link set dpdk0.100 up`,
   },
   {
     lab: 'fnat-bond',
-    broken: 'the bond has one slave only',
+    broken: 'the bond has only one slave',
     caughtBy: 'cut.responds',
     seen: /none of/,
     node: 'lb',
@@ -718,14 +718,14 @@ ip link set dpdk0.100 up`,
   },
   {
     lab: 'fnat-bond',
-    broken: 'one of two wires is cut where silence is expected',
+    broken: 'an outage is expected but only one of two links is cut',
     caughtBy: 'cut.unreachable',
     seen: /rs[12] ×\d/,
     scenario: [{ cut: { service: 'web', node: 'lb', links: ['dpdk0'], expect: 'unreachable' } }],
   },
   {
     lab: 'fnat-bond',
-    broken: 'the director forgets its table when the wires go',
+    broken: 'the director clears its table on link loss',
     caughtBy: 'cut.restored',
     seen: /none of/,
     node: 'lb',
@@ -734,7 +734,7 @@ ip link set dpdk0.100 up`,
   },
   {
     lab: 'arp-problem',
-    broken: 'a host with arp_ignore answers once where three replies are expected',
+    broken: 'a host with arp_ignore sends one reply instead of three',
     caughtBy: 'arp.replies',
     seen: /^1: pc/,
     node: 'pc',
@@ -743,7 +743,7 @@ ip link set dpdk0.100 up`,
   },
   {
     lab: 'arp-problem',
-    broken: 'a command prints something else',
+    broken: 'a command prints unexpected output',
     caughtBy: 'run',
     seen: /exit code 0: this/,
     scenario: [{ run: { on: 'pc', command: 'echo this', matches: 'that' } }],
@@ -760,7 +760,7 @@ ip link set dpdk0.100 up`,
   },
   {
     lab: 'persistence',
-    broken: 'a client does not stick',
+    broken: 'a client does not stay on one server',
     caughtBy: 'persistence.sticky',
     seen: /rs1 ×5.*rs2 ×5|rs2 ×5.*rs1 ×5/,
     node: 'lb',
@@ -769,7 +769,7 @@ ip link set dpdk0.100 up`,
   },
   {
     lab: 'persistence',
-    broken: 'the mask is a single client’s',
+    broken: 'the persistence mask covers only one client',
     caughtBy: 'persistence.mask',
     seen: /rs[12] ×10/,
     node: 'lb',
@@ -778,7 +778,7 @@ ip link set dpdk0.100 up`,
   },
   {
     lab: 'persistence',
-    broken: 'the template outlives its time',
+    broken: 'the persistence template expires too late',
     caughtBy: 'persistence.expires',
     seen: /still there/,
     node: 'lb',
@@ -787,7 +787,7 @@ ip link set dpdk0.100 up`,
   },
   {
     lab: 'persistence',
-    broken: 'the other real server is gone when the client should move',
+    broken: 'the client has no other real server to move to',
     caughtBy: 'persistence.rescheduled',
     seen: /it went to rs[12]/,
     node: 'lb',
@@ -801,7 +801,7 @@ const folder = leavesNothing('mode-controls', (lab) => lab.startsWith(PREFIX));
 
 describe('a broken lab', () => itIsCaught(folder, PREFIX, CONTROLS));
 
-describe('a wrong scheduler', () => {
+describe('a misconfigured scheduler', () => {
   // With a single client, sh always picks the same server and rr rotates. Each replacement violates the behaviour
   // expected of the original scheduler.
   const instead: Readonly<Record<string, string>> = {
@@ -822,7 +822,7 @@ describe('a wrong scheduler', () => {
   let seen: readonly Result[] = [];
   beforeAll(async () => {
     const made = readLab('labs/schedulers/lab.yaml');
-    if (!made.ok) throw new Error('labs/schedulers is wrong');
+    if (!made.ok) throw new Error('labs/schedulers is invalid');
     const file = parse(readFileSync('labs/schedulers/lab.yaml', 'utf8')) as LabFile;
     file.lab = 'no-schedulers';
     (file.nodes['lb'] as Record<string, unknown>)['keepalived'] = './keepalived.conf';
@@ -833,20 +833,23 @@ describe('a wrong scheduler', () => {
     seen = (await results(writeLab(folder, file, { 'keepalived.conf': conf }), [])).results;
   });
 
-  it.each(Object.entries(instead))('%s that is %s is caught by its own check, and by the table', (name, other) => {
-    const of = (id: string) => seen.find((r) => r.id === id && r.subject === name);
-    expect(of('table.scheduler')).toMatchObject({ verdict: 'failed', actual: expect.stringContaining(other) });
-    expect(of(`scheduler.${name}`)?.verdict).toBe('failed');
-  });
+  it.each(Object.entries(instead))(
+    'replacing %s with %s fails both the scheduler check and the table check',
+    (name, other) => {
+      const of = (id: string) => seen.find((r) => r.id === id && r.subject === name);
+      expect(of('table.scheduler')).toMatchObject({ verdict: 'failed', actual: expect.stringContaining(other) });
+      expect(of(`scheduler.${name}`)?.verdict).toBe('failed');
+    },
+  );
 });
 
-describe('a server that does not answer, or should get nothing', () => {
+describe('service.reach', () => {
   // These schedulers never send a single client to some servers, because they choose by source, destination or load.
   const keeping = ['sh', 'dh', 'mh', 'fo', 'ovf', 'sed', 'nq', 'lblc', 'lblcr'];
   let seen: readonly Result[] = [];
   beforeAll(async () => {
     const made = readLab('labs/schedulers/lab.yaml');
-    if (!made.ok) throw new Error('labs/schedulers is wrong');
+    if (!made.ok) throw new Error('labs/schedulers is invalid');
     const file = parse(readFileSync('labs/schedulers/lab.yaml', 'utf8')) as LabFile;
     file.lab = 'no-answer';
     const stop = { run: { on: 'rs3', command: 'svc stop nginx' } };
@@ -860,11 +863,11 @@ describe('a server that does not answer, or should get nothing', () => {
     seen = (await results(writeLab(folder, file, beside), [])).results;
   }, TRIALS_MS);
 
-  it.each(keeping)('is seen by the contract of %s', (name) => {
+  it.each(keeping)('detects an unresponsive server with the %s scheduler', (name) => {
     const of = (id: string) => seen.find((r) => r.id === id && r.subject === name);
     expect(of('service.servers')).toMatchObject({ verdict: 'failed', actual: expect.stringContaining('rs1') });
   });
-  it('is seen where its weight is 0', () => {
+  it('detects traffic to a server that should have weight 0', () => {
     const reach = seen.find((r) => r.id === 'service.servers' && r.subject === 'wrr');
     expect(reach).toMatchObject({ verdict: 'failed', actual: expect.stringContaining('rs1 was reached') });
   });
@@ -872,7 +875,7 @@ describe('a server that does not answer, or should get nothing', () => {
 
 describe('lab test --bail', () => {
   it(
-    'ends with the first step in which a check fails',
+    'stops after the first step with a failed check',
     async () => {
       const scenario = ['true', 'false', 'true'].map((command) => ({ run: { on: 'pc', command: command } }));
       const control = { lab: 'arp-problem', broken: '', caughtBy: 'run', seen: /./, scenario };
@@ -903,7 +906,7 @@ async function changed(
   return ids.map((id) => seen.find((r) => r.id === id));
 }
 
-describe('a node that is changed by hand', () => {
+describe('manual changes to a node', () => {
   it(
     'is seen by nodes.config, whatever was changed',
     async () => {
@@ -928,7 +931,7 @@ describe('a node that is changed by hand', () => {
   );
 
   it(
-    'is seen by the checks of timers if only its running routing daemons have others',
+    'are reported by the timer checks if made only in running routing daemons',
     async () => {
       const told = (node: string, ...lines: readonly string[]) =>
         [node, 'vtysh', ...['conf t', ...lines].flatMap((line) => ['-c', line])] as const;

@@ -45,8 +45,8 @@ function built(name: string, change: (program: Buffer, name: string) => Buffer):
   return at;
 }
 
-describe('an FRR of the user', () => {
-  it('runs in the nodes that run FRR, also if the lab file names it', async () => {
+describe('a custom FRR build', () => {
+  it('runs on the FRR nodes when set in the lab file', async () => {
     built('own-frr/mine', (program) => Buffer.concat([program, Buffer.from('built a minute ago')]));
     await labOk(['up', file({ builds: { frr: './mine' } })]);
     const { stdout } = await labOk(['exec', 'own-frr', 'lb1', '--', 'tail', '-c', '18', '/usr/lib/frr/ospfd']);
@@ -55,7 +55,7 @@ describe('an FRR of the user', () => {
     await labOk(['down', 'own-frr']);
   });
 
-  it('that lacks a library is refused before a node starts, and the library is named', async () => {
+  it('is rejected before any node starts if a library is missing, naming the library', async () => {
     const broken = built('broken', (program, name) => {
       const copy = Buffer.from(program);
       if (name === 'ospfd') copy.write(NOWHERE, program.indexOf(`${THERE}\0`));
@@ -65,7 +65,7 @@ describe('an FRR of the user', () => {
     expect([code, stderr]).toEqual([3, expect.stringContaining(`your build is missing ${NOWHERE}`)]);
   });
 
-  it('that is not there is a reason to skip', async () => {
+  it('skips the lab if the build does not exist', async () => {
     const { code, stderr } = await lab(['test', file(), '--frr', join(folder, 'none')]);
     expect([code, stderr]).toEqual([3, expect.stringContaining('which is no folder')]);
   });

@@ -31,15 +31,15 @@ function written(name: string, content: Buffer): string {
   return path;
 }
 
-describe('a keepalived of the user', () => {
-  it('runs in the directors, and the report says so', async () => {
+describe('a custom keepalived build', () => {
+  it('runs on the directors and appears in the report', async () => {
     const own = written('mine', Buffer.concat([program, Buffer.from('built a minute ago')]));
     const { stdout } = await labOk(['test', file('own-keepalived'), '--keepalived', own, '--retries', '2', '--json']);
     const { nodes } = JSON.parse(stdout) as { nodes: { name: string; driver?: string }[] };
     expect(nodes.find((n) => n.name === 'lb')?.driver).toMatch(/^kernel LVS, Keepalived v\d/);
   });
 
-  it('that lacks a library is refused before a node starts, and the library is named', async () => {
+  it('is rejected before any node starts if a library is missing, naming the library', async () => {
     const at = program.indexOf(THERE);
     expect(at).toBeGreaterThan(0);
     const broken = Buffer.from(program);
@@ -48,7 +48,7 @@ describe('a keepalived of the user', () => {
     expect([code, stderr]).toEqual([3, expect.stringContaining(`your build is missing ${NOWHERE}`)]);
   });
 
-  it('finds the libraries beside it in its folder', async () => {
+  it('loads libraries from its build folder', async () => {
     const build = join(folder, 'build');
     mkdirSync(join(build, 'lib'), { recursive: true });
     const other = Buffer.from(program);
@@ -60,7 +60,7 @@ describe('a keepalived of the user', () => {
     await labOk(['down', 'own-keepalived']);
   });
 
-  it('that is not there is a reason to skip', async () => {
+  it('skips the lab if the build does not exist', async () => {
     const { code, stderr } = await lab(['test', file('own-keepalived'), '--keepalived', join(folder, 'none')]);
     expect([code, stderr]).toEqual([3, expect.stringContaining('which does not exist')]);
   });

@@ -23,7 +23,7 @@ afterAll(async () => {
   for (const id of await images()) if (!before.includes(id)) await docker.getImage(id).remove({ force: true });
 });
 
-it('a kernel of the user, in a folder as it is built, runs in the nodes, and the report says so', async () => {
+it('boots a custom kernel from a build folder and reports its version', async () => {
   await labOk(['up', file, '--timeout', '300s']);
   before = await images();
   const own = join(folder, 'mine');
@@ -57,7 +57,7 @@ it('a kernel of the user, in a folder as it is built, runs in the nodes, and the
   await labOk(['down', NAME]);
 }, 900_000);
 
-it('a folder that is no kernel’s is told in the words of what looks for it', async () => {
+it('rejects a folder with modules for several kernels', async () => {
   const odd = join(folder, 'odd');
   mkdirSync(join(odd, 'lib/modules/one'), { recursive: true });
   mkdirSync(join(odd, 'lib/modules/other'));
@@ -67,7 +67,7 @@ it('a folder that is no kernel’s is told in the words of what looks for it', a
   expect([code, stderr]).toEqual([3, expect.stringContaining('lib/modules has several kernels: one other')]);
 }, 300_000);
 
-it('a folder without a kernel is a reason to skip', async () => {
+it('skips the lab if the folder contains no kernel', async () => {
   const { code, stderr } = await lab(['test', file, '--qemu', folder]);
   expect([code, stderr]).toEqual([3, expect.stringContaining('which has not both bzImage and lib/modules')]);
 });

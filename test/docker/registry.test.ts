@@ -69,7 +69,7 @@ async function withoutNode<T>(work: () => Promise<T>): Promise<T> {
   }
 }
 
-describe.skipIf(noRegistry !== undefined)(`images of a registry${noRegistry ? ` (${noRegistry})` : ''}`, () => {
+describe.skipIf(noRegistry !== undefined)(`registry images${noRegistry ? ` (${noRegistry})` : ''}`, () => {
   beforeAll(async () => {
     await labOk(['images', 'build']);
     before = await images();
@@ -89,7 +89,7 @@ describe.skipIf(noRegistry !== undefined)(`images of a registry${noRegistry ? ` 
     expect(await images()).toEqual(before);
   });
 
-  it('a build leaves no stage behind', async () => {
+  it('removes intermediate build stages', async () => {
     const label = `${LABEL.build}=registry-test`;
     const left = () => docker.listImages({ filters: { dangling: ['true'], label: [label] } });
     const stages = `FROM ${BASE_TAG} AS first\nLABEL ${label}\nRUN echo 1 > /one\nFROM ${BASE_TAG}\nCOPY --from=first /one /\n`;
@@ -99,17 +99,17 @@ describe.skipIf(noRegistry !== undefined)(`images of a registry${noRegistry ? ` 
     expect(await left()).toEqual([]);
   });
 
-  it('without a registry, push and pull say what is missing', async () => {
+  it('refuses to push if no registry is configured', async () => {
     const { code, stderr } = await lab(['images', 'push'], { env: { LAB_REGISTRY: '' } });
     expect([code, stderr]).toEqual([2, expect.stringContaining('no registry is named')]);
   });
 
-  it('without a record, nothing is taken from a registry', async () => {
+  it('refuses to pull an image without a recorded digest', async () => {
     const { code, stderr } = await withoutNode(() => lab(['images', 'pull'], { env }));
     expect([code, stderr]).toEqual([3, expect.stringContaining(`${TAG}: ${record} has no digest of ${THERE}`)]);
   });
 
-  it('what is pushed comes back at the first `up`, with progress in bytes, and nodes run it', {
+  it('pulls a pushed image on the first `up`, shows progress and uses it for the nodes', {
     timeout: 600_000,
   }, async () => {
     const files = { Dockerfile: `FROM ${own}\nCOPY noise /noise\n`, noise: randomBytes(60e6) };
@@ -141,7 +141,7 @@ describe.skipIf(noRegistry !== undefined)(`images of a registry${noRegistry ? ` 
     await engine.store.tag(own, TAG);
   });
 
-  it('a tag that somebody else filled is refused, and not pulled', async () => {
+  it('refuses to pull a tag that was overwritten', async () => {
     await imageCalled(OTHER, { [LABEL.digest]: TAG });
     const digest = await fill(OTHER);
     const { code, stderr } = await withoutNode(() => lab(['images', 'pull'], { env }));
@@ -152,7 +152,7 @@ describe.skipIf(noRegistry !== undefined)(`images of a registry${noRegistry ? ` 
     expect((await images()).filter((image) => image.includes(registry.name))).toEqual([]);
   });
 
-  it('an image that is not what its tag says is refused, and removed', async () => {
+  it('rejects and removes an image whose label does not match its tag', async () => {
     await imageCalled(OTHER);
     writeFileSync(record, JSON.stringify({ [THERE]: await fill(OTHER) }));
     const { code, stderr } = await withoutNode(() => lab(['images', 'pull'], { env }));
@@ -160,7 +160,7 @@ describe.skipIf(noRegistry !== undefined)(`images of a registry${noRegistry ? ` 
     expect((await images()).filter((image) => image.includes(registry.name))).toEqual([]);
   });
 
-  it('a file has the images, and none that is another', { timeout: 600_000 }, async () => {
+  it('saves and loads an image archive, and rejects archives of other images', { timeout: 600_000 }, async () => {
     const file = join(folder, 'images.tar');
     await labOk(['images', 'save', file], { env });
     const loaded = await withoutNode(async () => {
@@ -182,7 +182,7 @@ describe.skipIf(noRegistry !== undefined)(`images of a registry${noRegistry ? ` 
     expect((await docker.getImage(TAG).inspect()).Id).toBe(own);
   });
 
-  it('prune removes what another version made, but nothing that is used or is not ours', async () => {
+  it('prunes images from other versions but keeps those in use and unrelated ones', async () => {
     const [old, used, foreign] = ['0', '1', '2'].map((n) => `lvslab/node:${n.repeat(12)}`) as [string, string, string];
     await imageCalled(old, { [LABEL.digest]: old });
     await imageCalled(used, { [LABEL.digest]: used });

@@ -15,7 +15,7 @@ export const noRegistry = whyNot();
 function whyNot(): string | undefined {
   if (existsSync(PROGRAM)) return undefined;
   const { status, error, stderr } = spawnSync('sh', ['-c', UNPACK, FOLDER], { encoding: 'utf8', timeout: 60_000 });
-  return status === 0 ? undefined : `Debian's docker-registry cannot be had here: ${error?.message ?? stderr.trim()}`;
+  return status === 0 ? undefined : `cannot download Debian's docker-registry: ${error?.message ?? stderr.trim()}`;
 }
 
 /** A network namespace on the host and the address to listen on inside it. */
@@ -57,7 +57,7 @@ export async function startRegistry(
   });
   if (!answers) {
     child.kill();
-    throw new Error(`no registry answers at ${name}`);
+    throw new Error(`the registry at ${name} did not respond`);
   }
   return {
     name,

@@ -28,7 +28,7 @@ async function tested(before: readonly unknown[]): Promise<readonly string[]> {
   return results.filter((r) => r.step.includes('killed')).map((r) => `${r.id} ${r.subject}`);
 }
 
-it('a fault takes the same from a director whoever was master before it, also where nobody preempts', async () => {
+it('a fault runs the same checks whichever director was master before, even with nopreempt', async () => {
   const best = await tested([{ check: { master: 'lb1', instance: 'QUICK', for: '1s' } }]);
   // Restarting keepalived on lb1 moves the STAYS instance to lb2, where it remains.
   const other = await tested([
@@ -43,7 +43,7 @@ it('a fault takes the same from a director whoever was master before it, also wh
   expect(best).toContain('failover.master STAYS');
 }, 300_000);
 
-it('a lab that passes in one run and fails in the next is flaky, and --until-failure and --fail-fast end there', async () => {
+it('reports a lab that passes and then fails as flaky, and stops there with --until-failure or --fail-fast', async () => {
   const { nodes, segments } = fnatFile();
   const once = { on: 'client', command: 'test ! -e /run/seen && touch /run/seen' };
   const path = writeLab(folder, {

@@ -61,13 +61,13 @@ const ALLOWED: readonly Allowed[] = [
   ['the fabric', 'fnat-ospf', undefined, WIRES, 1024],
   ['a client', 'fnat-ospf', 'client', ROOT, 512],
   ['a switch with FRR', 'fnat-ospf', 'switch', ROOT, 512],
-  ['a director with FRR and a kernel of its own', 'fnat-ospf', 'lb1', ROOT, 512],
+  ['a director with FRR and a guest kernel', 'fnat-ospf', 'lb1', ROOT, 512],
   ['a real server with nginx', 'fnat-ospf', 'rs1', SERVER, 512],
-  ['a director with keepalived and a kernel of its own', 'nat-mysql', 'director1', ROOT, 512],
+  ['a director with keepalived and a guest kernel', 'nat-mysql', 'director1', ROOT, 512],
   ['a real server with MariaDB', 'nat-mysql', 'rs2', SERVER, 512],
   ['a host with a script', 'tun-docker', 'box', COMMANDED, 512],
   [
-    'a real server with a script and a kernel of its own',
+    'a real server with a script and a guest kernel',
     'tun-docker',
     'docker1',
     ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', ...WIRES],
@@ -81,8 +81,8 @@ const ALLOWED: readonly Allowed[] = [
     640,
   ],
   ['a director with DPVS', 'dpvs-lips', 'lb', COMMANDED, 1412],
-  ['a client in the network of a suite’s container', SUITE, 'client', ROOT, 512],
-  ['a real server in the network of a suite’s container', SUITE, 'rs1', ROOT, 512],
+  ['a client attached to an external container', SUITE, 'client', ROOT, 512],
+  ['a real server attached to an external container', SUITE, 'rs1', ROOT, 512],
 ];
 
 /** Capability names by bit number (linux/capability.h). Higher bits are reported as numbers. */
@@ -99,9 +99,9 @@ function capabilities(mask: string): string[] {
     .sort();
 }
 
-describe('what a container was really given', () => {
+describe('effective container privileges', () => {
   const there = ALLOWED.filter(([, lab]) => [...LABS, SUITE].includes(lab));
-  it.each(there)('%s has these rights, and no others', async (_what, lab, node, allowed, megabytes) => {
+  it.each(there)('%s has exactly the expected privileges', async (_what, lab, node, allowed, megabytes) => {
     const name = containerName(`rights-${lab}`, node);
     const { HostConfig: given, Mounts } = await docker.getContainer(name).inspect();
     const status = (await execIn(name, ['cat', '/proc/1/status', '/proc/self/status'])).stdout;
@@ -133,7 +133,7 @@ describe('what a container was really given', () => {
   });
 });
 
-it('a node begins with the IPv4 settings of Linux, whatever the engine’s machine has', async () => {
+it('a node starts with the Linux default IPv4 sysctls regardless of host settings', async () => {
   const name = 'lvslab-test-own-network';
   const hardened = ['all.arp_ignore', 'default.rp_filter'].map((sysctl) => `net.ipv4.conf.${sysctl}`);
   const node = await docker.createContainer({

@@ -63,8 +63,8 @@ afterAll(async () => {
 
 it.each([
   ['project', own, []],
-  ['a lab’s', ofLabs, ['--shell=bash']],
-])('shellcheck has nothing to say of any script: %s', async (_whose, files, flags) => {
+  ['lab', ofLabs, ['--shell=bash']],
+])('shellcheck passes on all %s scripts', async (_whose, files, flags) => {
   expect(files.length).toBeGreaterThan(5);
   const { code, stdout, stderr } = await engine.exec(container, [
     'shellcheck',
@@ -75,7 +75,7 @@ it.each([
   expect([stdout, stderr, code]).toEqual(['', '', 0]);
 });
 
-it('and would say that something is not quoted', async () => {
+it('shellcheck detects an unquoted variable', async () => {
   const bad = 'printf "#!/bin/sh\\nrm -r \\$1\\n" > /tmp/bad.sh; shellcheck --format=gcc /tmp/bad.sh';
   const { code, stdout } = await engine.exec(container, ['sh', '-c', bad]);
   expect(stdout).toContain('SC2086');

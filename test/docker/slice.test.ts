@@ -16,7 +16,7 @@ afterAll(async () => {
 /** Returns the number of checks that a lab file's scenario defines. */
 function checksOf(file: string): number {
   const read = readLab(file);
-  if (!read.ok) throw new Error(`${file} is wrong`);
+  if (!read.ok) throw new Error(`${file} is invalid`);
   return read.value.scenario.flatMap((step) => promisesOf(read.value, step)).length;
 }
 
@@ -32,7 +32,7 @@ function readReport(path: string): Report {
 }
 
 describe('lab test fnat-keepalived', () => {
-  it('proves the contract, the health check and the failover, and keeps the evidence', async () => {
+  it('verifies the contract, health check and failover, and saves the evidence', async () => {
     const report = join(folder, 'report');
     const { stdout } = await labOk([
       'test',
@@ -72,7 +72,7 @@ describe('lab test fnat-keepalived', () => {
     expect(events.filter((e) => e.type === 'check')).toHaveLength(all);
   });
 
-  it('two copies at once pass at once', async () => {
+  it('passes when two copies run concurrently', async () => {
     const outcomes = await Promise.all(
       ['left', 'right'].map((name) =>
         lab(['test', 'fnat-keepalived', '--name', name, '--retries', '2', '--report', join(folder, name)]),
@@ -84,7 +84,7 @@ describe('lab test fnat-keepalived', () => {
     ]);
   });
 
-  it('interrupted ends with 130, leaves a report that says so, and no lab', async () => {
+  it('exits with 130 on SIGINT, marks the report as interrupted and removes the lab', async () => {
     const report = join(folder, 'interrupted');
     const { child, done } = startLab(['test', 'fnat-keepalived', '--name', 'slice', '--report', report]);
     await new Promise<void>((resolve) =>
@@ -114,7 +114,7 @@ describe('a running lab', () => {
     expect(stubs.filter((line) => line >= '7e00')).toEqual([]);
   });
 
-  it('answers in the tutorial’s form', async () => {
+  it('responds in the format used by the tutorial', async () => {
     const { stdout } = await labOk(
       ['exec', 'slice', 'client', '--', 'curl', '-s', 'http://192.168.100.254'],
       elsewhere,
@@ -124,12 +124,12 @@ describe('a running lab', () => {
     );
   });
 
-  it('runs commands in the director’s own kernel', async () => {
+  it('runs commands in the guest kernel of the director', async () => {
     const { stdout } = await labOk(['exec', 'slice', 'lb1', '--', 'ipvsadm', '-Ln'], elsewhere);
     expect(stdout).toMatch(/TCP {2}192\.168\.100\.254:80 rr\n\s+-> 192\.168\.100\.2:80\s+Masq\s+100/);
   });
 
-  it.each(['lb1', 'rs1'])('gives exit codes, streams and signals of %s as they are', async (node) => {
+  it.each(['lb1', 'rs1'])('passes exit codes, streams and signals through for %s', async (node) => {
     const run = (command: string, input?: Buffer) =>
       lab(['exec', 'slice', node, '--', 'sh', '-c', command], input ? { input, ...elsewhere } : elsewhere);
     expect(await run('echo out; echo err >&2; exit 7')).toMatchObject({ code: 7, stdout: 'out\n', stderr: 'err\n' });
@@ -181,7 +181,7 @@ describe('a running lab', () => {
     expect((await labOk(['logs', 'slice', '--tail', '5'])).stdout).toMatch(/^rs1 {4}\| /m);
   });
 
-  it('shows its packets by capture, as text and as pcap, on the wire and in the guest', async () => {
+  it('captures packets as text or pcap, on a segment or inside a guest', async () => {
     const ask = () => lab(['exec', 'slice', 'client', '--', 'curl', '-s', 'http://192.168.100.254']);
     const watch = async (args: readonly string[]) => {
       const { child, done } = startLab(['capture', ...args]);
@@ -205,7 +205,7 @@ describe('a running lab', () => {
     });
   });
 
-  it('names the nearest node and lab', async () => {
+  it('suggests the closest match for a misspelled node or lab', async () => {
     expect(await lab(['exec', 'slice', 'lb3', '--', 'true'])).toMatchObject({
       code: 2,
       stderr: expect.stringMatching(/has no node "lb3"; did you mean "lb1"\?/),
@@ -216,13 +216,13 @@ describe('a running lab', () => {
     });
   });
 
-  it('is tested as it runs, without its file', async () => {
+  it('can be tested in place without its lab file', async () => {
     const { stdout } = await labOk(['test', 'slice', '--retries', '2', '--report', join(folder, 'again')], elsewhere);
     expect(stdout).toMatch(/slice: \d+ passed, 0 failed/);
     expect(await containersOf('slice')).toHaveLength(6);
   });
 
-  it('brought up again changes nothing; a changed file is told and not applied; a node that ended comes back', async () => {
+  it('is unchanged by a second lab up, which rejects a modified file and restarts stopped nodes', async () => {
     const same = writeLab(folder, { ...fnatFile(), lab: 'slice', scenario: [{ contract: 'web' }] });
     expect((await labOk(['up', same])).stderr).toContain('slice unchanged: 5 nodes running');
     expect((await labOk(['up', same, '--dry-run'])).stdout).toBe('nothing to do\n');
@@ -243,7 +243,7 @@ describe('a running lab', () => {
     expect((await labOk(['exec', 'slice', 'client', '--', 'ping', '-c1', '-W2', '192.168.100.2'])).code).toBe(0);
   });
 
-  it('brought up again has no killed node, and keeps its other faults', async () => {
+  it('has killed nodes restarted by lab up while other faults stay active', async () => {
     const same = writeLab(folder, { ...fnatFile(), lab: 'slice', scenario: [{ contract: 'web' }] });
     for (const fault of ['delay:rs2=20ms', 'kill:rs2']) await labOk(['fault', 'slice', fault]);
     expect((await labOk(['up', same])).stderr).toContain('rs2 ready');
@@ -251,7 +251,7 @@ describe('a running lab', () => {
     expect((await labOk(['heal', 'slice'])).code).toBe(0);
   });
 
-  it('goes down without a trace, and going down again is no error', async () => {
+  it('is removed completely by lab down, which is idempotent', async () => {
     await labOk(['down', 'slice'], elsewhere);
     expect(await containersOf('slice')).toEqual([]);
     expect((await labOk(['down', 'slice'])).stderr).toContain('slice is not running');
@@ -259,7 +259,7 @@ describe('a running lab', () => {
 });
 
 describe('a node whose setup script fails', () => {
-  it('fails the lab with the script’s own words, and leaves nothing', async () => {
+  it('makes lab up fail with the script error and clean up', async () => {
     const file = fnatFile();
     Object.assign(file.nodes['rs1'] ?? {}, { setup: './setup.sh' });
     const path = writeLab(
@@ -275,8 +275,8 @@ describe('a node whose setup script fails', () => {
   });
 });
 
-describe('client and real server with kernels of their own, and several LIPs', () => {
-  it('keep the contract as any other', async () => {
+describe('a lab with several LIPs and guest kernels on the client and a real server', () => {
+  it('passes the contract', async () => {
     const file = fnatFile();
     Object.assign(file.nodes['client'] ?? {}, { kernel: 'uml' });
     Object.assign(file.nodes['rs2'] ?? {}, { kernel: 'uml' });

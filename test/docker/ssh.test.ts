@@ -47,8 +47,8 @@ beforeAll(async () => {
 });
 afterAll(() => docker.getContainer(id).remove({ force: true, v: true }));
 
-describe('an engine behind ssh, by its Docker context', () => {
-  it('runs a lab like another one', { timeout: 300_000 }, async () => {
+describe('an engine reached over SSH through a Docker context', () => {
+  it('runs a lab like a local engine', { timeout: 300_000 }, async () => {
     const path = writeLab(folder, {
       ...{ lab: 'ssh', segments: { lan: '10.5.0.0/24' }, services: {}, vrrp: {}, scenario: [] },
       nodes: { one: { kind: 'host', lan: '10.5.0.1' }, two: { kind: 'host', lan: '10.5.0.2' } },
@@ -60,7 +60,7 @@ describe('an engine behind ssh, by its Docker context', () => {
     expect(await containersOf('ssh')).toEqual([]);
   });
 
-  it('is told by its address, with the words of ssh, where nobody may log in', async () => {
+  it('reports the address and the ssh error if login is denied', async () => {
     const refused = await lab(['ls'], { env: { ...env(), DOCKER_HOST: `ssh://nobody@${address}` } });
     expect(refused).toMatchObject({
       code: 3,

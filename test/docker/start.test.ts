@@ -23,7 +23,7 @@ function but(name: string, node: string, more: Record<string, unknown>, beside: 
 /** Returns the generated keepalived.conf for lb1 in fnat-keepalived. */
 function right(): string {
   const made = readLab('labs/fnat-keepalived/lab.yaml');
-  if (!made.ok) throw new Error('the lab file is wrong');
+  if (!made.ok) throw new Error('the lab file is invalid');
   return keepalivedConf(made.value, nodeOf(made.value, 'lb1'), DIALECT);
 }
 
@@ -37,36 +37,36 @@ const setup = (node: string, script: string) =>
 describe('lab up', () => {
   it.each([
     [
-      'an unknown keyword of keepalived',
+      'an unknown keepalived keyword',
       () => keepalived('lb_algo', 'lb_algorithm'),
       /lb1\| .*\.\/lb1\.conf: Line \d+\) Unknown keyword 'lb_algorithm'[\s\S]*keepalived rejected \.\/lb1\.conf/,
     ],
     [
-      'a mistyped word, which leaves a service without real servers',
+      'a misspelled real_server keyword',
       () => keepalived('real_server', 'real_sever'),
       /lb1\| .*\.\/lb1\.conf: Line \d+\) Unknown keyword 'real_sever'/,
     ],
     [
-      'a brace too few for keepalived',
+      'a missing brace in keepalived.conf',
       () => keepalived('virtual_ipaddress {', 'virtual_ipaddress'),
       /lb1\| .*(missing '\{'|Extra '\}')[\s\S]*keepalived rejected \.\/lb1\.conf/,
     ],
     [
-      'keepalived on a card that is not there',
+      'a nonexistent interface in keepalived.conf',
       () => keepalived('interface eth0', 'interface ens192'),
       /\.\/lb1\.conf: Line \d+\) .*ens192 .*doesn't exist/,
     ],
     [
-      'an unknown directive of nginx',
+      'an unknown nginx directive',
       () => file('fnat-keepalived', 'rs1', '/etc/nginx/nginx.conf', 'events {}\nhttp {\n  servr {}\n}\n'),
       /rs1\| .*unknown directive "servr" in \.\/mine\.conf:3[\s\S]*nginx rejected \.\/mine\.conf/,
     ],
     [
-      'an unknown line of FRR',
+      'an unknown FRR command',
       () => file('fnat-ospf', 'lb1', '/etc/frr/ospfd.conf', 'router ospf\n netwrk 10.0.0.0/8 area 0\n'),
       /lb1\| .*line 2: % Unknown command\[\d+\]: +netwrk[\s\S]*ospfd rejected \.\/mine\.conf/,
     ],
-  ])('with %s fails by the program’s own words', async (_what, write, words) => {
+  ])("fails with the program's error message for %s", async (_what, write, words) => {
     const { code, stderr } = await lab(['up', write()]);
     expect([code, stderr]).toEqual([
       1,
@@ -77,9 +77,9 @@ describe('lab up', () => {
   });
 
   it.each([
-    ['in a kernel of its own', 'lb1', 'keepalived', '/usr/sbin/keepalived'],
-    ['in the engine’s kernel', 'rs1', 'nginx', '/usr/sbin/nginx'],
-  ])('with a program that ends, %s, fails at once by its last words', async (_what, node, name, program) => {
+    ['on a guest kernel', 'lb1', 'keepalived', '/usr/sbin/keepalived'],
+    ['on the host kernel', 'rs1', 'nginx', '/usr/sbin/nginx'],
+  ])('fails immediately and shows the last output when a program exits %s', async (_what, node, name, program) => {
     const script = `cat > ${program} << 'END'\n#!/bin/sh\ncase "$*" in *-t*) exit 0;; esac\necho my last words\nexit 7\nEND\n`;
     const { code, stderr } = await lab(['up', setup(node, script)]);
     expect([code, stderr]).toEqual([
@@ -90,7 +90,7 @@ describe('lab up', () => {
     expect(await containersOf('start')).toEqual([]);
   });
 
-  it('runs a configuration of which keepalived says what it takes instead', async () => {
+  it('accepts a configuration that keepalived corrects with a warning', async () => {
     const file = keepalived(
       /(priority \d+)([\s\S]*)delay_loop/,
       '$1\n    track_interface {\n        eth0\n    }$2quorum 999\n    delay_loop',
@@ -101,7 +101,7 @@ describe('lab up', () => {
     await labOk(['down', 'start']);
   });
 
-  it('is ready when its programs listen', async () => {
+  it('returns only once the programs are listening', async () => {
     await labOk(['up', setup('rs1', 'true\n')]);
     const { stdout } = await labOk(['exec', 'start', 'rs1', '--', 'ss', '-Hltn', 'sport = :80']);
     expect(stdout.trim().split('\n').length).toBeGreaterThan(1);

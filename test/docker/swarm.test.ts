@@ -40,7 +40,7 @@ const bedScript = (...args: string[]) =>
 
 async function until<T>(what: string, look: () => Promise<T | undefined>, within = 60_000): Promise<T> {
   const seen = await eventually(() => look().catch(() => undefined), { within, every: 200 });
-  if (seen === undefined) throw new Error(`not within ${within} ms: ${what}`);
+  if (seen === undefined) throw new Error(`timed out after ${within} ms waiting for ${what}`);
   return seen;
 }
 
@@ -86,7 +86,7 @@ describe('lab test --on swarm', () => {
     if (existsSync(bed)) bedScript('down', bed, String(COUNT));
   }, 120_000);
 
-  it('says what is missing, before anything starts', async () => {
+  it('reports missing prerequisites before starting anything', async () => {
     const { code, stderr } = await lab(['test', 'dr-one-arm', ...HOW], { env });
     expect({ code, stderr }).toEqual({ code: 3, stderr: expect.stringContaining('the engine belongs to no swarm') });
 
@@ -123,7 +123,7 @@ describe('lab test --on swarm', () => {
 
   // Neither the task image nor these engines have a DPVS build. The machine without the node image pulls it from the
   // registry.
-  it('skips a lab that no machine can run, with the reason of each', async () => {
+  it('skips a lab that no machine can run and gives the reason for each machine', async () => {
     const { code, stdout, stderr } = await lab(['test', 'dpvs-workers', ...HOW, '--json'], { env });
     const [report] = JSON.parse(stdout || 'null') as Report[];
     expect(report?.error, stderr).toMatch(/^(engine[123]: driver dpvs is not available: .*\n?){3}$/);
@@ -132,7 +132,7 @@ describe('lab test --on swarm', () => {
     expect((await engine(3).getImage(imageTag(NODE)).inspect()).Id).not.toBe('');
   }, 180_000);
 
-  it('has each verdict once, also when a machine dies in the middle', async () => {
+  it('reports each lab exactly once even if a machine dies during the job', async () => {
     const report = join(folder, 'report');
     const { done } = startLab(['test', ...QUICK, ...HOW, '--report', report], { env });
     // Labs run on the engine that was assigned the task, not on the one that the CLI connects to.
@@ -151,7 +151,7 @@ describe('lab test --on swarm', () => {
     expect(await left([1, 2])).toEqual(NOTHING([1, 2]));
   }, 480_000);
 
-  it('is taken up with --attach when its caller is gone', async () => {
+  it('resumes with --attach after the CLI is killed', async () => {
     const { child, done } = startLab(['test', 'dr-one-arm', ...HOW, '--captures', 'kept'], { env });
     await until(
       'a lab',
@@ -169,7 +169,7 @@ describe('lab test --on swarm', () => {
     expect(kept.filter((path) => existsSync(path))).toHaveLength(1);
   }, 180_000);
 
-  it('leaves nothing when it is cancelled, and the job of another user alone', async () => {
+  it('cleans up when cancelled without affecting another job', async () => {
     const { child, done } = startLab(['test', ...QUICK, ...HOW], { env });
     await until('labs', async () => ((await containersOn(1)).labs.length > 1 ? true : undefined));
     const other = lab(['test', 'nat-one-arm', ...HOW], { env });

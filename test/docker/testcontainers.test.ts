@@ -43,8 +43,8 @@ afterAll(() => app.stop());
 const routes = async () => (await app.exec(['ip', 'route', 'show', 'default'])).output.trim();
 const mapped = async () => (await fetch(`http://${app.getHost()}:${app.getMappedPort(80)}`)).text();
 
-describe('containers of a suite in a lab', () => {
-  it('is a real server like another one, and keeps its own network', async () => {
+describe('Testcontainers integration', () => {
+  it('uses a container as a real server and preserves its own network', async () => {
     const before = await routes();
     const lab = await new TestLab(path()).realServer(app).start();
     try {
@@ -66,7 +66,7 @@ describe('containers of a suite in a lab', () => {
     expect(await routes()).toMatch(before.replace(/ *$/, ''));
   });
 
-  it('belongs to their session: the reaper removes all of it', async () => {
+  it('labels the lab with the session ID so that the reaper removes it', async () => {
     const lab = await new TestLab(path()).client(app).start();
     const filters = { label: [`${SESSION}=${app.getLabels()[SESSION]}`] };
     const session = await docker.listContainers({ all: true, filters });
@@ -77,7 +77,7 @@ describe('containers of a suite in a lab', () => {
     await lab[Symbol.asyncDispose]();
   });
 
-  it('says what does not fit', async () => {
+  it('rejects containers that cannot be assigned to a node', async () => {
     const lab = () => new TestLab(path());
     await expect(lab().realServer(app).realServer(app).realServer(app).start()).rejects.toThrow(/no real server left/);
     await expect(lab().realServer(app, 'lb').start()).rejects.toThrow(/can be lb .*: it is a director/);

@@ -44,7 +44,7 @@ describe('real servers that read TOA', () => {
   beforeAll(() => labOk(['up', path]).then(() => undefined));
   afterAll(() => labOk(['down', NAME]).then(() => undefined));
 
-  it('keep the contract behind a director that writes none, and say so', async () => {
+  it('pass the contract and report no TOA if the director does not insert it', async () => {
     expect(await lab(['test', path, '--retries', '2'])).toMatchObject({ code: 0 });
     expect(await asked()).toMatch(
       /^Your ip:port : (192\.168\.100\.200:\d+)\nremote_addr : \1\ntoa_remote_addr : none\nI am rs[12], asked at 192\.168\.100\.[23]:80\n$/,
@@ -52,7 +52,7 @@ describe('real servers that read TOA', () => {
     expect(await told()).toEqual(['rs1 none', 'rs1 none', 'rs2 none', 'rs2 none']);
   });
 
-  it('tell the client’s own address where it writes it', async () => {
+  it('report the original client address if the director inserts TOA', async () => {
     await labOk(['exec', NAME, 'lb', '--', 'sh', '-ec', SETUP]);
     expect(await asked()).toMatch(
       new RegExp(`^Your ip:port : ${CLIENT}\nremote_addr : 192.168.100.200:\\d+\ntoa_remote_addr : ${CLIENT}\nI am rs`),

@@ -46,11 +46,11 @@ async function atStep(nth: number, act: () => void): Promise<{ seen: () => boole
 const says = (outcome: Outcome, what: string) => outcome.stderr.includes(`${NAME} ${what}`);
 const STEPS = [1, 2, 3, 4, 5, 6, 7, 8];
 
-describe('lab test, two at once', () => {
+describe('two concurrent lab test commands', () => {
   const alone = { on: 'b', command: 'mkdir /tmp/tested && sleep 2 && rmdir /tmp/tested', title: 'nobody else tests' };
   const tested = writeLab(`${folder}/tested`, { ...FILE, nodes: nodes('host'), scenario: [{ run: alone }] } as never);
 
-  it.each(['runs', 'does not run'])('of a lab that %s: one waits for the other', async (state) => {
+  it.each(['runs', 'does not run'])('take turns on a lab that %s', async (state) => {
     if (state === 'runs') await labOk(['up', tested, '--timeout', '300s']);
     const both = await Promise.all([1, 2].map(() => lab(['test', tested, '--timeout', '300s', '--driver', 'ipvs'])));
     expect(both.map((o) => [o.code, o.stdout, o.stderr])).toEqual([
@@ -63,8 +63,8 @@ describe('lab test, two at once', () => {
   });
 });
 
-describe('lab up, several at once', () => {
-  it.each([2, 3, 4])('%i of the same lab: one brings it up, the others find it up', async (many) => {
+describe('concurrent lab up commands', () => {
+  it.each([2, 3, 4])('start the lab only once (%i commands)', async (many) => {
     const all = await Promise.all(Array.from({ length: many }, () => lab(UP)));
     expect(all.map((o) => (o.code === 0 ? 0 : o.stderr))).toEqual(all.map(() => 0));
     expect(all.filter((o) => says(o, 'up: 2 nodes'))).toHaveLength(1);
@@ -74,7 +74,7 @@ describe('lab up, several at once', () => {
     expect(await containersOf(NAME)).toEqual([]);
   });
 
-  it.each([2, 3, 4])('%i that start over: one does, the others take what it made', async (many) => {
+  it.each([2, 3, 4])('all succeed with --recreate and leave one new lab (%i commands)', async (many) => {
     await labOk(UP);
     const [old] = await docker.listContainers({ filters: { name: [`^/lvslab.${NAME}$`] } });
     const all = await Promise.all(Array.from({ length: many }, () => lab([...UP, '--recreate'])));
@@ -85,7 +85,7 @@ describe('lab up, several at once', () => {
     await labOk(['down', NAME]);
   });
 
-  it('with different files: one brings it up, the other is refused, and nothing is lost', async () => {
+  it('start one lab and reject the other if their files differ', async () => {
     const other = writeLab(`${folder}/other`, { ...FILE, nodes: nodes('client'), scenario: [] } as never);
     const all = await Promise.all([lab(UP), lab(['up', other, '--timeout', '300s'])]);
     expect(all.map((o) => o.code).sort()).toEqual([0, 2]);
@@ -95,7 +95,7 @@ describe('lab up, several at once', () => {
   });
 
   it.each(['SIGKILL', 'SIGINT'] as const)(
-    'one gets %s at any step: the other brings it up',
+    'still start the lab if the first receives %s at any step',
     async (signal) => {
       for (const step of STEPS) {
         let first: ReturnType<typeof startLab> | undefined;
@@ -123,7 +123,7 @@ describe('lab up, several at once', () => {
     600_000,
   );
 
-  it('one that stands still: the other says who brings it up, and since when', async () => {
+  it('report which process holds the lock, and since when, if the first hangs', async () => {
     let first: ReturnType<typeof startLab> | undefined;
     const stop = await atStep(6, () => first?.child.kill('SIGSTOP'));
     first = startLab(UP);
@@ -143,8 +143,8 @@ describe('lab up, several at once', () => {
   });
 });
 
-describe('lab up beside others', () => {
-  it.each(STEPS)('lab down at step %i ends it, and it says so', async (step) => {
+describe('lab up concurrent with other commands', () => {
+  it.each(STEPS)('exits with an explanation if lab down runs at step %i', async (step) => {
     let down: Promise<Outcome> | undefined;
     const at = await atStep(step, () => {
       down = lab(['down', NAME]);
@@ -157,7 +157,7 @@ describe('lab up beside others', () => {
     expect(await containersOf(NAME)).toEqual([]);
   });
 
-  it.each([1, 2, 3])('a lab that is begun while another of its name is taken down stays (%i)', async () => {
+  it.each([1, 2, 3])('starts an intact lab or fails cleanly while the previous one is being removed (%i)', async () => {
     await labOk(UP);
     const down = startLab(['down', NAME]);
     const gone = await atStep(1, () => undefined);
@@ -171,7 +171,7 @@ describe('lab up beside others', () => {
     expect(await containersOf(NAME)).toEqual([]);
   });
 
-  it.each([1, 2, 3])('lab test waits until it is up, and leaves it (%i)', async () => {
+  it.each([1, 2, 3])('makes lab test wait for startup and leave the lab running (%i)', async () => {
     const first = startLab(UP);
     const begun = await atStep(1, () => undefined);
     await expect.poll(begun.seen, { timeout: 60_000 }).toBe(true);
@@ -183,7 +183,7 @@ describe('lab up beside others', () => {
     await labOk(['down', NAME]);
   });
 
-  it('what one left half mended is made anew by the next', async () => {
+  it('completes a repair that was interrupted', async () => {
     await labOk(UP);
     await docker.getContainer(`lvslab.${NAME}.b`).kill();
     const { child, done } = startLab(UP);

@@ -32,7 +32,7 @@ const BUSY = `lab() {
 }
 `;
 
-it('every command of the tutorial works, in its order', { timeout: 600_000 }, async () => {
+it('all tutorial commands work when run in order', { timeout: 600_000 }, async () => {
   const text = readFileSync('docs/tutorial.md', 'utf8');
   const commands = [...text.matchAll(/^```sh\n([\s\S]*?)^```/gm)].map(([, block]) => block).join('');
   const home = join(folder, 'home');

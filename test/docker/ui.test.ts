@@ -110,7 +110,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
 
   const drawn = (page: Page, words: RegExp) => page.locator('.topology').getByRole('img', { name: words });
 
-  it('shows a failover that a click injects, and its heal, to two browsers', { timeout: 600_000 }, async () => {
+  it('shows an injected failover and the recovery in two browsers', { timeout: 600_000 }, async () => {
     const one = await open();
     const two = await open('dark');
     await one.page.locator('.sign-master').first().waitFor();
@@ -152,7 +152,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     await two.close();
   });
 
-  it('changes a weight on every director, shows a node’s output, and says what is wrong', {
+  it('changes a weight on all directors, shows node logs and reports invalid faults', {
     timeout: 300_000,
   }, async () => {
     const { page, close } = await open();
@@ -171,7 +171,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     await close();
   });
 
-  it('shows what a health check takes out and back, of which the engine knows nothing', {
+  it('shows health checks removing and restoring a server without any engine event', {
     timeout: 300_000,
   }, async () => {
     const { page, close } = await open();
@@ -186,7 +186,9 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     await close();
   });
 
-  it('opens shells in nodes, whose text stays text, and which end with the page', { timeout: 300_000 }, async () => {
+  it('opens node shells, escapes HTML in their output and closes them with the page', {
+    timeout: 300_000,
+  }, async () => {
     const { page, close } = await open();
     const seen = page.locator('.terminal:not([hidden]) .xterm-rows');
     await page.getByRole('button', { name: 'Shell in rs1' }).click();
@@ -214,7 +216,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     await expect.poll(sleeps, { timeout: SOON }).toBe(false);
   });
 
-  it('proposes what a lab file may have, and explains it', { timeout: 300_000 }, async () => {
+  it('offers completions and hover help in the lab file editor', { timeout: 300_000 }, async () => {
     const { page, close } = await open();
     await page.getByRole('button', { name: 'Edit the file' }).click();
     await page.getByRole('textbox', { name: `Lab file of ${LAB}` }).click();
@@ -228,7 +230,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     await close();
   });
 
-  it('shows mistakes at their places in the lab file, and saves it', { timeout: 300_000 }, async () => {
+  it('shows errors inline and saves the lab file', { timeout: 300_000 }, async () => {
     const { page, close } = await open();
     await page.getByRole('button', { name: 'Edit the file' }).click();
     const text = page.getByRole('textbox', { name: `Lab file of ${LAB}` });
@@ -249,7 +251,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     await close();
   });
 
-  it('shows packets, decoded, as they come', { timeout: 300_000 }, async () => {
+  it('shows decoded packets live', { timeout: 300_000 }, async () => {
     const { page, close } = await open();
     await page.getByLabel('Filter of packets').fill('tcp[tcpflags] & tcp-syn != 0 and host 192.168.100.2');
     await page.getByRole('button', { name: 'Capture', exact: true }).click();
@@ -264,21 +266,25 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     await close();
   });
 
-  it.each(['light', 'dark'] as const)('axe finds nothing, %s', { timeout: 300_000 }, async (scheme) => {
-    const { page, close } = await open(scheme);
-    await event(page, 'is master of VI_1');
-    await page.evaluate(axe.source);
-    const found = await page.evaluate(async () => {
-      const { axe: own } = globalThis as unknown as {
-        axe: { run: () => Promise<{ violations: { id: string; nodes: { html: string }[] }[] }> };
-      };
-      return (await own.run()).violations.map((v) => `${v.id}: ${v.nodes.map((n) => n.html).join(' ')}`);
-    });
-    expect(found).toEqual([]);
-    await close();
-  });
+  it.each(['light', 'dark'] as const)(
+    'has no axe accessibility violations in %s mode',
+    { timeout: 300_000 },
+    async (scheme) => {
+      const { page, close } = await open(scheme);
+      await event(page, 'is master of VI_1');
+      await page.evaluate(axe.source);
+      const found = await page.evaluate(async () => {
+        const { axe: own } = globalThis as unknown as {
+          axe: { run: () => Promise<{ violations: { id: string; nodes: { html: string }[] }[] }> };
+        };
+        return (await own.run()).violations.map((v) => `${v.id}: ${v.nodes.map((n) => n.html).join(' ')}`);
+      });
+      expect(found).toEqual([]);
+      await close();
+    },
+  );
 
-  it('tests the lab, and shows each check as it comes', { timeout: 600_000 }, async () => {
+  it('runs the test and shows check results as they arrive', { timeout: 600_000 }, async () => {
     const { page, close } = await open();
     await event(page, 'is master of VI_1');
     await page.getByRole('button', { name: 'Run the test' }).click();
@@ -297,7 +303,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     await close();
   });
 
-  it('goes on when the engine is away, and when the lab is taken down', { timeout: 600_000 }, async () => {
+  it('keeps working after the engine disconnects or the lab is taken down', { timeout: 600_000 }, async () => {
     const { page, close } = await open();
     await event(page, 'is master of VI_1');
     await gate.down();

@@ -119,7 +119,7 @@ const STEPS: readonly (readonly [LabFile, readonly (readonly RegExp[])[]])[] = [
 
 describe('a step', () => {
   it.concurrent.each(STEPS.map(([file, places]) => ({ file, name: file.lab, places })))(
-    '$name that is interrupted at $places leaves nothing of it in a lab that stays, which passes its own test then',
+    '$name is undone when interrupted at $places, and the lab still passes',
     async ({ file, name, places }) => {
       await labOk(['up', writeLab(folder, file), '--no-wait']);
       for (const patterns of places)
@@ -131,10 +131,10 @@ describe('a step', () => {
   );
 });
 
-describe('a command of the user’s in a step that is interrupted', () => {
+describe('a user command in an interrupted step', () => {
   const NAME = 'undo-run';
 
-  it('ends with what it has started', async () => {
+  it('is killed along with its child processes', async () => {
     const scenario = [{ run: { on: 'rs1', command: '(sleep 300; svc stop nginx); true' } }];
     await labOk(['up', writeLab(folder, withService(NAME, {}, scenario)), '--no-wait']);
     for (const signal of ['SIGINT', 'SIGKILL'] as const) await undone(NAME, ['test', NAME], signal, [/sleep 300/]);
@@ -164,7 +164,7 @@ describe('a fault', () => {
   });
 
   it.each(['SIGINT', 'SIGKILL'] as const)(
-    'that is made and watched is undone after %s, each one',
+    'is undone when lab measure receives %s',
     async (signal) => {
       await labOk(['up', writeLab(folder, file), '--no-wait']);
       for (const fault of FAULTS) {
@@ -181,11 +181,11 @@ describe('a fault', () => {
   );
 });
 
-describe('a failure while a report is made', () => {
+describe('a failure while writing the report', () => {
   const NAME = 'undo-report';
   const scenario = [{ check: { responds: 'web', within: '30s' } }];
 
-  it('of which the folder is gone never leaves a lab up', async () => {
+  it('still removes the lab if the report folder disappears', async () => {
     const path = writeLab(folder, { ...fnatFile(), lab: NAME, scenario });
     const report = join(folder, 'gone');
     const { child, done } = startLab(['test', path, '--report', report], { env: TELLS_COMMANDS });
@@ -198,9 +198,9 @@ describe('a failure while a report is made', () => {
     expect(await containersOf(NAME)).toEqual([]);
   });
 
-  it('to which the engine does not answer never leaves a lab up, and the report has what was seen', async () => {
+  it('still removes the lab and saves the results if engine requests fail', async () => {
     const read = readLab(writeLab(folder, { ...fnatFile(), lab: NAME, scenario }));
-    if (!read.ok) throw new Error('the lab is wrong');
+    if (!read.ok) throw new Error('the lab is invalid');
     const engine = dockerEngine();
     let over = false;
     const mute = new Proxy(engine, {

@@ -736,14 +736,16 @@ const CASES: Readonly<
   },
 };
 
-describe.each(ADVICE)('advice %s', (id) => {
+describe.each(ADVICE)('lint rule %s', (id) => {
   const of = (all: readonly string[]) => all.filter((text) => text.startsWith(`${id} `));
-  it.each(CASES[id].speaks)('speaks at its place (%#)', (find, at) => expect(of(find())).toEqual([`${id} ${at}`]));
-  it.each(CASES[id].silent)('is silent about what is nearly so (%#)', (find) => expect(of(find())).toEqual([]));
+  it.each(CASES[id].speaks)('reports a warning at the right location (%#)', (find, at) =>
+    expect(of(find())).toEqual([`${id} ${at}`]),
+  );
+  it.each(CASES[id].silent)('accepts a similar valid configuration (%#)', (find) => expect(of(find())).toEqual([]));
 });
 
 describe('linter', () => {
-  it('is turned off with a reason, and only what is named', () => {
+  it('suppresses only the rules that are disabled with a reason', () => {
     const off = 'lint_ignore: { equal-priorities: whoever is master stays it }\n';
     const yaml = pair({
       priorities: '{ lb1: 90, lb2: 90 }',
@@ -753,7 +755,7 @@ describe('linter', () => {
     expect(advised(yaml)).toEqual(['slow-health lab.yaml:9 health']);
   });
 
-  it('is turned off at one place by a comment with the reason, on its line or above it', () => {
+  it('suppresses one warning with a comment that gives a reason on or above its line', () => {
     const yaml = (above = '') =>
       pair({ priorities: '{ lb1: 90, lb2: 90 }', service: `, health: { tcp: 3s, interval: 1s }` }).replace(
         '  web:',
@@ -773,11 +775,11 @@ describe('linter', () => {
   it.each([
     ['equal-priority: x', 'unknown key "equal-priority"; did you mean "equal-priorities"?'],
     ['equal-priorities: ""', 'expected the reason, in words'],
-  ])('that is turned off wrongly is a mistake: %s', (text, message) =>
+  ])('rejects an invalid suppression: %s', (text, message) =>
     expect(() => advised(pair({ more: `lint_ignore: { ${text} }\n` }))).toThrow(message),
   );
 
-  it('reads what the configuration includes of the node’s files', () => {
+  it("follows includes into the node's files", () => {
     const lb2 = `${KEEPALIVED}, files: { /etc/keepalived/conf.d/a.conf: ./a.conf }`;
     const files = {
       'k.conf': 'include conf.d/*.conf\n',
@@ -787,15 +789,16 @@ describe('linter', () => {
     expect(advised(pair({ lb2 }), files)).toEqual(['equal-priorities a.conf:4 priority 100']);
   });
 
-  it('is in docs/advice.md', () => expect(adviceReference()).toMatchFileSnapshot('../../docs/advice.md'));
+  it('matches the generated rule reference', () =>
+    expect(adviceReference()).toMatchFileSnapshot('../../docs/advice.md'));
 });
 
-describe.each(labNames())('the lab %s', (name) => {
+describe.each(labNames())('lab %s', (name) => {
   const read = readLabFile(findLabFile(name));
   if (!read.ok) throw new Error(read.error.map(formatDiagnostic).join('\n'));
   const { lab } = read.value;
-  it('gives no cause for advice, or says why', () => expect(adviceOn(read.value)).toEqual([]));
-  it('turns off only what would speak', () => {
+  it('has no unsuppressed lint warnings', () => expect(adviceOn(read.value)).toEqual([]));
+  it('has no unused suppressions', () => {
     const { advice = {}, ...rest } = lab;
     const spoken = new Set(adviceOn({ ...read.value, lab: rest }).map((a) => a.id));
     expect(Object.keys(advice).filter((id) => !spoken.has(id as AdviceId))).toEqual([]);

@@ -17,8 +17,8 @@ function report(lab: string, results: readonly CheckResult[], more: Partial<Repo
 }
 const at = (of: Report, step: string | undefined) => ({ file: `labs/${of.lab},x:y/lab.yaml`, line: step ? 7 : 1 });
 
-describe('annotations for GitHub', () => {
-  it('mark failed and inconclusive checks at their steps, errors first, escaped as the runner reads them', () => {
+describe('GitHub annotations', () => {
+  it('annotates the steps of failed and inconclusive checks, errors first, escaped for the runner', () => {
     const results = [
       result('inconclusive', 'a stall', 'dns'),
       result('failed', 'lines\r\n::error::of 50 %'),
@@ -30,7 +30,7 @@ describe('annotations for GitHub', () => {
     ]);
   });
 
-  it('mark a lab that ended early, and one that is flaky; a check once for all runs', () => {
+  it('annotates aborted and flaky labs, and each check only once across runs', () => {
     const runs = [
       report('x', [result('failed', 'a')], { run: 1 }),
       report('x', [result('failed', 'b')], { run: 2 }),
@@ -46,8 +46,8 @@ describe('annotations for GitHub', () => {
   });
 });
 
-describe('the summary', () => {
-  it('has a line for each lab, and what did not pass', () => {
+describe('job summary', () => {
+  it('has a row per lab and details of checks that did not pass', () => {
     const text = summaryMarkdown([
       report('x', [result('passed', ''), result('failed', 'nothing', 'dns')]),
       report('y', [result('passed', '')]),
@@ -58,7 +58,7 @@ describe('the summary', () => {
     expect(text.match(/<details>/g)).toHaveLength(1);
   });
 
-  it('has nothing of a node that Markdown or HTML would act on', () => {
+  it('escapes Markdown and HTML in node output', () => {
     const evil = '</details><script>alert(1)</script>\n# big | a [link](http://x) `code` **bold** @name \u202e ![i](j)';
     const hostile = report('x', [result('failed', evil, evil)], { error: evil });
     const text = summaryMarkdown([hostile]);
@@ -68,7 +68,7 @@ describe('the summary', () => {
     for (const row of text.split('\n').filter((line) => line.startsWith('|'))) expect(row.split('|')).toHaveLength(7);
   });
 
-  it('stays below what GitHub takes for a step', () => {
+  it("stays within GitHub's size limit for a step", () => {
     const many = Array.from({ length: 5000 }, (_, i) => result('failed', '<'.repeat(5000), `s${i}`));
     const text = summaryMarkdown([report('x', many)]);
     expect(text).toContain('and 4900 more');

@@ -57,15 +57,15 @@ const catalogue = readdirSync('labs').map((name) => parse(readFileSync(`labs/${n
 /** A fixed seed keeps runs reproducible. Set LAB_SEED to generate other labs. */
 const SEED = Number(process.env['LAB_SEED'] ?? 1);
 
-describe('any lab file', () => {
-  it('of the schema’s shape is refused with places, or can be made', () => {
+describe('lab file fuzzing', () => {
+  it('renders a lab generated from the schema, or rejects it with error locations', () => {
     fc.assert(
       fc.property(shaped(labFile), (value) => void holds(value)),
       { numRuns: 100, seed: SEED },
     );
   });
 
-  it('of the catalogue, altered, is refused with places, or can be made; both happen', () => {
+  it('renders some mutated catalogue labs and rejects the rest with error locations', () => {
     let right = 0;
     const runs = 200;
     fc.assert(

@@ -37,14 +37,14 @@ function labWith(services: readonly string[], serve = ''): Lab {
   return lab.value;
 }
 
-describe('an app', () => {
-  it('that reads TOA, or UOA, has a server of its own, by transport', () => {
+describe('apps', () => {
+  it('runs separate servers for TOA and UOA', () => {
     expect(programsWith('port: 80, app: toa', 'port: 81, app: toa', 'port: 80, protocol: udp, app: toa')).toEqual({
       toa: { command: ['toa', 'rs', '80', '81'], ready: ['tcp:80', 'tcp:81'], after: [] },
       uoa: { command: ['answer', '-u', 'rs', '80'], ready: ['udp:80'], after: [] },
     });
   });
-  it('whose held connections are WebSockets, or downloads, has a server of its own', () => {
+  it('runs separate servers for WebSockets and downloads', () => {
     const programs = programsWith('port: 80, app: websocket', 'port: 81, app: download', 'port: 82, app: websocket');
     expect(Object.entries(programs).map(([name, { command }]) => [name, ...command])).toEqual([
       ['websocket', 'toa', 'rs', '80', '82'],
@@ -54,7 +54,7 @@ describe('an app', () => {
       /download and websocket both need port 80 of "rs"/,
     );
   });
-  it('that nobody answers needs datagrams, and real servers that are no directors', () => {
+  it('requires UDP and real servers that are not directors for a one-way app', () => {
     expect(programsWith('port: 514, protocol: udp, app: syslog')['syslog']?.command).toEqual([
       ...['answer', '-w', 'rs', '514'],
     ]);
@@ -67,13 +67,13 @@ describe('an app', () => {
     );
     expect(mistakesOf(local).join('\n')).toMatch(/"lb" is a director: what it keeps for itself is on no wire/);
   });
-  it('is ready before a program that only the node’s own list asks for, which health checks may ask', () => {
+  it('starts service apps before programs listed only in serve, which health checks may query', () => {
     const lab = labWith(['port: 514, protocol: udp'], ', serve: [80/tcp]');
     const { answer, nginx } = serversOf(lab, nodeOf(lab, 'rs')).programs;
     expect([answer?.after, nginx?.after]).toEqual([[], ['answer']]);
     expect(Object.keys(serversOf(lab, nodeOf(lab, 'rs')).programs)).toEqual(['answer', 'nginx']);
   });
-  it('over SCTP listens on each address at which it is asked, and on any if the node lists its port', () => {
+  it('binds SCTP to each destination address, or to all addresses if the node lists the port', () => {
     const command = (lab: Lab) => serversOf(lab, nodeOf(lab, 'rs')).programs['sctp']?.command;
     const ports = ['port: 80', 'port: 81', 'port: 80'].map((port) => `protocol: sctp, ${port}`);
     const translated = labWith(ports);
@@ -82,22 +82,22 @@ describe('an app', () => {
     expect(command(routed)).toEqual(['toa', '-s', 'rs', '80@10.0.0.100', '80@10.0.0.102', '81@10.0.0.101']);
     expect(command(labWith(ports, ', serve: [80/sctp]'))).toEqual(['toa', '-s', 'rs', '80', '81@10.0.0.2']);
   });
-  it('stands beside those that do not', () =>
+  it('runs TOA and UOA servers alongside ordinary servers', () =>
     expect(
       Object.keys(
         programsWith('port: 80', 'port: 81, app: toa', 'port: 80, protocol: udp', 'port: 81, protocol: udp, app: toa'),
       ).sort(),
     ).toEqual(['answer', 'nginx', 'toa', 'uoa']));
-  it('that reads TOA cannot share a port with one that does not', () =>
+  it('rejects a TOA app that shares a port with an ordinary app', () =>
     expect(mistakesOf(withServices(['port: 80', 'port: 80, app: toa'])).join('\n')).toMatch(
       /toa and tcp both need port 80 of "rs"/,
     ));
-  it('that reads TOA has a limit of ports', () => {
+  it('limits the number of TOA ports', () => {
     const many = (n: number) => withServices(Array.from({ length: n }, (_, i) => `port: ${1000 + i}, app: toa`));
     expect(mistakesOf(many(64))).toEqual([]);
     expect(mistakesOf(many(65)).join('\n')).toMatch(/serves 65 TOA ports; at most 64/);
   });
-  it('is that of the port which its real servers serve', () => {
+  it('infers the app from what the real servers serve on the port', () => {
     const of = (service: string, serve: string) => labWith([service], `, serve: [${serve}]`).services[0]?.app;
     expect(of('port: 443', '443/tls')).toBe('https');
     expect(of('port: 443', '444/tls')).toBe('http');
@@ -106,7 +106,7 @@ describe('an app', () => {
     expect(of('port: 443, protocol: udp', '443/tls')).toBe('http');
     expect(of('port: 80', '80/tcp')).toBe('http');
   });
-  it('is that to which the health check speaks, if it checks the same port', () => {
+  it('infers the app from a health check on the same port', () => {
     const dns = 'dns: { name: www.lab }';
     expect(appsWith('port: 443, health: { ssl: /, interval: 1s }')).toEqual(['https']);
     expect(appsWith('port: 443, health: { ssl: /, port: 8443, interval: 1s }')).toEqual(['http']);
@@ -114,7 +114,7 @@ describe('an app', () => {
     expect(appsWith(`port: 53, protocol: udp, health: { ${dns}, interval: 1s }`)).toEqual(['dns']);
     expect(appsWith(`port: 53, health: { ${dns}, interval: 1s }`)).toEqual(['dns']);
   });
-  it('shares a server with another one, and no port', () => {
+  it('lets apps share a server but not a port', () => {
     expect(
       Object.keys(programsWith('port: 80', 'port: 443, app: https', 'port: 53, app: dns, protocol: udp')).sort(),
     ).toEqual(['dnsmasq', 'nginx']);
@@ -132,10 +132,10 @@ describe('an app', () => {
     ['app: http, health: { ssl: /, interval: 1s }', /ssl speaks TLS, and .* answer http on that port; use app: https/],
     ['app: https, health: { http: /, interval: 1s }', /http speaks plain HTTP, and .* answer https .* use app: http\b/],
     ['app: https, protocol: udp', /https needs TCP/],
-  ])('that the health check can never find healthy is a mistake: %s', (service, what) =>
+  ])('rejects an incompatible health check or protocol: %s', (service, what) =>
     expect(mistakesOf(withServices([`port: 443, ${service}`])).join('\n')).toMatch(what),
   );
-  it('has a program by a name that no other has', () => {
+  it('gives each server program a unique name', () => {
     const names = servers.flatMap((s) => s.program ?? []);
     expect(new Set(names).size).toBe(names.length);
   });

@@ -31,13 +31,13 @@ function limitIn(lab: Lab, text: string, of = outageBudget): number | undefined 
   return of(lab, serviceOf(lab, 'db'), fault.value, [])?.ms;
 }
 
-it('a health check of another program does not notice that the service’s own has stopped', () => {
+it('a health check against another program does not detect that the service has stopped', () => {
   expect(budget('stop:db1/mariadbd', BESIDE)).toBeUndefined();
   expect(budget('stop:db1/mariadbd', '{ tcp: 1s, interval: 1s }')).toBe(2000);
   expect(budget('kill:db1', BESIDE)).toBe(2000 + 2 * 3000);
 });
 
-it('a check by datagrams notices a program that has ended, and no machine that is off', () => {
+it('a UDP health check detects a stopped program but not a powered-off machine', () => {
   const lab = labOf(
     database('{ udp: 1s, interval: 1s }').replace('port: 3306, app: mysql', 'port: 123, protocol: udp'),
   );
@@ -45,7 +45,7 @@ it('a check by datagrams notices a program that has ended, and no machine that i
   expect(limitIn(lab, 'stop:db1/answer')).toBe(2000);
 });
 
-it('a dead real server that stays in the table keeps its persistent clients, for no known time', () => {
+it('the outage is unbounded for persistent clients of a dead real server that stays in the table', () => {
   const inhibits = '{ tcp: 1s, interval: 1s, inhibit: true }';
   expect(budget('kill:db1', inhibits)).toBe(2000 + 2 * 1000);
   expect(budget('kill:db1', `${inhibits}, persistence: 60s`)).toBeUndefined();
@@ -54,14 +54,14 @@ it('a dead real server that stays in the table keeps its persistent clients, for
   expect(budget('kill:db1', `${inhibits}, persistence: 60s`, removing)).toBe(2000 + 2 * 1000);
 });
 
-it('a step that expects it to notice is a mistake, which names both programs', () => {
+it('rejects a health step whose check targets another program, and names both programs', () => {
   const step = 'scenario: [{ health: { service: db, stop: db1 } }]';
   expect(mistakesOf(database(BESIDE, step)).join()).toMatch(/port 9200, where nginx answers on db1 also without maria/);
   expect(mistakesOf(database('{ tcp: 1s, interval: 1s }', step))).toEqual([]);
   expect(mistakesOf(database(BESIDE, step).replaceAll('mysql', 'http'))).toEqual([]);
 });
 
-it('the wires show which real server answered, where its answer does not', () => {
+it('identifies the real server from captured packets when the response does not name it', () => {
   const lab = labOf(database(BESIDE));
   const db = serviceOf(lab, 'db');
   const mac = (node: string) => macsOf(nodeOf(lab, node))[0] ?? '';

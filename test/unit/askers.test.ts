@@ -43,8 +43,8 @@ async function looked(step: string, servers: readonly string[], ops = '', file =
   return { ...(await check.look(bed)), promise: check.promise, command: command.join(' ') };
 }
 
-describe('who asks a service', () => {
-  it('is a client that keeps its port, whose datagrams go to one real server', async () => {
+describe('request sources', () => {
+  it('expects datagrams from a fixed source port to reach a single real server', async () => {
     const kept = '{ responds: log, from: one-port }';
     expect(await looked(kept, ['rs1'])).toMatchObject({
       ok: true,
@@ -55,14 +55,14 @@ describe('who asks a service', () => {
     expect(await looked(kept, ['rs1', 'rs2'], ', ops: true')).toMatchObject({ ok: true });
   });
 
-  it('is as many client addresses as it says', async () => {
+  it('uses the given number of client addresses', async () => {
     const many = await looked('{ responds: web, from: 12 }', ['rs1', 'rs2']);
     expect(many).toMatchObject({ ok: true, promise: expect.stringContaining('web answers 12 client addresses') });
     expect(many.command.match(/ -s 10\.0\.0\.\d+/g)).toHaveLength(12);
     expect(await looked('{ responds: web, from: 12, by: rs1 }', ['rs1', 'rs2'])).toMatchObject({ ok: false });
   });
 
-  it('finds a real server that gets no connection by its weight', async () => {
+  it('explains that a real server received no connections because its weight is 0', async () => {
     const step = '{ responds: web, by: rs2 }';
     const idle = yaml('', step).replaceAll('rs2: 1', 'rs2: 0');
     expect((await looked(step, ['rs1'], '', idle)).seen).toMatch(
@@ -75,5 +75,5 @@ describe('who asks a service', () => {
     ['{ responds: web, from: one-port }', '"web" is no UDP service'],
     ['{ responds: web, from: 1 }', 'expected a whole number from 2 to 32, not 1'],
     ['{ unreachable: web, from: 2 }', '"from" belongs to responds'],
-  ])('is refused where it cannot be: %s', (step, why) => expect(mistakesOf(yaml('', step)).join('\n')).toContain(why));
+  ])('rejects an invalid source: %s', (step, why) => expect(mistakesOf(yaml('', step)).join('\n')).toContain(why));
 });

@@ -5,24 +5,24 @@ import { readLab } from '../../src/lab/read.ts';
 import { nodeOf } from '../../src/model/lookup.ts';
 import { routing } from '../../src/nodes/frr-conf.ts';
 
-describe('BFD beside BGP', () => {
+describe('BFD with BGP', () => {
   const read = readLab('labs/dr-bgp/lab.yaml');
-  if (!read.ok) throw new Error('labs/dr-bgp is wrong');
+  if (!read.ok) throw new Error('labs/dr-bgp is invalid');
   const files = (node: string) => routing(read.value, nodeOf(read.value, node), 'addresses').files;
 
-  it('has sessions of bfdd on a director, which bgpd does not make anew', () => {
+  it('configures static bfdd sessions on a director, so that bgpd does not recreate them', () => {
     const { '/etc/frr/bfdd.conf': bfdd, '/etc/frr/bgpd.conf': bgpd } = files('lb1');
     expect(bfdd).toContain(' peer 172.20.0.1 local-address 172.20.0.2 interface eth0\n  profile wan\n exit\n');
     expect(bgpd).not.toContain('bfd');
   });
 
-  it('is asked for by bgpd on a router', () => {
+  it('lets bgpd create the sessions on a router', () => {
     const { '/etc/frr/bfdd.conf': bfdd, '/etc/frr/bgpd.conf': bgpd } = files('switch');
     expect(bgpd).toContain(' neighbor 172.20.0.2 bfd profile wan\n');
     expect(bfdd).not.toContain(' peer ');
   });
 
-  it('is seen if a router wants to hear from a director less often than the lab file says', async () => {
+  it("fails if a router's receive interval is longer than in the lab file", async () => {
     const [domain] = read.value.bgp ?? [];
     if (!domain) throw new Error('labs/dr-bgp has no BGP');
     const of = (receive: number) => async () => {

@@ -16,15 +16,15 @@ const git = (...args: readonly string[]) =>
 
 const result = (id: string, verdict: Verdict) => ({ id, verdict, subject: 'web', actual: 'so' }) as CheckResult;
 
-describe('a commit', () => {
-  it('is good if the check passed wherever it is reported, bad if it failed anywhere', () => {
+describe('commit classification', () => {
+  it('is good if every instance of the check passed, and bad if any failed', () => {
     expect(judgedBy({ results: [result('a', 'passed'), result('b', 'failed')] }, 'a').verdict).toBe('good');
     expect(judgedBy({ results: [result('a', 'passed'), result('a', 'failed')] }, 'a')).toEqual({
       verdict: 'bad',
       why: 'web: so',
     });
   });
-  it('is skipped if the check was not judged, or the lab did not come to it', () => {
+  it('skips a commit if the check was inconclusive or not reached', () => {
     expect(judgedBy({ results: [result('a', 'passed'), result('a', 'inconclusive')] }, 'a')).toEqual({
       verdict: 'skip',
       why: 'a is inconclusive: so',
@@ -34,34 +34,34 @@ describe('a commit', () => {
       why: 'the lab did not come to a: lb did not come up',
     });
   });
-  it('is bad as to `up` if the lab did not come up, and skipped if the machine could not run it', () => {
+  it('for `up`, is bad if the lab failed to start and skips on an environment error', () => {
     expect(judgedBy({ results: [] }, 'up').verdict).toBe('good');
     expect(judgedBy({ results: [], error: 'lb did not come up', errorKind: 'failed' }, 'up').verdict).toBe('bad');
     expect(judgedBy({ results: [], error: 'the disk is full', errorKind: 'environment' }, 'up').verdict).toBe('skip');
   });
 });
 
-describe('the lab that judges', () => {
+describe('lab used for bisecting', () => {
   const lab = fnatLab();
-  it('ends with the last step that has the check', () => {
+  it('stops after the last step that contains the check', () => {
     expect(lab.scenario.length).toBeGreaterThan(1);
     expect(upTo(lab, 'fnat.source').scenario).toEqual(lab.scenario.slice(0, 1));
     expect(upTo(lab, 'up').scenario).toEqual([]);
   });
-  it('has the check', () => {
+  it('rejects an unknown check', () => {
     expect(() => upTo(lab, 'vrrp.mastr')).toThrow(
       /no step of fnat-keepalived has check vrrp\.mastr; did you mean vrrp\.master\?/,
     );
   });
-  it('runs what is built, be it there yet or not', () => {
+  it('detects a custom build even before it exists', () => {
     expect(runsOwn(lab)).toBe(false);
     expect(runsOwn({ ...lab, builds: { keepalived: '2.2.7' } })).toBe(false);
     expect(runsOwn({ ...lab, builds: { keepalived: join(folder, 'not-yet') } })).toBe(true);
   });
 });
 
-describe('a repository', () => {
-  it('is bisected with commits that are skipped, and is then as it was', () => {
+describe('Repository', () => {
+  it('bisects across skipped commits and restores the branch afterwards', () => {
     git('init', '-q', '-b', 'main');
     for (let i = 1; i <= 8; i++) {
       writeFileSync(join(folder, 'number'), `${i}\n`);
@@ -82,14 +82,14 @@ describe('a repository', () => {
     repository.reset();
     expect(git('rev-parse', '--abbrev-ref', 'HEAD')).toBe('main\n');
   });
-  it('that has only skipped commits left ends, too', () => {
+  it('finishes when only skipped commits remain', () => {
     const repository = new Repository(folder);
     let printed = repository.start('HEAD~3', 'main');
     while (!endOf(printed)) printed = repository.say('skip');
     expect(endOf(printed)).toEqual({ first: undefined });
     repository.reset();
   });
-  it('with a revision that is none, with changes, or none at all is refused', () => {
+  it('rejects an unknown revision, uncommitted changes and a missing repository', () => {
     expect(() => new Repository(folder).start('nowhere', 'main')).toThrow(/git cannot bisect \S+: .*nowhere/s);
     writeFileSync(join(folder, 'number'), 'changed\n');
     expect(() => new Repository(folder)).toThrow(/has changes: M number/);

@@ -40,14 +40,14 @@ function without<K extends keyof Running>(...names: readonly K[]): Running {
   return Object.fromEntries(Object.entries(running()).filter(([k]) => !names.includes(k as K))) as unknown as Running;
 }
 
-describe('what is broken of a lab', () => {
-  it('is nothing when it is whole', () => expect(brokenOf(running())).toEqual([]));
+describe('broken lab detection', () => {
+  it('reports nothing for an intact lab', () => expect(brokenOf(running())).toEqual([]));
 
   it.each([
     ['its fabric is gone', without('fabric', 'lab')],
     ['it was created by another version of lvslab', without('lab')],
     ['its fabric has ended', running({ fabric: container(undefined, 'ended') })],
-  ] as const)('%s, and what mends it', (what, broken) =>
+  ] as const)('suggests a repair when %s', (what, broken) =>
     expect(brokenOf(broken)).toEqual([
       {
         problem: expect.stringContaining(what),
@@ -56,14 +56,14 @@ describe('what is broken of a lab', () => {
     ]),
   );
 
-  it('is told where somebody left it unfinished', () => {
+  it('reports an interrupted start', () => {
     expect(brokenOf(running(), 'all')[0]?.problem).toBe(
       'it was never finished: process 1 on here started it, and has ended',
     );
     expect(brokenOf(running(), ['rs1']).map((b) => b.problem)).toEqual(['the start of node rs1 was interrupted']);
   });
 
-  it('is told of each node', () => {
+  it('reports each stopped or missing node', () => {
     const nodes = new Map(running().nodes);
     nodes.delete('rs2');
     nodes.set('rs1', container('rs1', 'ended'));

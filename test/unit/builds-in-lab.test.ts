@@ -66,8 +66,8 @@ function mistakes(lines: string): string {
 
 const director = (of: Lab) => of.nodes.filter((n) => n.kind === 'director').map((n) => imageOfNode(of, n, 'qemu'))[0];
 
-describe('what a lab file names in place of the images’ own', () => {
-  it('is a version of the kernel, which its nodes then run under QEMU', () => {
+describe('custom kernels and builds in a lab file', () => {
+  it('runs the nodes under QEMU with the given kernel version', () => {
     const one = lab('kernel: { qemu: 6.1 }');
     expect(one.nodes.map((n) => n.kernel)).toEqual(['qemu', 'qemu', 'qemu']);
     expect(director(one)).toEqual({ name: 'qemu', on: NODE, arguments: { KERNEL: '6.1' } });
@@ -75,7 +75,7 @@ describe('what a lab file names in place of the images’ own', () => {
     expect(director(lab('kernel: qemu'))).toEqual({ name: 'qemu', on: NODE });
   });
 
-  it('is a folder with a kernel, and a program, of this lab only', () => {
+  it('applies a custom kernel folder and program to this lab only', () => {
     const one = lab('kernel: { qemu: ./kernel }\nbuilds: { keepalived: ./keepalived }');
     expect(director(one)).toEqual({
       name: 'keepalived',
@@ -87,7 +87,7 @@ describe('what a lab file names in place of the images’ own', () => {
     expect(keptLab(one)).not.toHaveProperty('builds');
   });
 
-  it('gives way to the command line, also where that says the image’s own', () => {
+  it('lets the command line override them, even with the image default', () => {
     process.env['LAB_QEMU'] = '6.12';
     process.env['LAB_KEEPALIVED'] = '';
     expect(director(lab('kernel: { qemu: 6.1 }\nbuilds: { keepalived: ./keepalived }'))).toEqual({
@@ -97,7 +97,7 @@ describe('what a lab file names in place of the images’ own', () => {
     });
   });
 
-  it('lies in the folder of the lab, with all that its links lead to', () => {
+  it('requires paths and symlink targets to be inside the lab folder', () => {
     expect(mistakes('builds: { keepalived: ../secret }')).toMatch(
       /:2:23 "..\/secret" is outside the lab's folder, at /,
     );
@@ -109,7 +109,7 @@ describe('what a lab file names in place of the images’ own', () => {
     expect(one.builds).toEqual({ keepalived: join(outside, 'secret') });
   });
 
-  it('is refused at its place if it is something else, or too large', () => {
+  it('rejects an invalid or oversized build and reports its location', () => {
     expect(mistakes('kernel: { qemu: "5.9" }')).toContain(':2:17 no Debian release is known to carry kernel 5.9');
     expect(mistakes('builds: { keepalived: /dev/null }')).toContain('is outside the lab');
     expect(lab('builds: { keepalived: ./kernel }').builds).toEqual({ keepalived: join(folder, 'kernel') });
@@ -121,13 +121,13 @@ describe('what a lab file names in place of the images’ own', () => {
     rmSync(join(folder, 'kernel/large.ko'));
   });
 
-  it('is a version of keepalived and FRR that Debian carries', () => {
+  it('accepts keepalived and FRR versions packaged by Debian', () => {
     const one = lab('builds: { keepalived: 2.2.7, frr: "10.3" }');
     expect(one.builds).toEqual({ keepalived: '2.2.7', frr: '10.3' });
     expect(director(one)?.on).toMatchObject({ name: 'debian', arguments: { PROGRAM: 'keepalived', VERSION: '2.2.7' } });
   });
 
-  it('is no number that YAML has shortened', () => {
+  it('rejects an unquoted version that YAML truncates as a number', () => {
     expect(mistakes('builds: { frr: 10.10 }')).toContain('in quotation marks a version');
     expect(mistakes('kernel: { qemu: 5.10 }')).toContain('"5.10" (in quotation marks)');
   });

@@ -71,8 +71,8 @@ const answer = (number: number, streams: ReadonlyMap<string, PassThrough>) => {
   return 0;
 };
 
-describe('the wires', () => {
-  it('give packets of all segments in the order of their times', async () => {
+describe('packet capture', () => {
+  it('merges packets from all segments in timestamp order', async () => {
     const { wire, streams, engine } = await wireOf(['wan', 'lan'], answer);
     streams.get('lan')?.write(Buffer.concat([record(2_000_000), record(4_000_000)]));
     streams.get('wan')?.write(Buffer.concat([record(1_000_000), record(3_000_000)]));
@@ -86,7 +86,7 @@ describe('the wires', () => {
     expect(wire.newest).toBe(9_000_000);
   });
 
-  it('say why they cannot be captured, in the engine’s words', async () => {
+  it("reports the engine's error when a capture cannot start", async () => {
     const why = 'OCI runtime exec failed: cannot exec in a stopped container';
     const engine = {
       execStream: async () => {
@@ -100,12 +100,12 @@ describe('the wires', () => {
     );
   });
 
-  it('say so when a mark cannot be sent', async () => {
+  it('reports that a marker cannot be sent', async () => {
     const { wire, engine } = await wireOf(['lan'], () => 1);
     expect(await wire.catchUp(engine, 'fabric')).toBe('no marker frame can be sent on the wires: no such device');
   });
 
-  it('say which segment’s capture does not keep up', async () => {
+  it('names the segment whose capture falls behind', async () => {
     const { wire, engine } = await wireOf(['wan', 'lan'], (number, streams) => {
       streams.get('wan')?.write(record(9_000_000, number));
       return 0;
@@ -113,12 +113,12 @@ describe('the wires', () => {
     expect(await wire.catchUp(engine, 'fabric', undefined, 100)).toMatch(/^the capture of lan does not keep up/);
   });
 
-  it('tell what their captures lost', async () => {
+  it('counts dropped packets', async () => {
     const { wire } = await wireOf(['wan', 'lan'], answer, '9 packets captured\n12 packets dropped by kernel\n');
     expect(await wire.close()).toBe(24);
   });
 
-  it('end by the packets of one stretch only, however many were before it', async () => {
+  it('does not count discarded packets towards the limit', async () => {
     const { wire, streams, engine } = await wireOf(['lan'], answer);
     const half = (from: number) => records(from, MOST / 2 + 1);
     streams.get('lan')?.write(half(1_000_000));
@@ -130,7 +130,7 @@ describe('the wires', () => {
     expect(wire.since(0)).toHaveLength(MOST / 2 + 4);
   });
 
-  it('end under a flood, and say so', async () => {
+  it('stops and reports an error when flooded', async () => {
     const { wire, streams, engine } = await wireOf(['lan'], () => 0);
     streams.get('lan')?.write(records(1_000_000, MOST + 1));
     expect(await wire.catchUp(engine, 'fabric')).toContain(`ended after ${MOST} packets; does the lab have a loop?`);

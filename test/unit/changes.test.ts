@@ -38,8 +38,8 @@ function bench(options: HandOptions = {}) {
 
 const change = (name: string) => byCommand(`${name} done`, 'n', [`undo-${name}`]);
 
-describe('a change of a running lab', () => {
-  it('is written down before it is made, put back when the work is over, and struck off then', async () => {
+describe('changes to a running lab', () => {
+  it('journals a change before applying it, then undoes it and removes the entry', async () => {
     const { hand, done, journal } = bench();
     const [a, b] = [change('a'), change('b')];
     const make = async (steady: Hand) => {
@@ -55,7 +55,7 @@ describe('a change of a running lab', () => {
     expect(await hand.changes.undoAll()).toEqual([]);
   });
 
-  it('of which the making fails is put back at once', async () => {
+  it('undoes a change immediately if applying it fails', async () => {
     const { hand, done, broken, journal } = bench();
     broken.add('make');
     await expect(hand.changes.make([change('a')], (steady) => steady.run('n', ['make']))).rejects.toThrow('no way');
@@ -63,7 +63,7 @@ describe('a change of a running lab', () => {
     expect(journal).toEqual([]);
   });
 
-  it('that another call has made stays when it cannot be made again', async () => {
+  it("keeps another invocation's change if reapplying it fails", async () => {
     const { hand, done, broken, journal } = bench();
     journal.push(lineOf(change('a').change));
     broken.add('make');
@@ -74,7 +74,7 @@ describe('a change of a running lab', () => {
     expect(done).not.toContain('node: undo-a');
   });
 
-  it('is made to its end and put back when the run is aborted meanwhile', async () => {
+  it('finishes applying a change and undoes it when the run is aborted', async () => {
     const { hand, done, run, journal } = bench();
     const work = hand.changes.make([change('a')], async (steady) => {
       run.abort(new Failure('interrupted', {}));
@@ -89,7 +89,7 @@ describe('a change of a running lab', () => {
     await expect(hand.changes.make([change('b')], async () => undefined)).rejects.toThrow('interrupted');
   });
 
-  it('that cannot be put back stays written down and is told, and keeps nothing else from being put back', async () => {
+  it('reports a failed undo, keeps it in the journal and undoes the other changes', async () => {
     const { hand, broken, journal } = bench();
     const [a, b, c] = [change('a'), change('b'), change('c')];
     await hand.changes.make([a, b, c], async () => undefined);
@@ -103,7 +103,7 @@ describe('a change of a running lab', () => {
     expect(journal).toEqual([]);
   });
 
-  it('is given up when its time is over', async () => {
+  it('abandons an undo that times out', async () => {
     const { hand } = bench({ undoWithin: 20 });
     const stuck = {
       ...change('a'),
@@ -113,7 +113,7 @@ describe('a change of a running lab', () => {
     expect(await hand.changes.undoAll()).toEqual(['a done (a done could not be undone in time)']);
   });
 
-  it('of a lab that is gone needs no putting back', async () => {
+  it('skips the undo if the lab no longer exists', async () => {
     const gone = new AbortController();
     const { hand, done } = bench({ gone: gone.signal });
     await hand.changes.make([change('a')], async () => undefined);
@@ -123,8 +123,8 @@ describe('a change of a running lab', () => {
   });
 });
 
-describe('what could not be put back', () => {
-  it('is told beside why the command ended, with its exit code', () => {
+describe('changes that could not be undone', () => {
+  it('are appended to the original error, keeping its exit code', () => {
     const left = ['cut:lb1 (no way)'];
     expect(notPutBack('x', left)).toMatchObject({ exitCode: 3, message: 'not undone in x: cut:lb1 (no way)' });
     expect(notPutBack('x', left, new Failure('interrupted', {}))).toMatchObject({

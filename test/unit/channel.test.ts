@@ -7,8 +7,8 @@ async function all<T>(heard: AsyncIterable<T>): Promise<readonly T[]> {
   return values;
 }
 
-describe('a channel', () => {
-  it('passes on what is sent, to each listener at its own pace, until it ends', async () => {
+describe('Channel', () => {
+  it('delivers values to each listener at its own pace until it ends', async () => {
     const channel = new Channel<number>();
     const [one, other] = [channel.listen(), channel.listen()];
     channel.send(1);
@@ -19,7 +19,7 @@ describe('a channel', () => {
     expect(await heard).toEqual([1, 2, 3]);
     expect(await all(other)).toEqual([1, 2, 3]);
   });
-  it('tells nothing of what was before, and nothing after its end', async () => {
+  it('delivers nothing from before a listener subscribed or after the end', async () => {
     const channel = new Channel<number>();
     channel.send(1);
     const heard = channel.listen();
@@ -28,7 +28,7 @@ describe('a channel', () => {
     expect(await all(heard)).toEqual([2]);
     expect(await all(channel.listen())).toEqual([]);
   });
-  it('wakes a listener that waits', async () => {
+  it('wakes a waiting listener', async () => {
     const channel = new Channel<string>();
     const heard = channel.listen();
     const next = heard.next();
@@ -36,7 +36,7 @@ describe('a channel', () => {
     expect(await next).toEqual({ done: false, value: 'late' });
     await heard.return?.();
   });
-  it('tells the one who is given at its start everything, but no end', () => {
+  it('passes every value, but not the end, to the constructor callback', () => {
     const received: number[] = [];
     const channel = new Channel<number>((value) => received.push(value));
     channel.send(1);

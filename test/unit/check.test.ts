@@ -24,34 +24,34 @@ async function judged(within: number, takes: number, seen: readonly (boolean | '
   return { verdict, words, looks, ...(stalled ? { stalled } : {}) };
 }
 
-describe('a check', () => {
-  it('without a time looks once', async () => {
+describe('runCheck', () => {
+  it('polls once when there is no timeout', async () => {
     expect(await judged(0, 1, [false])).toEqual({ verdict: 'failed', words: 'look 1', looks: 1 });
   });
-  it('passes as soon as its promise holds', async () => {
+  it('passes as soon as the expectation is met', async () => {
     expect(await judged(60_000, 1, [false, 'nothing', true])).toEqual({ verdict: 'passed', words: 'look 3', looks: 3 });
   });
-  it('whose look outlasts its time looks once more: what was so before the time was up tells nothing', async () => {
+  it('polls again if a poll spans the deadline, because its result is stale', async () => {
     expect(await judged(20, 40, [false, true])).toEqual({ verdict: 'passed', words: 'look 2', looks: 2 });
     expect(await judged(20, 40, [false])).toEqual({ verdict: 'failed', words: 'look 2', looks: 2 });
   });
-  it('is decided with all packets that came in time', async () => {
+  it('considers all packets that arrived before the deadline', async () => {
     packets = 0;
     const look = async () => ({ ok: packets > 0, seen: `${packets} packets` });
     const spec = { id: 'it', subject: 'web', promise: 'it holds', within: 20, every: 5, look };
     expect(await runCheck(spec, bed, 'a step')).toMatchObject({ verdict: 'passed', actual: '1 packets' });
   });
-  it('that nothing later can change ends at once', async () => {
+  it('stops immediately on a final observation', async () => {
     expect(await judged(60_000, 1, ['final'])).toEqual({ verdict: 'failed', words: 'look 1', looks: 1 });
   });
-  it('that cannot look in time is inconclusive, and another run may tell', async () => {
+  it('is inconclusive and stalled when observing takes too long', async () => {
     expect(await judged(20, 1, [false, 'late'])).toMatchObject({
       verdict: 'inconclusive',
       words: 'cannot be observed: the look took too long',
       stalled: true,
     });
   });
-  it('that cannot look is inconclusive', async () => {
+  it('is inconclusive when it cannot observe', async () => {
     expect(await judged(20, 1, ['nothing'])).toMatchObject({
       verdict: 'inconclusive',
       words: 'cannot be observed: the node is gone',

@@ -5,25 +5,25 @@ import { checklistItems, checklistTable, coversOfLabs, withCounts } from '../che
 const items = checklistItems();
 const covers = coversOfLabs();
 
-describe('the release checklist of DPVS', () => {
-  it('has 142 items, each with a name of its own', () =>
+describe('DPVS release checklist', () => {
+  it('has 142 items with unique IDs', () =>
     expect([items.length, new Set(items.map((i) => i.id)).size]).toEqual([142, 142]));
 
-  it('has every item that a step says it shows', () => {
+  it('contains every item that a step claims to cover', () => {
     const ids = new Set(items.map((i) => i.id));
     expect(covers.flatMap((c) => c.covers.filter((id) => !ids.has(id)).map((id) => `${c.lab}: ${id}`))).toEqual([]);
   });
 
-  it('counts steps with results only', () => expect(covers.filter((c) => c.checks === 0)).toEqual([]));
+  it('counts only steps that produce results', () => expect(covers.filter((c) => c.checks === 0)).toEqual([]));
 
-  it('gives no reason why an item is not shown that is shown', () => {
+  it('does not mark a covered item as open', () => {
     const shown = new Set(covers.flatMap((c) => c.covers));
     expect(items.filter((i) => i.open !== undefined && shown.has(i.id))).toEqual([]);
   });
 
-  it('is the table in docs/dpvs-checklist.md: run this file with -u', () =>
+  it('matches docs/dpvs-checklist.md (update with -u)', () =>
     expect(checklistTable(items, covers)).toMatchFileSnapshot('../../docs/dpvs-checklist.md'));
 
-  it('is counted in the README: run this file with -u', () =>
+  it('matches the counts in the README (update with -u)', () =>
     expect(withCounts(readFileSync('README.md', 'utf8'), items, covers)).toMatchFileSnapshot('../../README.md'));
 });

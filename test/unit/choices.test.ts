@@ -33,8 +33,8 @@ function namesIn(file: string): readonly string[] {
   return [...new Set(code.match(NAMED) ?? [])];
 }
 
-describe('a mode, a driver and a kernel', () => {
-  it('are named by their own files and registries only: all other code reads their fields', () => {
+describe('modes, drivers and kernels', () => {
+  it('are referenced by name only in their own files and registries', () => {
     const files = readdirSync('src', { recursive: true, encoding: 'utf8' })
       .filter((file) => file.endsWith('.ts'))
       .map((file) => join('src', file))

@@ -32,7 +32,7 @@ function argumentsOf(script: string, env: Readonly<Record<string, string>>): rea
 }
 
 describe('action.yml', () => {
-  it('is a composite action that uses each of its inputs, and no input as a part of a script', () => {
+  it('is a composite action that uses every input and interpolates none into a script', () => {
     expect(action.runs.using).toBe('composite');
     const text = readFileSync('action.yml', 'utf8');
     for (const [name, { description }] of Object.entries(action.inputs)) {
@@ -51,7 +51,7 @@ describe('action.yml', () => {
     [{ LABS: './labs/a b', SHARD: '2/8' }, ['test', './labs/a', 'b', '--report', 'report', '--shard', '2/8']],
     [{ LABS: 'a\nb', ARGS: '--retries 2' }, ['test', 'a', 'b', '--report', 'report', '--retries', '2']],
     [{ LABS: '$(id) `id`;id' }, ['test', '$(id)', '`id`;id', '--report', 'report']],
-  ])('with %j calls lab with its arguments', (env, expected) => {
+  ])('passes the right arguments to lab for %j', (env, expected) => {
     const given = { LABS: '', SHARD: '', ARGS: '', REPORT: 'report', ACTION: folder, ...env };
     expect(argumentsOf(script, given)).toEqual(expected);
   });
@@ -98,7 +98,7 @@ const job = z.strictObject({
 });
 
 describe('docs/ci.md', () => {
-  it('has recipes that are YAML, and divides alike in all of them', () => {
+  it('has valid YAML recipes that shard consistently', () => {
     expect(recipes).toHaveLength(3);
     const [github, gitlab] = recipes.map((recipe) => parse(recipe));
     expect(github.jobs.test.strategy.matrix.shard).toEqual([1, 2, 3, 4]);
@@ -109,7 +109,7 @@ describe('docs/ci.md', () => {
     expect(gitlab.labs.script[0]).toContain('--shard "$CI_NODE_INDEX/$CI_NODE_TOTAL"');
   });
 
-  it('has a Job of Kubernetes whose pods take each part once', () => {
+  it('has a Kubernetes Job that runs each shard exactly once', () => {
     const { spec } = job.parse(parse(recipes[2] ?? ''));
     const pod = spec.template.spec;
     const [test] = pod.containers;
@@ -125,11 +125,11 @@ describe('docs/ci.md', () => {
   });
 });
 
-describe('the line of a step', () => {
-  it('is where the lab file has it, or its service if the file has no scenario', () => {
+describe('step line numbers', () => {
+  it('point to the step, or to its service if the file has no scenario', () => {
     const file = 'labs/fnat-keepalived/lab.yaml';
     const lab = readLab(file);
-    if (!lab.ok) throw new Error('it is invalid');
+    if (!lab.ok) throw new Error('the lab is invalid');
     const text = readFileSync(file, 'utf8').split('\n');
     const lines = [...stepLines(file, lab.value).values()];
     expect(lines.length).toBeGreaterThan(2);
@@ -137,7 +137,7 @@ describe('the line of a step', () => {
     const bare = join(folder, 'lab.yaml');
     writeFileSync(bare, readFileSync('labs/dr-one-arm/lab.yaml', 'utf8').replace(/^scenario:[\s\S]*/m, ''));
     const read = readLab(bare);
-    if (!read.ok) throw new Error('it is invalid');
+    if (!read.ok) throw new Error('the lab is invalid');
     const [line] = stepLines(bare, read.value).values();
     expect(readFileSync(bare, 'utf8').split('\n')[(line ?? 0) - 1]).toMatch(/^ {2}web: /);
   });

@@ -15,7 +15,7 @@ import type { ClientAddress, Packet } from '../../src/net/packet.ts';
 
 function labNamed(name: string): Lab {
   const read = readLab(`labs/${name}/lab.yaml`);
-  if (!read.ok) throw new Error(`labs/${name} is wrong`);
+  if (!read.ok) throw new Error(`labs/${name} is invalid`);
   return read.value;
 }
 const V4 = labNamed('fnat-two-arm');
@@ -124,36 +124,36 @@ async function judge(
   return { id: check.id, promise: check.promise, ok, seen };
 }
 
-describe('the client in an option', () => {
+describe('client address option', () => {
   const ids = (option: ClientOption | undefined, lab = V4) =>
     checksWith(lab, lab.services[0] as Service, option).map((c) => c.id);
 
-  it('is checked where the driver of every director tells it, and only there', () => {
+  it("is checked only if every director's driver inserts it", () => {
     expect(ids(undefined)).not.toContain('fnat.toa');
     expect(ids('toa').filter((id) => !ids(undefined).includes(id))).toEqual(['fnat.toa']);
     expect(ids('uoa').filter((id) => !ids(undefined).includes(id))).toEqual(['fnat.uoa']);
     expect(ids('toa', { ...V4, nodes: V4.nodes.filter((n) => n.kind !== 'director') })).not.toContain('fnat.toa');
   });
-  it('is not told by kernel LVS', () => {
+  it('is not inserted by kernel LVS', () => {
     for (const service of [...V4.services, ...V6.services]) expect(drivers.ipvs.clientOption(service)).toBeUndefined();
   });
 });
 
 describe('TOA', () => {
   it.each([
-    ['on the ACK of the handshake', all(onAck)],
-    ['on the first data', all((i) => ({ on: { data: own(i) } }))],
+    ['on the handshake ACK', all(onAck)],
+    ['on the first data segment', all((i) => ({ on: { data: own(i) } }))],
     ['on both', all(onBoth)],
-    ['where no answer names its client', all((i) => ({ ...onBoth(i), tells: false }))],
-  ])('of every connection is right %s', async (_where, goings) =>
+    ['and no response identifies the client', all((i) => ({ ...onBoth(i), tells: false }))],
+  ])('passes if every connection carries it %s', async (_where, goings) =>
     expect(await judge(goings)).toMatchObject({ id: 'fnat.toa', ok: true, seen: '4 of 4 name their client' }),
   );
-  it('of every connection is right, and real servers read it', async () =>
+  it('passes if every connection carries it and the real servers read it', async () =>
     expect(await judge(all((i) => ({ ...onBoth(i), reads: endpoint(CLIENT, 40_000 + i) })))).toMatchObject({
       ok: true,
       seen: '4 of 4 name their client; read by real servers in 4 of 4 answers',
     }));
-  it('promises what it checks', async () =>
+  it('describes its expectation', async () =>
     expect((await judge(all(onAck))).promise).toBe(
       'every connection that arrives at a real server carries the client’s own address and port in TOA, on the ACK of its handshake or on its first data',
     ));
@@ -162,22 +162,26 @@ describe('TOA', () => {
   const other = (named: string) =>
     `3 of 4 name their client; with another client: 192.168.100.200:1026 at rs2 (${named})`;
   it.each<[string, readonly Going[], string]>([
-    ['of one connection is missing', but(1, {}, onBoth), lacks],
-    ['of one connection is on its SYN only', but(1, { on: { syn: own(1) } }, onBoth), lacks],
-    ['of one connection comes late', but(1, { on: { later: own(1) } }, onBoth), lacks],
+    ['is missing from one connection', but(1, {}, onBoth), lacks],
+    ['is only on the SYN of one connection', but(1, { on: { syn: own(1) } }, onBoth), lacks],
+    ['arrives late on one connection', but(1, { on: { later: own(1) } }, onBoth), lacks],
     [
-      'names the LIP',
+      'contains the LIP',
       but(1, { on: { ack: { address: '192.168.100.200', port: 1026 } } }, onBoth),
       other('192.168.100.200:1026'),
     ],
-    ['names another port', but(1, { on: { ack: { address: CLIENT, port: 1026 } } }, onBoth), other('10.0.0.48:1026')],
     [
-      'names another client on the data than on the ACK',
+      'contains the wrong port',
+      but(1, { on: { ack: { address: CLIENT, port: 1026 } } }, onBoth),
+      other('10.0.0.48:1026'),
+    ],
+    [
+      'differs between the ACK and the data',
       but(1, { on: { ack: own(1), data: own(9) } }, onBoth),
       other('10.0.0.48:40001, 10.0.0.48:40009'),
     ],
     [
-      'of one connection is read as none',
+      'is not read by the real server on one connection',
       but(1, { ...onBoth(1), reads: 'none' }, (i) => ({ ...onBoth(i), reads: endpoint(CLIENT, 40_000 + i) })),
       '4 of 4 name their client; read by real servers in 3 of 4 answers; misread: 10.0.0.48:40001 by rs2 (none)',
     ],
@@ -186,21 +190,21 @@ describe('TOA', () => {
     expect(judged.ok).toBe(false);
     expect(judged.seen).toContain(seen);
   });
-  it('fails if two connections have each other’s', async () => {
+  it('fails if it is swapped between two connections', async () => {
     const swapped = all((i) => ({ on: { ack: own(i < 2 ? 1 - i : i) } }));
     expect(await judge(swapped)).toMatchObject({
       ok: false,
       seen: expect.stringContaining('2 of 4 name their client'),
     });
   });
-  it('fails if all have the same, although no answer names its client', async () =>
+  it('fails if all connections carry the same value, even when no response identifies the client', async () =>
     expect(await judge(all(() => ({ on: { ack: own(0) }, tells: false })))).toMatchObject({
       ok: false,
       seen: expect.stringContaining(
         '0 of 4 name their client; with another client: 192.168.100.200:1025 at rs1 (10.0.0.48:40000)',
       ),
     }));
-  it('fails if none has it, and if nothing arrived', async () => {
+  it('fails if no connection carries it, or if nothing arrived', async () => {
     expect(await judge(all(() => ({})))).toMatchObject({
       ok: false,
       seen: `0 of 4 name their client; without the option: ${[1025, 1026, 1027, 1028].map((p, i) => `192.168.100.200:${p} at rs${1 + (i % 2)}`).join(', ')}`,
@@ -212,9 +216,9 @@ describe('TOA', () => {
 describe('TOA over IPv6', () => {
   const six = { lab: V6, client: CLIENT6 };
   const going = (i: number): Going => ({ on: { ack: own(i, CLIENT6), data: own(i, CLIENT6) } });
-  it('is right', async () =>
+  it('passes if every connection carries it', async () =>
     expect(await judge(all(going), six)).toMatchObject({ id: 'fnat.toa', ok: true, seen: '4 of 4 name their client' }));
-  it('fails if one connection lacks it, or has another client', async () => {
+  it('fails if it is missing or wrong on one connection', async () => {
     expect(await judge(but(3, {}, going), six)).toMatchObject({
       ok: false,
       seen: '3 of 4 name their client; without the option: [2407::201]:1028 at rs2',
@@ -225,14 +229,14 @@ describe('TOA over IPv6', () => {
       seen: '3 of 4 name their client; with another client: [2407::201]:1028 at rs2 ([2408::2]:40003)',
     });
   });
-  it('is right of an IPv6 client before IPv4 servers', async () =>
+  it('passes for an IPv6 client with IPv4 servers', async () =>
     expect(await judge(all(going), { client: CLIENT6 })).toMatchObject({ ok: true, seen: '4 of 4 name their client' }));
 });
 
 describe('UOA', () => {
   const going = (i: number): Going => ({ on: { data: own(i) }, reads: endpoint(CLIENT, 40_000 + i) });
   const udp = { protocol: 'udp' as const };
-  it('of every datagram is right', async () =>
+  it('passes if every datagram carries it', async () =>
     expect(await judge(all(going), udp)).toMatchObject({
       id: 'fnat.uoa',
       ok: true,
@@ -240,7 +244,7 @@ describe('UOA', () => {
       promise:
         'every exchange of datagrams that arrives at a real server carries the client’s own address and port in UOA, on its first datagram',
     }));
-  it('fails if one lacks it, or has another client', async () => {
+  it('fails if it is missing or wrong on one datagram', async () => {
     expect(await judge(but(0, { reads: 'none' }, going), udp)).toMatchObject({
       ok: false,
       seen: '3 of 4 name their client; without the option: 192.168.100.200:1025 at rs1; read by real servers in 3 of 4 answers; misread: 10.0.0.48:40000 by rs1 (none)',

@@ -36,15 +36,15 @@ async function outcome(run: ReturnType<CommandServer['run']>) {
   return Promise.all([text(run.stdout), text(run.stderr), run.exit]);
 }
 
-describe('a command server', () => {
-  it('is asked for a command in one frame, without a terminal', () => {
+describe('CommandServer', () => {
+  it('sends a command in one frame, without a terminal', () => {
     const { server, asked } = served();
     server.run(['ip', '-json', 'link']);
     expect(asked()).toEqual(frame('R', 1, '\0\0\0\0\0\0/\0\0ip\0-json\0link\0'));
     expect(server.commands).toEqual([['ip', '-json', 'link']]);
   });
 
-  it('gives each of several commands its own output and exit code', async () => {
+  it('keeps the output and exit codes of concurrent commands separate', async () => {
     const { server, say } = served();
     const [a, b] = [outcome(server.run(['a'])), outcome(server.run(['b']))];
     say(
@@ -59,7 +59,7 @@ describe('a command server', () => {
     expect(server.commands).toEqual([]);
   });
 
-  it('reads frames that come in pieces', async () => {
+  it('reassembles fragmented frames', async () => {
     const { server, say } = served();
     const run = outcome(server.run(['a']));
     for (const byte of Buffer.concat([frame('H', 0), frame('O', 1, 'ok'), frame('X', 1, '\0')]))
@@ -68,7 +68,7 @@ describe('a command server', () => {
     expect(await server.ready).toBe(true);
   });
 
-  it('closes the stdin of a command that is released, once it runs and not after', async () => {
+  it('closes stdin on release only while the command is running', async () => {
     const { server, asked, say } = served();
     const run = server.run(['a']);
     const before = asked().length;
@@ -83,7 +83,7 @@ describe('a command server', () => {
   it.each([
     [137, 137],
     [0, 137],
-  ])('that ends with %i ends its commands with %i, and takes no more', async (code, expected) => {
+  ])('on exit code %i, closes and finishes its commands with code %i', async (code, expected) => {
     const { server, say, end } = served();
     const run = outcome(server.run(['a']));
     say(frame('O', 1, 'so far'));
@@ -92,7 +92,7 @@ describe('a command server', () => {
     expect(server.open).toBe(false);
   });
 
-  it('whose container is gone ends its commands with the engine’s words, and harms nothing else', async () => {
+  it("rejects pending commands with the engine's error and closes when its container is gone", async () => {
     const [busy, idle] = [served(), served()];
     const run = outcome(busy.server.run(['a']));
     for (const { end } of [busy, idle]) end(Promise.reject(new Error('gone')));
@@ -100,7 +100,7 @@ describe('a command server', () => {
     expect([busy.server.open, await idle.server.ready, idle.server.open]).toEqual([false, false, false]);
   });
 
-  it('that says something else than frames is closed, and its commands have ended', async () => {
+  it('closes and finishes its commands on output that is not a frame', async () => {
     const { server, say } = served();
     const run = outcome(server.run(['a']));
     say(Buffer.from('nodectl: unknown verb serve\n'));
@@ -108,7 +108,7 @@ describe('a command server', () => {
     expect([server.open, await server.ready]).toEqual([false, false]);
   });
 
-  it('that is silent is not waited for', async () => {
+  it('times out if the server stays silent', async () => {
     vi.useFakeTimers();
     onTestFinished(() => void vi.useRealTimers());
     const { server } = served();
@@ -116,13 +116,13 @@ describe('a command server', () => {
     expect([server.open, await server.ready]).toEqual([false, false]);
   });
 
-  it('that ends before it has said that it is there is not ready', async () => {
+  it('is not ready if it exits before its hello frame', async () => {
     const { server, end } = served();
     end(1);
     expect(await server.ready).toBe(false);
   });
 
-  it('takes no command that does not fit into a frame', () => {
+  it('rejects a command that does not fit in a frame', () => {
     expect(fits(['sh', '-c', 'x'.repeat(60_000)])).toBe(true);
     expect(fits(['sh', '-c', 'x'.repeat(66_000)])).toBe(false);
   });

@@ -6,7 +6,7 @@ import type { Report } from '../../src/report/report-types.ts';
 
 const upTo = (n: number, from = 1) => Array.from({ length: n }, (_, i) => from + i);
 
-describe('the rank-sum test', () => {
+describe('rank-sum test', () => {
   // Computed by hand: 2 of the 252 ways to choose 5 of 10 are this extreme, or 2 × (1 + 1) after one swap.
   it.each([
     [upTo(5), upTo(5, 6), 2 / 252],
@@ -14,25 +14,25 @@ describe('the rank-sum test', () => {
     [[1, 2], [3, 4], 2 / 6],
     [[7, 7, 7], [7, 7, 7], 1],
     [[1], [], 1],
-  ])('of %j and %j is exact', (a, b, p) => {
+  ])('computes the exact p-value for %j and %j', (a, b, p) => {
     expect(rankSum(a, b)).toBeCloseTo(p, 12);
     expect(rankSum(b, a)).toBeCloseTo(p, 12);
   });
 
-  it('gives equal values the mean of their ranks', () => {
+  it('gives tied values the mean of their ranks', () => {
     // Ranks 1.5 1.5 3.5 | 3.5 5 6 give a sum of 6.5, against an expected 10.5. Four of the 20 combinations are as
     // extreme: {1,2,3}, {1,2,4}, {4,5,6}, {3,5,6}.
     expect(rankSum([1, 1, 2], [2, 3, 4])).toBeCloseTo(4 / 20, 12);
   });
 
-  it('of many values is near to what is counted for a few less', () => {
+  it('closely approximates the exact p-value for large samples', () => {
     const [a, b] = [upTo(30), upTo(30, 9)];
     expect(Math.abs(rankSum(a, b) - rankSum(a, [...b, 20]))).toBeLessThan(0.02);
     expect(rankSum(upTo(100), upTo(100))).toBe(1);
     expect(rankSum(upTo(100), upTo(100, 60))).toBeLessThan(1e-6);
   });
 
-  it('can say no less than the number of choices allows', () => {
+  it('has a minimum p-value set by the number of combinations', () => {
     expect(leastRankSum(5, 5)).toBeCloseTo(2 / 252, 12);
     expect(leastRankSum(1, 1)).toBe(1);
     expect(rankSum(upTo(4), upTo(4, 5))).toBeCloseTo(leastRankSum(4, 4), 12);
@@ -58,7 +58,7 @@ const outages = (all: readonly number[]) => [
   report(all.map((outage) => result('passed', { outageMs: outage, maxLagMs: 5 }))),
 ];
 
-describe('two reports', () => {
+describe('report comparison', () => {
   it.each([
     ['passed', 'failed', 'worse'],
     ['failed', 'passed', 'better'],
@@ -67,7 +67,7 @@ describe('two reports', () => {
     ['skipped', 'inconclusive', 'other'],
     ['inconclusive', 'failed', 'worse'],
     ['failed', 'inconclusive', 'other'],
-  ] as const)('of which a check %s, and now %s, are %s', (before, after, way) => {
+  ] as const)('classifies a change from %s to %s as %s', (before, after, way) => {
     const { changes, unchanged: same } = compare([report([result(before)])], [report([result(after)])], 25);
     expect(changes).toEqual([
       expect.objectContaining({ kind: 'verdict', direction: way, before, after, actual: `it ${after}` }),
@@ -75,13 +75,13 @@ describe('two reports', () => {
     expect(same).toBe(0);
   });
 
-  it('are worse without a check that passed, and better with a new one that passes', () => {
+  it('treats a removed passing check as worse and a new one as better', () => {
     const [none, one] = [[report([])], [report([result('passed')])]];
     expect(compare(one, none, 25).changes).toMatchObject([{ direction: 'worse', before: 'passed', after: undefined }]);
     expect(compare(none, one, 25).changes).toMatchObject([{ direction: 'better', before: undefined, after: 'passed' }]);
   });
 
-  it('of copies of one lab, which have names of their own, are of that lab', () => {
+  it('matches differently named copies of the same lab', () => {
     const cell = (lab: string, verdict: Verdict): Report => ({ ...report([result(verdict)]), lab, file: 'vrrp' });
     const { changes, unchanged: same } = compare([cell('vrrp-1', 'passed')], [cell('vrrp-2', 'failed')], 25);
     expect([changes, same]).toEqual([
@@ -92,7 +92,7 @@ describe('two reports', () => {
     expect(compare(matrix, matrix, 25)).toMatchObject({ changes: [], unchanged: 2 });
   });
 
-  it('of which one has nothing of a lab tell so once, with the reason', () => {
+  it('reports a lab without results once, with the reason', () => {
     const tested = report([result('passed'), { ...result('passed'), id: 'other' }]);
     const ended = (more: Partial<Report>): Report => ({ ...report([]), ...more });
     const now = (of: readonly Report[]) => compare([tested], of, 25);
@@ -109,7 +109,7 @@ describe('two reports', () => {
     ]);
   });
 
-  it('are not worse by checks to which an interrupted run did not come', () => {
+  it('does not treat checks missed by an interrupted run as worse', () => {
     const after = { ...report([{ ...result('passed'), id: 'first' }]), interrupted: true };
     const before = report([{ ...result('passed'), id: 'first' }, result('passed')]);
     expect(compare([before], [after], 25).changes).toMatchObject([
@@ -117,13 +117,13 @@ describe('two reports', () => {
     ]);
   });
 
-  it('of many runs failed if one of them failed', () => {
+  it('treats a check as failed if it failed in any run', () => {
     const before = [report([result('passed')]), report([result('passed')])];
     const after = [report([result('passed')]), report([result('failed')])];
     expect(compare(before, after, 25).changes).toMatchObject([{ direction: 'worse', after: 'failed' }]);
   });
 
-  it('differ in an outage that is longer in every run, by more than the probe can tell', () => {
+  it('reports a consistent outage change that exceeds the probe resolution', () => {
     const { changes, metricsCompared: judged } = compare(outages(upTo(8, 3000)), outages(upTo(8, 3200)), 25);
     expect(changes).toEqual([
       expect.objectContaining({
@@ -141,7 +141,7 @@ describe('two reports', () => {
     ]);
   });
 
-  it('do not differ in an outage that chance explains, or that the probe cannot tell', () => {
+  it('ignores an outage change that is insignificant or below the probe resolution', () => {
     expect(compare(outages([3000, 3400, 3100]), outages([3300, 3500, 3200]), 25)).toMatchObject({
       changes: [],
       unchanged: 1,
@@ -155,7 +155,7 @@ describe('two reports', () => {
     });
   });
 
-  it('tell what they ran on where it differs', () => {
+  it('reports differences in the environment', () => {
     const after = report([result('passed')], 'keepalived 2.3.3');
     expect(compare([report([result('passed')])], [after], 25).setup).toEqual(['keepalived: 2.2.7, now 2.3.3']);
   });

@@ -13,8 +13,8 @@ const words = (...typed: string[]) => {
   return found.kind === 'words' ? found.words.map((w) => w.word) : [];
 };
 
-describe('what may follow on the command line', () => {
-  it('is every verb, each once', () => {
+describe('command-line completion', () => {
+  it('suggests each command once', () => {
     expect(words('')).toEqual(verbs.map((v) => v.name));
     expect(words('report', '')).toEqual(['merge', 'open']);
     expect(new Set(words(''))).toHaveProperty('size', verbs.length);
@@ -25,7 +25,7 @@ describe('what may follow on the command line', () => {
       ? [{ path: [each.name], verb: each }]
       : each.verbs.map((verb) => ({ path: [each.name, verb.name], verb })),
   );
-  it.each(all)('after `lab $path` is each of its flags once, as it declares them', ({ path, verb }) => {
+  it.each(all)('suggests each declared flag of `lab $path` once', ({ path, verb }) => {
     const flags = Object.values(verb.flags).map((f) => f.option.long);
     expect(words(...path, '-')).toEqual([...flags, '--help']);
     for (const flag of flags) {
@@ -47,21 +47,21 @@ describe('what may follow on the command line', () => {
     [['measure', 'x', '--clients', 'one', ''], { thing: 'client', given: ['x'] }],
     [['test', '-j', '2', 'x', ''], { thing: 'lab or running lab', given: ['x'] }],
     [['test', '--report', ''], { thing: 'folder' }],
-  ] as const)('%j is found by the declarations', (typed, expected) => {
+  ] as const)('derives the argument kind for %j from the command definition', (typed, expected) => {
     expect(wanted(...typed)).toMatchObject({ kind: 'thing', ...expected });
   });
 
-  it('is nothing after an unknown verb, and no flag in the command for a node', () => {
+  it('suggests nothing after an unknown command, and no flags inside a node command', () => {
     expect(words('nope', '')).toEqual([]);
     expect(words('report', 'nope', '')).toEqual([]);
     expect(wanted('exec', 'x', 'lb1', '-')).toMatchObject({ thing: 'command' });
   });
 });
 
-describe('what a lab offers', () => {
+describe('completions from a lab', () => {
   const lab = fnatLab();
 
-  it('has every kind of fault that fits it, and only faults that `lab fault` takes', () => {
+  it('suggests all applicable fault kinds, and only faults that `lab fault` accepts', () => {
     const kinds = faultsOf(lab, '').map((c) => c.word);
     expect(new Set(kinds).size).toBe(kinds.length);
     for (const kind of kinds) {
@@ -75,7 +75,7 @@ describe('what a lab offers', () => {
     expect(faultsOf(lab, 'kill:').map((c) => c.word)).toContain('kill:lb1/keepalived');
   });
 
-  it('has its places, and the programs of a node', () => {
+  it("suggests capture locations and a node's programs", () => {
     const places = placesOf(lab).map((c) => c.word);
     expect(places).toEqual(expect.arrayContaining(['lan', 'lb1', 'lb1:eth0']));
     expect(new Set(places).size).toBe(places.length);

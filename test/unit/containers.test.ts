@@ -12,35 +12,35 @@ function lab(name: string) {
   return read.value;
 }
 
-describe('a container of the user in the place of a node', () => {
+describe('custom container as a node', () => {
   const placed = withContainers(lab('dr-one-arm'), { rs1: 'id' });
   const files = nodeFiles(placed, nodeOf(placed, 'rs1'), kernels.host);
 
-  it('has cards of its own beside those of the engine, and the VIP as its mode asks', () => {
+  it("gets lab interfaces alongside the engine's, and the VIP that its mode requires", () => {
     expect(files['/lab/ip.batch']).toContain('addr replace 192.168.100.2/24 dev lab0\n');
     expect(files['/lab/ip.batch']).toContain('addr replace 192.168.100.254/32 dev lo\n');
     expect(files['/lab/sysctl.conf']).not.toContain('disable_ipv6');
   });
 
-  it('answers by itself; other real servers run what they always do', () => {
+  it('gets no built-in servers, while other real servers keep theirs', () => {
     expect(files['/lab/services']).toBe('');
     expect(nodeFiles(placed, nodeOf(placed, 'rs2'), kernels.host)['/lab/services']).toContain('nginx');
   });
 
-  it('forwards as it did, if it is a client; others do not: late replies to an address that is gone end there', () => {
+  it('keeps its forwarding setting as a client, while built-in clients disable forwarding to drop late replies', () => {
     const own = withContainers(lab('dr-one-arm'), { client: 'id' });
     const sysctls = (of: typeof own) => nodeFiles(of, nodeOf(of, 'client'), kernels.host)['/lab/sysctl.conf'];
     expect(sysctls(own)).not.toContain('ip_forward');
     expect(sysctls(placed)).toContain('net.ipv4.ip_forward = 0\n');
   });
 
-  it('cannot be a node that has more than a network', () => {
+  it('can only replace a node that needs nothing but networking', () => {
     expect(() => withContainers(lab('dr-one-arm'), { lb: 'id' })).toThrow('it is a director');
     expect(() => withContainers(lab('dr-one-arm'), { rs3: 'id' })).toThrow('no node "rs3"');
     expect(() => withContainers(lab('dr-host-route'), { rs1: 'id' })).toThrow();
   });
 
-  it('is not reached by faults of programs', () => {
+  it('rejects faults that target programs', () => {
     expect(parseFault('kill:rs1', placed)).toMatchObject({ ok: true });
     expect(parseFault('pause:rs1', placed)).toMatchObject({ ok: false, error: expect.stringContaining('of yours') });
     expect(parseFault('stop:rs1/nginx', placed)).toMatchObject({ ok: false });

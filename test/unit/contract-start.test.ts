@@ -5,7 +5,7 @@ import type { StepContext } from '../../src/scenario/context.ts';
 import { contract } from '../../src/scenario/contract.ts';
 import { labOf } from './lab.ts';
 
-it('a contract judges routes only after routers have had time to meet their directors', async () => {
+it('a contract waits for routers to peer with the directors before checking routes', async () => {
   const lab = labOf(`lab: x
 segments: { net: 10.0.0.0/24, l1: 10.1.0.0/30, l2: 10.2.0.0/30, lan: 172.16.0.0/24 }
 nodes:

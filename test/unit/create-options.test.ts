@@ -5,13 +5,13 @@ const engine = { podman: false, remaps: false, apparmor: false, runtime: undefin
 const needs = { capabilities: [], devices: [], tmpfs: {}, writableNetSysctls: false, memoryMb: 10 };
 const spec = { name: 'a', image: 'i', hostname: 'a', command: ['true'], labels: {}, needs };
 
-it('a container has the runtime that is chosen, or else the engine’s own', () => {
+it("uses the selected container runtime, or the engine's default", () => {
   const runtime = (name: string | undefined) => createOptions(spec as never, { ...engine, runtime: name }).HostConfig;
   expect(runtime('crun')).toMatchObject({ Runtime: 'crun' });
   expect(runtime(undefined)).not.toHaveProperty('Runtime');
 });
 
-it('a node may write its sysctls where AppArmor confines containers; all others stay confined', () => {
+it('disables AppArmor only for nodes that must write sysctls', () => {
   const options = (writableNetSysctls: boolean, on: object) =>
     createOptions({ ...spec, needs: { ...needs, writableNetSysctls } } as never, { ...engine, ...on }).HostConfig
       .SecurityOpt;

@@ -50,7 +50,7 @@ async function shown(given: Shown, isTTY = true) {
   return { running, first, all: await shows() };
 }
 
-it('a terminal shows checks that run, with their time and limit, then a line each, and details of what failed', async () => {
+it('shows running checks with elapsed time and timeout, then a line per result and details of failures', async () => {
   const { running, first, all } = await shown({});
   expect(running).toEqual(['web works', '  · dr.source web 1.50 s of 3.00 s', '  · traffic.errors web 1.50 s']);
   expect(first).toEqual(['web works', '  pass dr.source web  80 ms', '  · traffic.errors web 1.50 s']);
@@ -60,7 +60,7 @@ it('a terminal shows checks that run, with their time and limit, then a line eac
 it.each([
   [{ verbose: true }, true],
   [{}, false],
-])('with %j, on a terminal: %s, everything is shown in full', async (given, isTTY) => {
+])('shows all details with %j (TTY: %s)', async (given, isTTY) => {
   expect((await shown(given, isTTY)).all).toEqual([
     'web works',
     '  pass dr.source web  80 ms',
@@ -70,7 +70,7 @@ it.each([
   ]);
 });
 
-it.each([true, false])('the reason for which checks are skipped is told once (on a terminal: %s)', async (isTTY) => {
+it.each([true, false])('prints the reason for skipped checks once (TTY: %s)', async (isTTY) => {
   const { stream, shows } = terminal(isTTY);
   const display = displayOn(stream);
   for (const id of ['dr.source', 'traffic.errors'])

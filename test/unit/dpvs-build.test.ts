@@ -36,17 +36,17 @@ afterAll(() => {
 
 function labOf(name: string): Lab {
   const lab = readLab(`labs/${name}/lab.yaml`, { driver: 'dpvs' });
-  if (!lab.ok) throw new Error('the lab file is wrong');
+  if (!lab.ok) throw new Error('the lab file is invalid');
   return lab.value;
 }
 
-describe('a build of DPVS', () => {
-  it('is complete with the programs that directors run', () => {
+describe('DPVS build', () => {
+  it('is complete when it has all programs that directors run', () => {
     expect(PROGRAMS).toEqual(['dpvs', 'dpip', 'ipvsadm', 'keepalived']);
     expect(whyNoBuild()).toBeUndefined();
     expect(dpvs.missing()).toBeUndefined();
   });
-  it('is looked for where LAB_DPVS says, else in /opt/dpvs/bin', () => {
+  it('is located through LAB_DPVS and defaults to /opt/dpvs/bin', () => {
     expect(buildNamed()).toEqual({ kind: 'folder', folder: build });
     process.env['LAB_DPVS'] = '';
     expect(buildNamed()).toEqual({ kind: 'folder', folder: '/opt/dpvs/bin' });
@@ -57,7 +57,7 @@ describe('a build of DPVS', () => {
     );
   });
   it.each<[string, () => void]>([
-    ['is not there', () => rmSync(build, { recursive: true })],
+    ['does not exist', () => rmSync(build, { recursive: true })],
     [
       'is a file',
       () => {
@@ -65,20 +65,20 @@ describe('a build of DPVS', () => {
         writeFileSync(build, '');
       },
     ],
-  ])('is none if the folder %s', (_what, spoil) => {
+  ])('is unavailable if the folder %s', (_what, spoil) => {
     spoil();
     expect(dpvs.missing()).toBe(
       `there is no build of DPVS: LAB_DPVS or --dpvs names ${build}, which is no folder; set LAB_DPVS or --dpvs to the bin folder of your own build, or to an image that has it`,
     );
   });
-  it('lacks libraries by the names of their packages', () => {
+  it('maps missing libraries to package names', () => {
     const libraries = ['libIPSec_MB.so.2', 'libnl-3.so.200', 'libpcap.so.0.8'];
     const packages = execFileSync('sh', ['images/dpvs-runtime/lib/library-packages.sh', ...libraries], {
       encoding: 'utf8',
     });
     expect(packages).toBe('libipsec-mb2 libnl-3-200 libpcap0.8\n');
   });
-  it('lacks programs by name, and a folder is no program', () => {
+  it('names missing programs and does not accept a folder as a program', () => {
     rmSync(join(build, 'dpip'));
     rmSync(join(build, 'keepalived'));
     mkdirSync(join(build, 'keepalived'));
@@ -86,14 +86,14 @@ describe('a build of DPVS', () => {
   });
 });
 
-describe('the image with a build', () => {
-  it('is among the images only if there is a build', () => {
+describe('DPVS director image', () => {
+  it('is available only if there is a build', () => {
     expect(availableImages().map((i) => i.name)).toEqual(['node', 'node', 'dpvs']);
     rmSync(join(build, 'dpvs'));
     expect(availableImages().map((i) => i.name)).toEqual(['node', 'node']);
     expect(availableImages([drivers.dpvs])).toEqual([NODE]);
   });
-  it('has another tag with another build, and the same with the same', () => {
+  it('changes its tag only when the build changes', () => {
     const tag = () => imageTag(dpvs.image());
     const first = tag();
     expect(first).toMatch(/^lvslab\/dpvs:[0-9a-f]{12}$/);
@@ -107,28 +107,28 @@ describe('the image with a build', () => {
   });
 });
 
-describe('a build of DPVS in an image', () => {
+describe('DPVS build from an image', () => {
   const image = { id: `sha256:${'1'.repeat(64)}`, bytes: 30_000_000, env: { PATH: '/here', LD_LIBRARY_PATH: '/libs' } };
   const engine = (found: object | undefined) => ({ image: async () => found }) as unknown as Engine;
   beforeEach(() => {
     process.env['LAB_DPVS'] = 'mine/dpvs:1.10.2';
   });
 
-  it('is what no path names: a path begins with /, . or ~, or exists', () => {
+  it('treats a value as an image unless it starts with /, . or ~, or exists on disk', () => {
     expect(buildNamed()).toEqual({ kind: 'image', reference: 'mine/dpvs:1.10.2' });
     for (const path of ['./mine', '../mine', '~/mine', 'labs']) {
       process.env['LAB_DPVS'] = path;
       expect(buildNamed().kind).toBe('folder');
     }
   });
-  it('is missing if the engine does not have it, with what to do', async () => {
+  it('suggests a fix if the engine does not have the image', async () => {
     await lookForBuild(engine(undefined));
     expect(dpvs.missing()).toBe(
       'there is no build of DPVS: LAB_DPVS or --dpvs names mine/dpvs:1.10.2, which is neither a folder here nor an image of the engine; load the image (docker load, docker pull), or name the bin folder of your own build',
     );
     expect(availableImages([drivers.dpvs])).toEqual([NODE]);
   });
-  it('is searched on its own PATH, and in the folders of builds', async () => {
+  it("searches the image's PATH and the usual build folders", async () => {
     await lookForBuild(engine(image));
     expect(dpvs.missing()).toBeUndefined();
     const { name, arguments: given } = dpvs.image();
@@ -140,20 +140,20 @@ describe('a build of DPVS in an image', () => {
       /^\/usr\/local\/sbin:.*:\/sbin:\/bin:\/dpvs\/bin:\/opt\/dpvs\/bin$/,
     );
   });
-  it('makes another image of directors when the same name is another image', async () => {
+  it("changes the director image tag when the source image's ID changes", async () => {
     await lookForBuild(engine(image));
     const first = imageTag(dpvs.image());
     expect(first).toMatch(/^lvslab\/dpvs-from-image:[0-9a-f]{12}$/);
     await lookForBuild(engine({ ...image, id: `sha256:${'2'.repeat(64)}` }));
     expect(imageTag(dpvs.image())).not.toBe(first);
   });
-  it('is told by name, digest and size; a folder by its path', async () => {
+  it('describes an image by name, digest and size, and a folder by its path', async () => {
     await lookForBuild(engine(image));
     expect(dpvs.broughtFrom?.()).toBe('image mine/dpvs:1.10.2 of the engine (sha256:111111111111, 30 MB)');
     process.env['LAB_DPVS'] = build;
     expect(dpvs.broughtFrom?.()).toBe(`folder ${build}`);
   });
-  it('costs a folder no call of the engine', async () => {
+  it('does not call the engine for a folder', async () => {
     process.env['LAB_DPVS'] = build;
     await lookForBuild({} as unknown as Engine);
     expect(dpvs.missing()).toBeUndefined();
@@ -177,8 +177,8 @@ function engineWith(works: (image: string, command: string) => boolean): { engin
   return { engine: engine as unknown as Engine, tried };
 }
 
-describe('the kernels of a lab with DPVS', () => {
-  it('are the engine’s for a director, and its own for a real server in a tunnel', async () => {
+describe('kernel selection with DPVS', () => {
+  it('uses the host kernel for the director and guest kernels for tunnel real servers', async () => {
     // The engine's kernel runs DPVS, and has no modules for anything else.
     const { engine, tried } = engineWith((image, command) => image.includes('/dpvs:') || command.includes('uml'));
     const chosen = await chooseKernels(engine, labOf('tun-one-arm'));
@@ -186,13 +186,13 @@ describe('the kernels of a lab with DPVS', () => {
     expect(tried.filter((t) => t.includes('/dpvs:'))).toHaveLength(1);
     expect(tried.filter((t) => t.includes('/dpvs:')).join()).toContain('try-dpvs');
   });
-  it('are all the engine’s where no node needs modules, and the standard driver is not tried at all', async () => {
+  it('uses the host kernel if no node needs modules, without probing the default driver', async () => {
     const { engine, tried } = engineWith((image) => image.includes('/dpvs:'));
     const chosen = await chooseKernels(engine, labOf('dr-one-arm'));
     expect(new Set(chosen.values())).toEqual(new Set(['host']));
     expect(tried.filter((t) => !t.includes('/dpvs:'))).toEqual([]);
   });
-  it('are none where DPVS does not start: the reason is DPVS’s own', async () => {
+  it("fails with DPVS's error if DPVS does not start", async () => {
     const { engine } = engineWith(() => false);
     const chosen = chooseKernels(engine, labOf('fnat-two-arm'));
     await expect(chosen).rejects.toThrow(CannotRun);
@@ -200,15 +200,15 @@ describe('the kernels of a lab with DPVS', () => {
   });
 });
 
-describe('a lab without a build of DPVS', () => {
+describe('lab without a DPVS build', () => {
   beforeEach(() => rmSync(build, { recursive: true }));
 
-  it('has no images', () => {
+  it('fails to resolve its images', () => {
     expect(() => imagesOf(labOf('fnat-two-arm'))).toThrow(CannotRun);
     expect(() => imagesOf(labOf('fnat-two-arm'))).toThrow(/driver dpvs is not available: there is no build of DPVS/);
   });
 
-  it('is skipped, every check of it, with the reason, and nothing is tried or created', async () => {
+  it('skips every check with a reason, without probing or creating anything', async () => {
     const lab = labOf('fnat-keepalived');
     // The fake engine has no other methods, so any unexpected call throws.
     const { engine, tried } = engineWith(() => true);

@@ -49,12 +49,12 @@ const commandsOf = (lab: Lab) =>
 const RULE = 'from: 192.168.100.0/24, to: 123.1.2.3, out: wan';
 const HEALTH = 'health: { misc: "true", interval: 3s }';
 
-describe('keepalived.conf of SNAT', () => {
+describe('keepalived.conf for SNAT', () => {
   const snat = readLab('labs/snat-keepalived/lab.yaml', {});
-  if (!snat.ok) throw new Error('the lab file is wrong');
+  if (!snat.ok) throw new Error('the lab file is invalid');
   const lab = snat.value;
 
-  it('has a match service for each protocol, in the form of the tutorial, and rules for the same packets once', () => {
+  it('has one match service per protocol, as in the tutorial, and merges duplicate rules', () => {
     const service = (name: string, protocol: string, packets: string) => {
       const [rule, word] = name.split('-');
       const script = `/lab/scripts/snat.${rule}.${word}`;
@@ -94,7 +94,7 @@ ${service('out1-tcp', 'TCP', '')}${service('out1-udp', 'UDP', '')}${service(
 )}`);
   });
 
-  it('has a file for each command, with the rule’s address and the protocol', () => {
+  it("has a script per command, with the rule's address and protocol", () => {
     const scripts = Object.entries(filesOf(lab)).filter(([path]) => path.startsWith('/lab/scripts/snat.pings'));
     expect(Object.fromEntries(scripts)).toEqual({
       '/lab/scripts/snat.pings.icmp.check.sh': '#!/usr/bin/dash\ntest ! -e /run/aside\n',
@@ -105,14 +105,14 @@ ${service('out1-tcp', 'TCP', '')}${service('out1-udp', 'UDP', '')}${service(
     });
   });
 
-  it('is read by keepalived, which the director starts without addresses of the kernel', () => {
+  it('is loaded by keepalived, on a director without kernel addresses', () => {
     const part = dpvs.director(lab, lbOf(lab));
     expect(part.programs['keepalived']?.ready).toEqual(['/run/keepalived.pid', '/run/checkers.pid']);
     expect(dpvs.stack(lab, lbOf(lab))).toMatchObject({ addresses: false });
     expect(commandsOf(lab)).toEqual([]);
   });
 
-  it('has the key words only where the lab file has them', () => {
+  it('omits keywords that the lab file does not set', () => {
     const conf = confOf(
       written(`  o: { ${RULE}, protocols: [tcp], health: { misc: "true", interval: 1s, inhibit: true } }`),
     );
@@ -122,21 +122,21 @@ ${service('out1-tcp', 'TCP', '')}${service('out1-udp', 'UDP', '')}${service(
   });
 });
 
-describe('an SNAT rule of DPVS', () => {
-  it('without a health check is a command, also for one way in and one network', () => {
+describe('DPVS SNAT rule', () => {
+  it('uses ipvsadm when it has no health check, including ingress and destination matches', () => {
     expect(commandsOf(written(`  o: { ${RULE}, protocols: [udp], in: lan, destination: 123.1.2.0/24 }`))).toEqual([
       'ipvsadm -A -s rr -H proto=udp,src-range=192.168.100.1-192.168.100.254,dst-range=123.1.2.1-123.1.2.254,iif=dpdk0,oif=dpdk1',
       'ipvsadm -a -H proto=udp,src-range=192.168.100.1-192.168.100.254,dst-range=123.1.2.1-123.1.2.254,iif=dpdk0,oif=dpdk1 -r 123.1.2.3:0 -w 100 -J',
     ]);
   });
-  it('of IPv6 has its own ICMP and an address with brackets', () => {
+  it('uses ICMPv6 and a bracketed address for IPv6', () => {
     const lab = written('  o: { from: "fd00:1::/64", to: "fd00:2::3", out: wan, protocols: [icmp] }');
     expect(commandsOf(lab)).toEqual([
       'ipvsadm -A -s rr -H proto=icmpv6,src-range=fd00:1::1-fd00:1::ffff:ffff:ffff:fffe,oif=dpdk1',
       'ipvsadm -a -H proto=icmpv6,src-range=fd00:1::1-fd00:1::ffff:ffff:ffff:fffe,oif=dpdk1 -r [fd00:2::3]:0 -w 100 -J',
     ]);
   });
-  it('is in the table as ipvsadm prints it', () => {
+  it('matches the table printed by ipvsadm', () => {
     const lab = written(`  o: { ${RULE}, protocols: [icmp, tcp], in: lan, destination: 10.0.0.0/24, outside: app }`);
     const [rule] = lab.snat;
     const { services } = parseTable(`IP Virtual Server version 1.10.2 (size=0)
@@ -153,12 +153,12 @@ MATCH tcp,from=192.168.100.1-192.168.100.254:0-0,to=10.0.0.1-10.0.0.254:0-0,iif=
       })),
     );
   });
-  it('is judged by the table of its director, beside traffic; kernel LVS has no such table', () => {
+  it('has table checks with DPVS but not with kernel LVS', () => {
     const ids = (lab: Lab) => lab.scenario.flatMap((step) => promisesOf(lab, step)).map((p) => p.id);
     expect(ids(written(`  o: { ${RULE} }`))).toEqual(expect.arrayContaining(['table.snat', 'table.services']));
     expect(ids(written(`  o: { ${RULE} }`, 'ipvs')).filter((id) => id.startsWith('table'))).toEqual([]);
   });
-  it('is in traffic control with kernel LVS, also for one way in and one network', () => {
+  it('uses tc with kernel LVS, including ingress and destination matches', () => {
     const lab = written(`  o: { ${RULE}, protocols: [tcp], in: lan, destination: 123.1.2.0/24 }`, 'ipvs');
     const { tc } = ipvs.director(lab, lbOf(lab));
     expect(tc).toContain(
@@ -170,10 +170,10 @@ MATCH tcp,from=192.168.100.1-192.168.100.254:0-0,to=10.0.0.1-10.0.0.254:0-0,iif=
   });
 });
 
-describe('an SNAT rule that cannot be', () => {
+describe('SNAT rule validation', () => {
   it.each<[string, string, RegExp]>([
     [
-      'a check by TCP',
+      'a TCP health check',
       `  o: { ${RULE}, health: { tcp: 3s, interval: 3s } }`,
       /snat\.o\.health" has no "misc".*SNAT has no port/,
     ],
@@ -193,12 +193,12 @@ describe('an SNAT rule that cannot be', () => {
       /run the command for a lost quorum when it stops/,
     ],
     [
-      'a quorum too high',
+      'an unreachable quorum',
       `  o: { ${RULE}, ${HEALTH}, quorum: { weight: 101 } }`,
       /add up to 100; this quorum can never be/,
     ],
-    ['a way in that is none', `  o: { ${RULE}, in: net }`, /director "lb" has no segment or device "net"/],
-    ['a way in that is the way out', `  o: { ${RULE}, in: wan }`, /packets leave by "wan"/],
+    ['an unknown ingress segment', `  o: { ${RULE}, in: net }`, /director "lb" has no segment or device "net"/],
+    ['the same segment for ingress and egress', `  o: { ${RULE}, in: wan }`, /packets leave by "wan"/],
     ['a network with host bits', `  o: { ${RULE}, destination: 123.1.2.9/24 }`, /the network is 123\.1\.2\.0\/24/],
     [
       'a network of another family',
@@ -206,34 +206,34 @@ describe('an SNAT rule that cannot be', () => {
       /of different families/,
     ],
     [
-      'a network in which nobody serves',
+      'a destination network without a server',
       `  o: { ${RULE}, destination: 8.8.8.0/24 }`,
       /no node outside in 8\.8\.8\.0\/24 serves/,
     ],
     [
-      'an outside that serves nothing',
+      'an outside node that serves nothing',
       `  o: { ${RULE}, outside: mute }`,
       /"mute" serves no tcp port.*add 80\/tcp to its serve/,
     ],
     [
-      'an outside beyond the network',
+      'an outside node that is not in the destination network',
       `  o: { ${RULE}, destination: 123.1.2.0/24, outside: app }`,
       /packets to "app" are not translated/,
     ],
     [
-      'another fate for the same packets',
+      'conflicting rules for the same packets',
       `  o: { ${RULE}, ${HEALTH} }\n  p: { ${RULE} }`,
       /rule "o" is for the same packets/,
     ],
-  ])('is %s', (_what, rules, words) => expect(mistakesWith(rules)).toMatch(words));
+  ])('rejects %s', (_what, rules, words) => expect(mistakesWith(rules)).toMatch(words));
 
-  it('is none of these: the same packets with the same fate, and other packets', () => {
+  it('accepts identical rules and rules for different packets', () => {
     expect(mistakesWith(`  o: { ${RULE}, ${HEALTH} }\n  p: { ${RULE}, ${HEALTH} }`)).toBe('');
     expect(mistakesWith(`  o: { ${RULE}, ${HEALTH} }\n  p: { ${RULE}, destination: 123.1.2.0/24 }`)).toBe('');
     expect(mistakesWith(`  o: { ${RULE}, protocols: [tcp], ${HEALTH} }\n  p: { ${RULE}, protocols: [udp] }`)).toBe('');
   });
 
-  it('is one with a check for kernel LVS, at the check', () =>
+  it('rejects a health check with kernel LVS and points to it', () =>
     expect(mistakesWith(`  o: { ${RULE},\n    ${HEALTH} }`, 'ipvs')).toMatch(
       /lab\.yaml:12:5 kernel LVS has no SNAT, so keepalived has no service to check/,
     ));

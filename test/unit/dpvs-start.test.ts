@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { explainStart } from '../../src/drivers/dpvs/start-failures.ts';
 
-describe('a DPVS that does not start', () => {
+describe('DPVS startup failure explanations', () => {
   it.each([
     [
       'dpvs: error while loading shared libraries: libIPSec_MB.so.2: cannot open shared object file',
@@ -36,5 +36,5 @@ describe('a DPVS that does not start', () => {
     ['dpvs: EAL: Detected CPU lcores: 2\ndpvs: ended with signal 11', /while it read dpvs\.conf/],
   ])('%s', (output, expected) => expect(explainStart(output)).toMatch(expected));
 
-  it('for another reason is not explained', () => expect(explainStart('dpvs: ended with status 1')).toBeUndefined());
+  it('gives none for an unknown failure', () => expect(explainStart('dpvs: ended with status 1')).toBeUndefined());
 });

@@ -44,8 +44,8 @@ TCP  10.0.0.100:80 rr
 
 const servicesOf = (output: string) => parseTable(output).services;
 
-describe('ipvsadm -ln of DPVS', () => {
-  it('shows services with their real servers', () => {
+describe('DPVS ipvsadm -ln', () => {
+  it('parses services and their real servers', () => {
     const real = { port: 80, forward: 'FullNat', weight: 1, activeConnections: 0, inactiveConnections: 2 };
     expect(servicesOf(TABLE)).toEqual([
       {
@@ -62,7 +62,7 @@ describe('ipvsadm -ln of DPVS', () => {
     ]);
   });
 
-  it('shows services of both families, with real servers of another (NAT64)', () =>
+  it('parses IPv4, IPv6 and NAT64 services', () =>
     expect(
       servicesOf(`${HEAD}TCP  10.0.96.202:443 rr
   -> 192.168.229.1:443            FullNat 100    0          0         
@@ -75,7 +75,7 @@ TCP  [2001::201]:80 rr
       { address: '2001::201', port: 80, reals: [{ address: '192.168.229.1', weight: 100 }, {}] },
     ]));
 
-  it('shows SNAT by its description, also while it has no server', () =>
+  it('parses SNAT match services, including one without servers', () =>
     expect(servicesOf(SNAT)).toEqual([
       expect.objectContaining({
         protocol: 'match',
@@ -99,7 +99,7 @@ TCP  [2001::201]:80 rr
       }),
     ]));
 
-  it('shows persistence, and what conhash hashes', () => {
+  it('parses persistence and the conhash key', () => {
     const [first] = servicesOf(TABLE.replace('80 rr', '80 rr persistent 5'));
     expect(first).toMatchObject({ scheduler: 'rr', persistence: 5, flags: [] });
     expect(first).not.toHaveProperty('mask');
@@ -108,42 +108,42 @@ TCP  [2001::201]:80 rr
     expect(hashed).not.toHaveProperty('persistence');
   });
 
-  it('shows UDP as a protocol of its own', () =>
+  it('parses UDP services', () =>
     expect(servicesOf(TABLE.replace('TCP  10.0.0.100:80', 'UDP  10.0.0.100:53'))).toMatchObject([
       { protocol: 'udp', port: 53, reals: [{}, {}] },
     ]));
 
   it.each([
-    ['an address', TABLE.replace('10.0.0.100:80', 'nowhere'), /"nowhere" where ADDRESS:PORT/],
-    ['a weight', TABLE.replace('FullNat 1 ', 'FullNat x '), /"x" where a whole number/],
-    ['a number of connections', TABLE.replace(/FullNat 1 .*/, 'FullNat 1'), /"" where a whole number/],
-    ['a time', TABLE.replace('80 rr', '80 rr persistent soon'), /"soon" where a whole number/],
-  ])('cannot be observed without %s where one belongs', (_what, output, expected) => {
+    ['address', TABLE.replace('10.0.0.100:80', 'nowhere'), /"nowhere" where ADDRESS:PORT/],
+    ['weight', TABLE.replace('FullNat 1 ', 'FullNat x '), /"x" where a whole number/],
+    ['connection count', TABLE.replace(/FullNat 1 .*/, 'FullNat 1'), /"" where a whole number/],
+    ['timeout', TABLE.replace('80 rr', '80 rr persistent soon'), /"soon" where a whole number/],
+  ])('throws on an invalid %s', (_what, output, expected) => {
     expect(() => parseTable(output)).toThrow(CannotObserve);
     expect(() => parseTable(output)).toThrow(expected);
   });
 
-  it('is empty when it shows nothing: the heading is no service', () => {
+  it('returns no services for empty or header-only output', () => {
     expect(servicesOf(HEAD)).toEqual([]);
     expect(servicesOf('')).toEqual([]);
   });
 });
 
-describe('the other lists of ipvsadm', () => {
+describe('ipvsadm statistics and thresholds', () => {
   const counters = { connections: 2, inPackets: 12, outPackets: 8, inBytes: 668, outBytes: 784 };
   const stats = parseReals(STATS, (words) => ({ stats: readCounters(words) }));
   const limits = parseReals(THRESHOLDS, readLimits);
 
-  it('count for each real server, and not for the service', () =>
+  it('parses real server counters and skips the service totals', () =>
     expect(stats).toEqual([[{ stats: counters }, { stats: counters }]]));
-  it('limit each real server', () =>
+  it('parses the limits of each real server', () =>
     expect(limits).toEqual([
       [
         { upper: 0, lower: 0 },
         { upper: 0, lower: 0 },
       ],
     ]));
-  it('belong to the table', () =>
+  it('merges them into the table', () =>
     expect(joinTable(parseTable(TABLE), [stats, limits]).services).toMatchObject([
       {
         address: '10.0.0.100',
@@ -153,7 +153,7 @@ describe('the other lists of ipvsadm', () => {
         ],
       },
     ]));
-  it('belong to SNAT services, too, one of which has no server', () => {
+  it('merges them into SNAT services, including one without servers', () => {
     const list = parseReals(
       `Prot LocalAddress:Port               Conns   InPkts  OutPkts  InBytes OutBytes
   -> RemoteAddress:Port
@@ -168,18 +168,18 @@ MATCH udp,from=192.168.100.0-192.168.100.254:0-0,oif=dpdk1        2        2    
     const joined = joinTable(parseTable(SNAT), [list]).services;
     expect(joined.map((s) => s.reals.map((r) => r.stats?.inBytes))).toEqual([[336], [], [118]]);
   });
-  it('are left out where the table has changed in between', () => {
+  it('omits them if the table changed between commands', () => {
     const [service] = joinTable(parseTable(TABLE.replace(/ {2}-> 192\.168\.100\.3.*\n/, '')), [stats, limits]).services;
     expect(service?.reals).toHaveLength(1);
     expect(service?.reals[0]).not.toHaveProperty('stats');
     expect(service?.reals[0]).not.toHaveProperty('upper');
   });
-  it('with another word than a number cannot be observed', () =>
+  it('throws on a non-numeric value', () =>
     expect(() => parseReals(STATS.replace('668', '668K'), readCounters)).toThrow(CannotObserve));
 });
 
-describe('ipvsadm -lnc of DPVS', () => {
-  it('shows connections with their client and the VIP, of every core and protocol', () =>
+describe('DPVS ipvsadm -lnc', () => {
+  it('parses the client and VIP of connections for every core and protocol', () =>
     expect(
       parseConnections(`[1]tcp 7s     TIME_WAIT   10.0.0.48:38094    10.0.0.100:80      192.168.100.200:1026 192.168.100.3:80
 [12]udp 300s   NORMAL      [2001::48]:40001   [2001::201]:53     [2407::201]:1025   [2407::1]:53
@@ -190,14 +190,14 @@ describe('ipvsadm -lnc of DPVS', () => {
       { client: '2001::48', clientPort: 40_001, address: '2001::201', port: 53 },
       { client: '203.0.113.80', clientPort: 8, address: '123.1.2.3', port: 777 },
     ]));
-  it('has no connections in headings and empty lines', () =>
+  it('ignores headers and empty lines', () =>
     expect(parseConnections('\nIPVS connection entries\npro expire state source virtual destination\n')).toEqual([]));
-  it('with something else than an endpoint cannot be observed', () =>
+  it('throws on an invalid endpoint', () =>
     expect(() => parseConnections('[1]tcp 7s TIME_WAIT here there')).toThrow(CannotObserve));
 });
 
 describe('ipvsadm -G', () => {
-  it('shows the LIPs of each service, also of one without any', () =>
+  it('parses the LIPs of each service, including one without any', () =>
     expect(
       parseLips(`VIP:VPORT            TOTAL    SNAT_IP              CONFLICTS  CONNS     
 10.1.1.1:80          0        
@@ -212,7 +212,7 @@ describe('ipvsadm -G', () => {
       { address: '2001::201', port: 8080, lips: ['192.168.229.201'] },
       { address: '10.1.1.1', port: 80, lips: ['192.168.229.210', '192.168.229.211'] },
     ]));
-  it('without services has only its heading', () => {
+  it('returns no services for empty or header-only output', () => {
     expect(parseLips('VIP:VPORT            TOTAL    SNAT_IP              CONFLICTS  CONNS     \n')).toEqual([]);
     expect(parseLips('')).toEqual([]);
   });
@@ -230,34 +230,34 @@ inet 10.1.1.1/30 scope global gre1
 inet 192.168.100.200/32 scope global dpdk0
      valid_lft forever preferred_lft forever sa_used 4 sa_free 1032172 sa_miss 0
 `;
-  it('shows addresses with their ports, without link-local ones', () =>
+  it('parses addresses and their ports, except link-local addresses', () =>
     expect(parseAddresses(shown)).toEqual([
       { port: 'dpdk1', address: '10.0.0.100/32' },
       { port: 'dpdk1', address: '2001::201/128' },
       { port: 'gre1', address: '10.1.1.1/30' },
       { port: 'dpdk0', address: '192.168.100.200/32', missed: 0 },
     ]));
-  it('counts the connections that found no port, over all LIPs', () => {
+  it('sums port allocation failures over all LIPs', () => {
     const second =
       '192.168.100.201/32 scope global dpdk0\n     valid_lft forever preferred_lft forever sa_used 1 sa_free 0 sa_miss';
     expect(missedPorts(parseAddresses(shown))).toBe(0);
     expect(missedPorts(parseAddresses(`${shown.replace('sa_miss 0', 'sa_miss 3')}inet ${second} 4\n`))).toBe(7);
   });
-  it('that counts for no address cannot be observed: nothing was seen is not none', () => {
+  it('throws instead of returning 0 when no address has a counter', () => {
     expect(() => missedPorts(parseAddresses(shown.replace(/ sa_used.*/, '')))).toThrow(CannotObserve);
     expect(() => missedPorts(parseAddresses(''))).toThrow(/no LIP/);
   });
-  it('does not give the count of one address to another', () => {
+  it("does not attribute one address's counter to another", () => {
     const link = 'inet6 fe80::1/64 scope link dpdk0\n     valid_lft forever preferred_lft forever sa_miss 9\n';
     const [address] = parseAddresses(`inet 10.0.0.100/32 scope global dpdk1\n     valid_lft forever\n${link}`);
     expect(address).toEqual({ port: 'dpdk1', address: '10.0.0.100/32' });
   });
-  it('is skipped where it says something else', () =>
+  it('ignores unrecognized lines', () =>
     expect(parseAddresses('dpip: not exist\ninet\ninet 10.0.0.1/32\n')).toEqual([]));
 });
 
 describe('dpip route show', () => {
-  it('shows routes to networks, through gateways and tunnels, and the default', () =>
+  it('parses network, gateway, tunnel and default routes', () =>
     expect(
       parseRoutes(`inet 10.1.1.1/32 via 0.0.0.0 src 0.0.0.0 dev gre1 mtu 1476 tos 0 scope host metric 0 proto auto 
 inet 123.1.2.3/32 via 0.0.0.0 src 0.0.0.0 dev dpdk0 mtu 1500 tos 0 scope host metric 0 proto auto 
@@ -272,7 +272,7 @@ inet 0.0.0.0/0 via 123.1.2.1 src 0.0.0.0 dev dpdk0 mtu 1500 tos 0 scope global m
       { to: '2.2.2.0/24', dev: 'dpdk1', via: '1.1.1.254' },
       { to: 'default', dev: 'dpdk0', via: '123.1.2.1' },
     ]));
-  it('shows those of IPv6, without the node’s own and link-local ones', () =>
+  it('parses IPv6 routes, except local and link-local ones', () =>
     expect(
       parseRoutes(`inet6 2001::202/128 dev dpdk1 mtu 1500 scope host
 inet6 fe80::2807:92ff:fe96:fdff/128 dev dpdk1 mtu 1500 scope host
@@ -284,7 +284,7 @@ inet6 default via 2001::1 dev dpdk1 mtu 1500 scope global
       { to: '2001::/64', dev: 'dpdk1' },
       { to: 'default', dev: 'dpdk1', via: '2001::1' },
     ]));
-  it('is skipped where it says something else', () =>
+  it('ignores unrecognized lines', () =>
     expect(
       parseRoutes(
         '[sockopt_msg_recv] errcode set in socket msg#47 header: not exist(-4)\ninet 1.1.1.0/24 via 2.2.2.2 dev\n',

@@ -49,7 +49,7 @@ const partOf = (lab: Lab, node = 'lb'): NodePart => dpvs.director(lab, nodeOf(la
 const fileOf = (lab: Lab, node: string, path: string) => String(partOf(lab, node).files[path]);
 
 describe('dpvs.conf', () => {
-  it('gives every card a port, and all of them to one worker', () =>
+  it('defines a port per interface and assigns all ports to one worker', () =>
     expect(fileOf(labOf('fnat-two-arm'), 'lb', DPVS_CONF)).toBe(`global_defs {
     log_level INFO
     log_async_mode off
@@ -137,13 +137,13 @@ sa_pool {
 }
 `));
 
-  it('has one port for one arm', () => {
+  it('has one port in a one-arm lab', () => {
     const lab = labOf('dr-one-arm');
     const conf = dpvsConf(lab, nodeOf(lab, 'lb'));
     expect(conf.match(/dpdk\d/g)).toEqual(['dpdk0', 'dpdk0']);
   });
 
-  it('has the lab’s timeouts for every state that they mean', () => {
+  it("applies the lab's timeouts to all corresponding connection states", () => {
     const lab = written(`services: { web: { vip: 10.0.0.100, port: 80, mode: nat, reals: { rs4: 1 } } }
 timeouts: { tcp: 9s, fin: 2s, udp: 3s }`);
     expect(dpvsConf(lab, nodeOf(lab, 'lb'))).toContain(`    udp {
@@ -176,7 +176,7 @@ const NETWORK = [
   'dpip addr add 2001::2/64 dev dpdk1',
 ];
 
-describe('the commands of a director', () => {
+describe('director setup commands', () => {
   it.each<[string, string[]]>([
     [
       'fnat-two-arm',
@@ -248,13 +248,13 @@ describe('the commands of a director', () => {
         ]),
       ],
     ],
-  ])('of %s are those of its document', (name, commands) => {
+  ])('match the source document of %s', (name, commands) => {
     const lab = labOf(name);
     expect(commandsOf(lab)).toEqual(commands);
     expect(fileOf(lab, 'lb', '/lab/dpvs.commands')).toBe(commands.map((c) => `${c}\n`).join(''));
   });
 
-  it('where keepalived works beside DPVS are routes only: the addresses are the kernel’s, VIPs and services are keepalived’s', () => {
+  it('add only routes when the kernel owns the addresses and keepalived owns the VIPs and services', () => {
     const lab = labOf('fnat-keepalived-two-arm');
     for (const lb of ['lb1', 'lb2'])
       expect(commandsOf(lab, lb)).toEqual([
@@ -263,7 +263,7 @@ describe('the commands of a director', () => {
       ]);
   });
 
-  it('keep clients at their real server, alone or by network', () => {
+  it('configure persistence per client or per network', () => {
     const service = (name: string, port: number, vip: string, persistence: string, mode = 'dr') =>
       `  ${name}: { vip: "${vip}", port: ${port}, mode: ${mode}, persistence: ${persistence}, reals: { rs1: 1 } }`;
     const lab = written(
@@ -283,7 +283,7 @@ describe('the commands of a director', () => {
     ]);
   });
 
-  it('name UDP services as such, a scheduler, weights, the real servers’ own ports, and the VIP of two services once', () => {
+  it('configure UDP, schedulers, weights and real server ports, and add a shared VIP once', () => {
     const lab = written(
       `services:
   dns: { vip: 10.0.0.100, port: 53, protocol: udp, mode: fnat, scheduler: conhash, reals: { rs1: 3, rs4: { weight: 0, port: 5353 } } }
@@ -302,7 +302,7 @@ describe('the commands of a director', () => {
     ]);
   });
 
-  it('give an IPv6 VIP with IPv4 real servers a LIP of their family (NAT64), as the document does', () => {
+  it('use an IPv4 LIP for an IPv6 VIP with IPv4 real servers (NAT64), as documented', () => {
     const lab = written('services: { web: { vip: "2001::201", port: 80, mode: fnat, reals: { rs4: 1 } } }', LIP4);
     expect(commandsOf(lab).filter((c) => c.includes('2001::201'))).toEqual([
       'dpip addr add 2001::201/128 dev dpdk1',
@@ -312,7 +312,7 @@ describe('the commands of a director', () => {
     ]);
   });
 
-  it('give an IPv6 default route its family', () => {
+  it('use -6 for IPv6 routes', () => {
     const route = (routes: string) =>
       commandsOf(written('services: {}', `wan: [10.0.0.1, "2001::2"], routes: { ${routes} }`)).filter((c) =>
         c.includes(' route '),
@@ -325,7 +325,7 @@ describe('the commands of a director', () => {
     ]);
   });
 
-  it('change one real server by its port', () => {
+  it('edit a single real server by address and port', () => {
     const lab = labOf('fnat-two-arm');
     const [service] = lab.services;
     const [real] = service?.reals ?? [];
@@ -341,7 +341,7 @@ describe('the commands of a director', () => {
   });
 });
 
-describe('what DPVS shows, compared with the lab', () => {
+describe('comparing DPVS state with the lab', () => {
   const lab = labOf('fnat-two-arm');
   const SHOWN = [
     `inet 10.0.0.1/16 scope global dpdk0
@@ -359,20 +359,20 @@ inet 192.168.100.200/32 scope global dpdk1
   const differences = (change: (text: string) => string = (text) => text) =>
     dpvs.control(async ([, marker = '']) => change(SHOWN.join(`${marker}\n`)), nodeOf(lab, 'lb')).differences(lab);
 
-  it('is the same', async () => expect(await differences()).toEqual([]));
-  it('lacks an address', async () =>
+  it('reports nothing when they match', async () => expect(await differences()).toEqual([]));
+  it('reports a missing address', async () =>
     expect(await differences((text) => text.replace(/inet 10\.0\.0\.100.*\n/, ''))).toEqual([
       'dpdk0 lacks 10.0.0.100/32',
     ]));
-  it('has another LIP for a service', async () =>
+  it('reports a wrong LIP', async () =>
     expect(await differences((text) => text.replace('200      0 ', '201      0 '))).toEqual([
       'the LIPs of 10.0.0.100:80 are 192.168.100.201, not 192.168.100.200',
     ]));
-  it('has no LIP for a service', async () =>
+  it('reports a missing LIP', async () =>
     expect(await differences((text) => text.replace(/1 +\n +192.*/, '0'))).toEqual([
       'the LIPs of 10.0.0.100:80 are none, not 192.168.100.200',
     ]));
-  it('has no ports for SNAT', async () => {
+  it('reports an SNAT address without a port pool', async () => {
     const snat = labOf('snat');
     const ports = ' sa_used 0 sa_free 64511 sa_miss 0';
     const seen = (more: string) => {
@@ -389,12 +389,12 @@ inet 192.168.100.1/24 scope global dpdk1
     expect(await seen(ports)).toEqual([]);
     expect(await seen('')).toEqual(['123.1.2.3/24 on dpdk0 has no ports to give (sapool)']);
   });
-  it('says nothing of the LIPs of a service that is missing: the table shows that', async () =>
+  it('ignores the LIPs of a missing service, which the table check reports', async () =>
     expect(await differences((text) => text.replace(/10\.0\.0\.100:80[\s\S]*?4 +\n/, ''))).toEqual([]));
 });
 
-describe('keepalived.conf for DPVS’s own keepalived', () => {
-  it('is that of the tutorial, with a group for LIPs and for each service, and both names of an interface', () =>
+describe('keepalived.conf for the DPVS fork of keepalived', () => {
+  it('matches the tutorial, with LIP and service groups and both interface names', () =>
     expect(fileOf(labOf('fnat-keepalived'), 'lb2', KEEPALIVED_CONF)).toBe(`global_defs {
     router_id lb2
     script_user root
@@ -458,7 +458,7 @@ virtual_server group 192.168.100.254-80 {
 }
 `));
 
-  it('of two arms has LIPs on the inner port, and the instance on the outer one', () => {
+  it('puts LIPs on the inner port and VRRP on the outer port in a two-arm lab', () => {
     const conf = fileOf(labOf('fnat-keepalived-two-arm'), 'lb1', KEEPALIVED_CONF);
     expect(conf).toContain('local_address_group laddr_g1 {\n    192.168.229.201 dpdk1\n}\n');
     expect(conf).toContain('script "/usr/local/lib/lab/dpvs-alive.sh 1 dpdk0 dpdk1"');
@@ -472,7 +472,7 @@ virtual_server group 192.168.100.254-80 {
     ]).toEqual(groups.map((g) => expect.objectContaining({ 1: g, 2: g.replace('-', ' '), 3: g })));
   });
 
-  it('has persistence, and names a UDP service apart from a TCP one', () => {
+  it('configures persistence and gives UDP services a distinct name', () => {
     const lab = written(
       'services: { web: { vip: 10.0.0.100, port: 53, protocol: udp, mode: fnat, reals: { rs4: 1 }, health: { udp: 1s, interval: 1s }, persistence: { time: 5s, mask: 24 } } }',
       LIP4,
@@ -484,7 +484,7 @@ virtual_server group 192.168.100.254-80 {
     expect(conf).toContain('    persistence_timeout 5\n    persistence_granularity 255.255.255.0\n');
   });
 
-  it('has only the services that keepalived sets up: the others are commands, and VIPs that do not move', () => {
+  it('contains only services managed by keepalived, leaving the rest and static VIPs to commands', () => {
     const lab = written(
       `services:
   plain: { vip: 10.0.0.100, port: 80, mode: fnat, reals: { rs4: 1 } }
@@ -503,9 +503,9 @@ virtual_server group 192.168.100.254-80 {
   });
 });
 
-describe('devices of a director', () => {
+describe('director devices', () => {
   const lab = labOf('vlan');
-  it('are bonds in dpvs.conf, which workers serve in place of their slaves', () => {
+  it('defines bonds in dpvs.conf and assigns them to workers instead of their slaves', () => {
     const conf = fileOf(lab, 'lb', DPVS_CONF);
     expect(conf).toContain(
       '    <init> bonding bond1 {\n        mode 4\n        slave dpdk2\n        slave dpdk3\n        primary dpdk2\n        options dedicated_queues=off\n    }\n',
@@ -515,7 +515,7 @@ describe('devices of a director', () => {
     expect(partOf(lab).ip[2]).toBe(`link set dev eth2 address ${bond?.mac} promisc on arp off`);
     expect(partOf(lab).programs['dpvs-setup']?.command.slice(1)).toEqual(['0.2', '1', 'dpdk0', 'dpdk1', 'bond1']);
   });
-  it('are VLANs by command, before their addresses', () =>
+  it('creates VLANs before adding their addresses', () =>
     expect(commandsOf(lab).slice(0, 5)).toEqual([
       'dpip vlan add dpdk0.100 link dpdk0 proto 802.1q id 100',
       'dpip vlan add dpdk0.101 link dpdk0 proto 802.1q id 101',
@@ -523,15 +523,15 @@ describe('devices of a director', () => {
       'dpip vlan add bond1.103 link bond1 proto 802.1q id 103',
       'dpip addr add 10.100.0.1/24 dev dpdk0.100',
     ]));
-  it('are tunnels by command', () =>
+  it('creates tunnels with dpip', () =>
     expect(commandsOf(labOf('snat-gre')).slice(0, 2)).toEqual([
       'dpip tunnel add mode gre gre1 local 1.1.1.1 remote 2.2.2.2',
       'dpip tunnel add mode ipip ipip1 local 1.1.1.1 remote 2.2.2.3',
     ]));
 });
 
-describe('the programs of a director', () => {
-  it('are DPVS on the lab’s cards, whose idle threads sleep, and the one that configures its ports', () => {
+describe('director programs', () => {
+  it('runs DPVS on the lab interfaces with sleeping idle threads, and a port setup script', () => {
     const { programs, ip } = partOf(labOf('fnat-two-arm'));
     expect(programs).toEqual({
       dpvs: {
@@ -550,7 +550,7 @@ describe('the programs of a director', () => {
     );
   });
 
-  it('are keepalived after DPVS, too, and the kernel answers for its own addresses then', () => {
+  it('starts keepalived after DPVS and lets the kernel respond to ARP for its addresses', () => {
     const lab = labOf('fnat-keepalived');
     const { programs, ip } = partOf(lab, 'lb1');
     expect(programs['dpvs']?.command).toEqual(['/usr/local/lib/lab/dpvs-start.sh', 'sleep', '1', 'eth0']);
@@ -564,7 +564,7 @@ describe('the programs of a director', () => {
     expect(dpvs.stack(alone, nodeOf(alone, 'lb'))).toMatchObject({ addresses: false });
   });
 
-  it('wait for keepalived’s checkers only if keepalived has a service to check', () => {
+  it("waits for keepalived's checkers only if there is a service to check", () => {
     const lab = written(
       `services: { plain: { vip: 10.0.0.100, port: 80, mode: fnat, reals: { rs4: 1 } } }
 vrrp: { V: { on: lan, id: 1, priorities: { lb: 9 }, addresses: [192.168.100.250] } }`,
@@ -574,27 +574,27 @@ vrrp: { V: { on: lan, id: 1, priorities: { lb: 9 }, addresses: [192.168.100.250]
   });
 });
 
-describe('what DPVS cannot do', () => {
+describe('features unsupported by DPVS', () => {
   const mixed = (vip: string, mode: string, rs: string, lb?: string) =>
     mistakesOf(text(`services: { web: { vip: "${vip}", port: 80, mode: ${mode}, reals: { ${rs}: 1 } } }`, lb)).join(
       '\n',
     );
-  it('is a translation between families in other modes than Full-NAT', () => {
+  it('rejects address family translation outside Full-NAT', () => {
     expect(mixed('2001::201', 'fnat', 'rs4', LIP4)).toBe('');
     expect(mixed('2001::201', 'fnat', 'rs4', LIP6)).toMatch(/has no LIP, and service "web" is fnat/);
     expect(mixed('2001::201', 'nat', 'rs4')).toMatch(/IPv6 to IPv4 in Full-NAT only, not in nat/);
   });
-  it('is a translation from IPv4 to IPv6', () =>
+  it('rejects translation from IPv4 to IPv6', () =>
     expect(mixed('10.0.0.100', 'fnat', 'rs6', LIP6)).toMatch(/from IPv6 to IPv4 \(NAT64\), not from IPv4 to IPv6/));
   it.each([
     [
-      'mode nat beside keepalived',
+      'NAT mode with keepalived',
       'services: { web: { vip: 10.0.0.100, port: 80, mode: nat, reals: { rs4: 1 }, health: { tcp: 1s, interval: 1s } } }',
       undefined,
       /nat needs them in DPVS; use fnat/,
     ],
     [
-      'SNAT beside keepalived',
+      'SNAT alongside keepalived services',
       'services: { web: { vip: 10.0.0.100, port: 80, mode: fnat, reals: { rs4: 1 }, health: { tcp: 1s, interval: 1s } } }\nsnat: { out: { from: 192.168.100.0/24, to: 10.0.0.1, out: wan, inside: rs4, outside: c } }',
       'lan: 192.168.100.1, wan: 10.0.0.1, lips: [192.168.100.200]',
       /SNAT needs them in DPVS/,
@@ -606,12 +606,12 @@ describe('what DPVS cannot do', () => {
       /a script of a director runs before DPVS starts/,
     ],
     [
-      'more LIPs than it has memory for',
+      'more LIPs than fit in memory',
       'services: {}',
       `lan: 192.168.100.1, lips: [${Array.from({ length: 41 }, (_, i) => `192.168.100.${150 + i}`).join(', ')}]`,
       /memory for 40 LIPs here, not for 41/,
     ],
-    ['a kernel of its own', 'services: {}', 'lan: 192.168.100.1, kernel: uml', /DPVS runs on the engine’s kernel/],
+    ['a guest kernel', 'services: {}', 'lan: 192.168.100.1, kernel: uml', /DPVS runs on the engine’s kernel/],
     ['a bridge', 'services: {}', 'devices: { b: { bridge: true, over: [lan] } }, lan: none', /DPVS has no bridges/],
     [
       'a sync daemon',
@@ -619,13 +619,13 @@ describe('what DPVS cannot do', () => {
       undefined,
       /DPVS has no sync daemon/,
     ],
-  ])('is %s', (_, more, lb, expected) => expect(mistakesOf(text(more, lb)).join('\n')).toMatch(expected));
-  it('are connection limits', () => {
+  ])('rejects %s', (_, more, lb, expected) => expect(mistakesOf(text(more, lb)).join('\n')).toMatch(expected));
+  it('rejects connection limits', () => {
     const reals = 'reals: { rs4: { weight: 1, limit: 9 } }';
     const found = mistakesOf(text(`services: { web: { vip: 10.0.0.100, port: 80, mode: nat, ${reals} } }`));
     expect(found.join('\n')).toMatch(/DPVS has no connection limits here/);
   });
-  it('are schedulers and hashes that it does not have', () => {
+  it('rejects unsupported schedulers and hash options', () => {
     const mistakesWith = (words: string) =>
       mistakesOf(text(`services: { web: { vip: 10.0.0.100, port: 80, mode: nat, reals: { rs4: 1 }, ${words} } }`)).join(
         '\n',
@@ -639,8 +639,8 @@ describe('what DPVS cannot do', () => {
   });
 });
 
-describe('the driver of the command line', () => {
-  it('is that of directors for which the file names none', () => {
+describe('--driver', () => {
+  it('applies to directors that have no driver in the lab file', () => {
     const lab = labOf('fnat-keepalived');
     expect(lab.nodes.filter((n) => n.kind === 'director').map(driverOf)).toEqual([dpvs, dpvs]);
   });

@@ -27,7 +27,7 @@ TCP  192.168.100.254:80 rr
 TCP  [2001::201]:80 wrr persistent 10
   -> [2407::1]:80                 Tunnel  1      0          0
 `;
-  it('prints a table that is read back', () => {
+  it('parses the service table', () => {
     expect(parseTable(table).services).toMatchObject([
       {
         protocol: 'tcp',
@@ -42,7 +42,7 @@ TCP  [2001::201]:80 wrr persistent 10
       { address: '2001::201', scheduler: 'wrr', persistence: 10, reals: [{ address: '2407::1', forward: 'Tunnel' }] },
     ]);
   });
-  it('prints flags, firewall marks and netmasks', () => {
+  it('parses flags, firewall marks and netmasks', () => {
     const { services } = parseTable(`UDP  1.1.1.1:53 sh (sh-fallback,sh-port) persistent 3 mask 255.255.255.0 pe sip ops
   -> 2.2.2.2:53                   Route   1      0          0
 FWM  2 IPv6 rr persistent 3 mask 64
@@ -53,7 +53,7 @@ FWM  2 IPv6 rr persistent 3 mask 64
       { protocol: 'fwm', address: '2', port: 0, family: 6, scheduler: 'rr', mask: 64, flags: [], reals: [{ port: 0 }] },
     ]);
   });
-  it('prints other lists that belong to the table', () => {
+  it('merges statistics and thresholds into the table', () => {
     const stats = parseReals(
       'TCP  192.168.100.254:80   9 8 7 6 5\n  -> 192.168.100.2:80   5 4 3 2 1\n  -> 192.168.100.3:80 0 0 0 0 0\nTCP  [2001::201]:80 0 0 0 0 0\n  -> [2407::1]:80 1 2 3 4 5\n',
       (words) => ({ stats: readCounters(words) }),
@@ -68,7 +68,7 @@ FWM  2 IPv6 rr persistent 3 mask 64
     expect(second?.reals[0]).not.toHaveProperty('upper');
     expect(joinTable(parseTable(table), [[]]).services[0]?.reals[0]).not.toHaveProperty('stats');
   });
-  it('prints the connections that it knows, and templates of persistence', () => {
+  it('parses connections and persistence templates', () => {
     const list = `IPVS connection entries
 pro expire state       source             virtual            destination
 TCP 14:57  ESTABLISHED 10.0.0.48:40000    192.168.100.254:80 192.168.100.2:80
@@ -84,21 +84,21 @@ UDP 04:59  UDP         [2001::48]:40001   [2001::201]:80     [2407::1]:80
     expect(parseConnections('')).toEqual([]);
     expect(() => parseConnections('TCP 14:57 ESTABLISHED here there')).toThrow(/ADDRESS:PORT/);
   });
-  it('prints how long connections are kept', () => {
+  it('parses connection timeouts', () => {
     expect(parseTimeouts('Timeout (tcp tcpfin udp): 900 1 300\n')).toEqual({ tcp: 900, fin: 1, udp: 300 });
     expect(parseTimeouts('')).toBeUndefined();
   });
 });
 
-describe('a director', () => {
-  it('is ready when keepalived runs, with its processes only where nobody else writes their configuration', () => {
+describe('IPVS director', () => {
+  it("waits for keepalived's child processes only if its configuration is generated", () => {
     const lb1 = nodeOf(lab, 'lb1');
     const file = { path: './start.sh', base64: '', mode: 0o755 };
     expect(keepalivedPids(lab, lb1)).toEqual(['/run/keepalived.pid', '/run/vrrp.pid', '/run/checkers.pid']);
     for (const own of [{ setup: file }, { keepalived: file }, { files: { [KEEPALIVED_CONF]: file } }])
       expect(keepalivedPids(lab, { ...lb1, ...own })).toEqual(['/run/keepalived.pid']);
   });
-  it('names its own address to the others where adverts go to them alone over IPv6', () => {
+  it('sets the source address of IPv6 unicast adverts', () => {
     const made = labOf(`lab: x
 segments: { lan: "fd00::/64" }
 nodes:
@@ -115,7 +115,7 @@ vrrp:
       '    unicast_src_ip fd00::2\n    unicast_peer {\n        fd00::1\n    }\n',
     );
   });
-  it('holds each address that an instance moves on the card of its subnet', () => {
+  it('puts each VRRP address on the interface of its subnet', () => {
     const made = labOf(`lab: x
 segments: { wan: 10.1.0.0/24, lan: 10.2.0.0/24 }
 nodes:
@@ -131,7 +131,7 @@ vrrp:
       '        10.1.0.100 dev eth0\n        10.2.0.100 dev eth1\n',
     );
   });
-  it('has IPv6 addresses beside those that its adverts name', () => {
+  it('excludes IPv6 addresses from the adverts of an IPv4 instance', () => {
     const made = labOf(`lab: x
 segments: { lan: [10.1.0.0/24, "fd01::/64"] }
 nodes:
@@ -149,7 +149,7 @@ vrrp:
     expect(text).toContain('virtual_ipaddress_excluded {\n        fd01::100 dev eth0');
     expect(text).not.toContain('version 3');
   });
-  it('gets the seed’s keepalived.conf', () => {
+  it('generates the reference keepalived.conf', () => {
     expect(keepalivedConf(lab, nodeOf(lab, 'lb2'), DIALECT)).toBe(`global_defs {
     router_id lb2
 }
@@ -196,23 +196,23 @@ virtual_server 192.168.100.254 80 {
 `);
   });
 
-  it('checks the port of the real server, where the lab file names no other', () => {
+  it("checks the real server's port by default", () => {
     const checks = readLab('labs/health-checks/lab.yaml');
-    if (!checks.ok) throw new Error('the lab file is wrong');
+    if (!checks.ok) throw new Error('the lab file is invalid');
     const conf = keepalivedConf(checks.value, nodeOf(checks.value, 'lb'), DIALECT);
     const ports = [...conf.matchAll(/connect_port (\d+)/g)].map((m) => m[1]);
     // status, digest, tls, names, datagrams, quorate: two real servers each
     expect(ports).toEqual(['80', '80', '443', '53', '80', '80'].flatMap((port) => [port, port]));
   });
 
-  it('translates what it forwards to a LIP, and leaves its own connections alone', () => {
+  it('translates forwarded traffic to a LIP, but not its own connections', () => {
     const [service] = lab.services;
     const { tc } = fullNat(service as never, nodeOf(lab, 'lb1'));
     expect(tc).toContain('filter add dev eth0 egress prio 1 protocol ip flower src_ip 192.168.100.11 action ok');
     expect(tc.filter((l) => l.includes('nat src addr 192.168.100.200'))).toHaveLength(2);
   });
 
-  it('with LIPs that follow each other uses them as one range, with others by the client’s port', () => {
+  it('uses consecutive LIPs as a range, and otherwise selects a LIP by client port', () => {
     const [service] = lab.services;
     const node = (lips: string[]) => ({
       ...nodeOf(lab, 'lb1'),

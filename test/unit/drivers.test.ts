@@ -28,60 +28,60 @@ function mistakesWith(abilities: Partial<Driver>, text = LAB): string {
 }
 
 describe('drivers', () => {
-  it('are in the registry by their own names', () =>
+  it('are registered under their names', () =>
     expect(Object.entries(drivers).map(([name, driver]) => [name, driver.name])).toEqual(DRIVERS.map((d) => [d, d])));
 
-  it('can together do every word of their kind', () => {
+  it('together support every mode, scheduler and protocol', () => {
     const all = Object.values(drivers);
     expect([...new Set(all.flatMap((d) => d.modes))].sort()).toEqual([...MODES].sort());
     expect([...new Set(all.flatMap((d) => d.schedulers))].sort()).toEqual([...SCHEDULERS].sort());
     expect([...new Set(all.flatMap((d) => d.protocols))].sort()).toEqual([...PROTOCOLS].sort());
   });
 
-  it('are what every director of a resolved lab has, and nobody else', () => {
+  it('are assigned to all directors and no other nodes', () => {
     const lab = fnatLab();
     expect(lab.nodes.filter((n) => n.driver !== undefined)).toEqual(directors(lab));
     expect(driversOf(lab)).toEqual([drivers.ipvs]);
   });
 });
 
-describe('a driver in a lab file', () => {
+describe('driver key in a lab file', () => {
   it.each([
     [
-      'is one that there is',
+      'rejects an unknown driver',
       LAB.replace('lb: { kind', 'lb: { driver: katran, kind'),
       /:5:17 expected one of ipvs, dpvs, not "katran"/,
     ],
     [
-      'is a director’s',
+      'rejects a driver on a node that is not a director',
       LAB.replace('rs: { kind', 'rs: { driver: ipvs, kind'),
       /:6:.*only a director has a driver; "rs" is a realserver/,
     ],
     [
-      'of a lab has a director',
+      'rejects a driver in a lab without directors',
       'lab: x\ndriver: ipvs\nsegments: { lan: 10.0.0.0/24 }\nnodes: { c: { kind: client, lan: 10.0.0.9 } }\n',
       /:2:.*the lab has no director to run it/,
     ],
   ])('%s', (_what, text, expected) => expect(mistakesOf(text).join('\n')).toMatch(expected));
 });
 
-describe('what a driver cannot do', () => {
+describe('unsupported driver features', () => {
   it.each<[string, Partial<Driver>, RegExp]>([
     ['a mode', { modes: ['nat', 'dr'] }, /:8:43 driver ipvs cannot do mode fnat; it can do nat, dr/],
     ['a scheduler', { schedulers: ['rr', 'wlc'] }, /:8:60 driver ipvs cannot do scheduler wrr; it can do rr, wlc/],
-    ['a family', { families: [6] }, /:8:15 driver ipvs cannot do IPv4; it can do 6/],
+    ['an address family', { families: [6] }, /:8:15 driver ipvs cannot do IPv4; it can do 6/],
     ['a transport', { protocols: ['udp'] }, /driver ipvs cannot do tcp; it can do udp/],
     [
-      'something else',
+      'a driver-specific restriction',
       { refuses: () => [{ key: 'port', why: 'port 80 is not for it' }] },
       /:8:33 port 80 is not for it/,
     ],
-  ])('is a mistake at its place: %s', (_what, abilities, expected) => {
+  ])('reports the location of the error for %s', (_what, abilities, expected) => {
     expect(mistakesOf(LAB)).toEqual([]);
     expect(mistakesWith(abilities)).toMatch(expected);
   });
 
-  it('is refused of real servers of another family only where it does not translate', () => {
+  it('rejects real servers of another address family unless the driver translates', () => {
     const mixed = LAB.replace('lan: 10.0.0.0/24', 'lan: [10.0.0.0/24, "2001::/64"]').replace(
       'rs: { kind: realserver, lan: 10.0.0.2 }',
       'rs: { kind: realserver, lan: "2001::2" }',

@@ -44,26 +44,26 @@ async function asked(
   return each.flat();
 }
 
-describe('who dropped a request', () => {
-  it('is told by reverse path filtering, by the rules of a firewall, and by its policy', async () =>
+describe('dropped request diagnosis', () => {
+  it('reports drops by reverse path filtering, firewall rules and firewall policy', async () =>
     expect(await asked(SAVED)).toEqual([
       'lb has dropped 4 packets that came in by another device than answers to them would leave by (rp_filter)',
       'the firewall of fw has dropped 12 packets: -P INPUT DROP',
       'the firewall of fw has dropped 5 packets: -A INPUT -m conntrack --ctstate INVALID -j DROP',
       'the firewall of fw has dropped 2 packets: -A FORWARD -p tcp -j REJECT --reject-with tcp-reset',
     ]));
-  it('is a node that takes the whole network for its own', async () =>
+  it('reports a node that treats the entire network as local', async () =>
     expect(await asked('', { route: 'local 10.0.0.48 dev lo src 10.0.0.100 uid 0' })).toContain(
       'fw takes 10.0.0.48 for an address of its own (ip route get)',
     ));
-  it('is told by a firewall for IPv6, and on a node that the user sets up by hand', async () => {
+  it('reports IPv6 firewall drops on a manually configured node', async () => {
     const more = { saveCommand: 'ip6tables-save', nodeOptions: { manual: true } };
     expect(await asked(SAVED, more)).toContain('the firewall of fw has dropped 12 packets: -P INPUT DROP');
   });
-  it('is not told by a kernel without a firewall', async () => expect(await asked('')).toHaveLength(1));
+  it('reports no firewall drops if the kernel has no firewall', async () => expect(await asked('')).toHaveLength(1));
 });
 
-it('a client without a route is told', async () => {
+it('reports a client without a route', async () => {
   const requests = [{ status: 0, source: '0.0.0.0', server: '' }];
   const traffic = { requests, stretches: [{ requests }], client: { name: 'pc' }, sources: ['0.0.0.0'], evidence: [] };
   const service = { name: 'api', vip: '10.20.0.100', port: 80, protocol: 'tcp', app: 'http', reals: [] };
@@ -79,7 +79,7 @@ it('a client without a route is told', async () => {
   expect(await check.why?.(bed as unknown as Bed)).toBe('pc has no route to 10.20.0.100');
 });
 
-it('a script that asks for what the kernel lacks is told which one has it', () => {
+it('suggests another kernel when a script needs a missing kernel feature', () => {
   expect(lackingHint('rs1| Error: Unknown device type.', { own: false })).toContain('`kernel: uml`');
   expect(lackingHint('rs1| Error: Unknown device type.', { own: true })).not.toContain('`kernel: uml`');
   expect(lackingHint('rs1| Error: either "dev" is duplicate', { own: false })).toBeUndefined();

@@ -46,21 +46,21 @@ const ALL = `  all: { vip: 10.0.0.100, port: 0, mode: dr, persistence: 60s, ${RE
 const site = (name: string, port: number, more = `mode: dr, persistence: 60s, ${REALS}`) =>
   `  ${name}: { vip: 10.0.0.100, port: ${port}, mark: 7, ${more} }\n`;
 
-describe('a service for every port', () => {
+describe('wildcard-port service', () => {
   const lab = labOf(ALL);
   const all = serviceOf(lab, 'all');
-  it('is port 0 in keepalived.conf and in the commands', () => {
+  it('uses port 0 in keepalived.conf and in commands', () => {
     expect(conf(lab)).toContain('virtual_server 10.0.0.100 0 {');
     expect(conf(lab)).toContain('real_server 10.0.0.2 0 {');
     const real = all.reals[0];
     const control = ipvs.control(async () => '', nodeOf(lab, 'lb'));
     expect(real && control.removeServer(all, real).join(' ')).toBe('ipvsadm -d -t 10.0.0.100:0 -r 10.0.0.2:0');
   });
-  it('is asked on two usual ports, on which its real servers answer', () => {
+  it('is tested on two default ports that its real servers listen on', () => {
     expect(askedPorts(all)).toEqual([80, 8080]);
     expect(JSON.stringify(partOf(lab, nodeOf(lab, 'rs1')).files)).toMatch(/listen 80 .*listen 8080 /);
   });
-  it('is asked on the ports that all real servers list, and not on those of another service of the VIP', () => {
+  it('is tested on ports listed by all real servers, except those of other services on the VIP', () => {
     const own = `  own: { vip: 10.0.0.100, port: 443, mode: dr, ${REALS} }\n`;
     const listed = labOf(ALL + own, '', ', serve: [443/tcp, 21/tcp, 8000/tcp]');
     expect(askedPorts(serviceOf(listed, 'all'))).toEqual([21, 8000]);
@@ -73,19 +73,19 @@ describe('a service for every port', () => {
     [ALL.replace('mode: dr', 'mode: dr, app: mysql'), '', '', /mysql does not listen on several/],
     [ALL.replace('mode: dr', 'mode: dr, mark: 7'), '', '', /one service with this mark for each of them/],
     [ALL, ', driver: dpvs', '', /takes no port 0 here/],
-  ])('%s is a mistake', (services, lb, rs, what) => expect(wrong(services, lb, rs)).toMatch(what));
-  it('is a mistake if its real servers list no port in common', () =>
+  ])('rejects %s', (services, lb, rs, what) => expect(wrong(services, lb, rs)).toMatch(what));
+  it('is rejected if its real servers have no port in common', () =>
     expect(mistakesOf(head('', ', serve: [21/tcp]').replace('21/tcp', '22/tcp') + ALL).join('\n')).toMatch(
       /no tcp port that all of them serve/,
     ));
 });
 
-describe('services with one mark', () => {
+describe('services that share a firewall mark', () => {
   const lab = labOf(
     `${site('a', 80)}${site('b', 81)}  six: { vip: "fd00::100", port: 80, mark: 7, mode: dr, ${REALS} }\n`,
   );
   const [a, b] = [serviceOf(lab, 'a'), serviceOf(lab, 'b')];
-  it('are one entry for each family', () => {
+  it('have one entry per address family', () => {
     expect(conf(lab).match(/virtual_server .*/g)).toEqual(['virtual_server fwmark 7 {', 'virtual_server fwmark 7 {']);
     expect(conf(lab).match(/ip_family inet6/g)).toHaveLength(1);
     expect(distinctEntries(lab.services).map((s) => entryWords(entryName(s)))).toEqual(['fwm 7', 'fwm 7 IPv6']);
@@ -99,24 +99,24 @@ describe('services with one mark', () => {
       ),
       'filter add dev eth0 ingress prio 14 protocol ipv6 flower dst_ip fd00::100 ip_proto tcp dst_port 80 action skbedit mark 7 pipe action ok',
     ]));
-  it('must agree, each key at its place', () => {
+  it('must have the same settings', () => {
     expect(wrong(site('a', 80) + site('b', 81, `mode: dr, ${REALS}`))).toMatch(/"a" has other persistence/);
     expect(wrong(site('a', 80) + site('b', 81, 'mode: dr, persistence: 60s, reals: { rs1: 1 }'))).toMatch(
       /"a" has other real servers/,
     );
   });
-  it('may have one sorry server, which answers on the port of each', () => {
+  it('can share a sorry server that listens on all their ports', () => {
     const watched = 'mode: dr, reals: { rs1: 1 }, health: { tcp: 1s, interval: 1s, port: 80 }, sorry: rs2';
     const both = labOf(site('a', 80, watched) + site('b', 81, watched), '', ', serve: [80/tcp, 81/tcp]');
     expect(conf(both)).toContain('sorry_server 10.0.0.3 0');
   });
-  it('may map ports without persistence only', () => {
+  it('can map ports only without persistence', () => {
     const mapped = (more: string) => site('a', 80, `mode: nat, ${more}reals: { rs1: { weight: 1, port: 8080 } }`);
     expect(conf(labOf(mapped('')))).toContain('real_server 10.0.0.2 8080');
     expect(wrong(mapped('persistence: 9s, '))).toMatch(/leaves the port of a packet \(80\) as it is/);
   });
-  it('are refused for DPVS', () => expect(wrong(site('a', 80), ', driver: dpvs')).toMatch(/without a firewall mark/));
-  it('have templates with the mark in place of an address', () => {
+  it('are rejected for DPVS', () => expect(wrong(site('a', 80), ', driver: dpvs')).toMatch(/without a firewall mark/));
+  it('have persistence templates with the mark instead of an address', () => {
     const connections = parseConnections(`IPVS connection entries
 pro expire state       source             virtual            destination
 IP  00:59  NONE        10.0.0.9:0         0.0.0.7:0          10.0.0.2:0
@@ -129,7 +129,7 @@ TCP 01:59  FIN_WAIT    10.0.0.9:999       10.0.0.100:80      10.0.0.2:80
   });
 });
 
-describe('the entry that takes a service', () => {
+describe('finding the table entry of a service', () => {
   const web = serviceOf(labOf(`  web: { vip: 10.0.0.100, port: 80, mode: dr, persistence: 60s, ${REALS} }\n`), 'web');
   const row = (address: string, port: number, forward = 'Route') => `  -> ${address}:${port} ${forward} 1 0 0\n`;
   const rows = (port: number) => row('10.0.0.2', port) + row('10.0.0.3', port);
@@ -138,11 +138,11 @@ describe('the entry that takes a service', () => {
     return entry && [entryWords(entry.entry), ...rowsAsAnswered(entry).map((r) => `${r.address}:${r.port}`)];
   };
   const ANSWERED = ['10.0.0.2:80', '10.0.0.3:80'];
-  it('is its own, even beside others', () =>
+  it('prefers an exact match', () =>
     expect(
       found(`FWM  7 rr\n${rows(0)}TCP  10.0.0.100:0 rr persistent 60\n${rows(0)}TCP  10.0.0.100:80 rr\n${rows(80)}`),
     ).toEqual(['tcp 10.0.0.100:80', ...ANSWERED]));
-  it('is the one for every port of its VIP, or a mark that leads to its real servers', () => {
+  it('falls back to a wildcard port on the VIP, or a mark with the same real servers', () => {
     expect(found(`TCP  10.0.0.100:0 rr persistent 60\n${rows(0)}`)).toEqual(['tcp 10.0.0.100:0', ...ANSWERED]);
     expect(found(`FWM  9 rr\n${row('10.0.0.2', 0)}FWM  7 rr persistent 60\n${rows(80)}`)).toEqual([
       'fwm 7',
@@ -150,23 +150,23 @@ describe('the entry that takes a service', () => {
     ]);
     expect(found(`FWM  7 rr persistent 60\n${rows(81)}`)).toEqual(['fwm 7', ...ANSWERED]);
   });
-  it('is neither of another VIP, protocol or family, nor of other real servers', () => {
+  it('ignores entries with a different VIP, protocol, family or real servers', () => {
     expect(found(`TCP  10.0.0.101:0 rr persistent 60\n${rows(0)}`)).toBeUndefined();
     expect(found(`UDP  10.0.0.100:0 rr persistent 60\n${rows(0)}`)).toBeUndefined();
     expect(found(`FWM  7 IPv6 rr\n${rows(0)}`)).toBeUndefined();
     expect(found(`FWM  7 rr\n${row('10.0.0.7', 0)}`)).toBeUndefined();
   });
-  it('maps the port that NAT without persistence lists under a mark', () =>
+  it('maps the port of a non-persistent NAT mark entry', () =>
     expect(found(`FWM  7 rr\n${row('10.0.0.2', 8080, 'Masq')}${row('10.0.0.3', 0, 'Masq')}`)).toEqual([
       'fwm 7',
       '10.0.0.2:8080',
       '10.0.0.3:80',
     ]));
-  it('is restored as the table has it', () => {
+  it('keeps the port and mode from the table for restoring', () => {
     const entry = findEntry(parseTable(`TCP  10.0.0.100:0 rr persistent 60\n${row('10.0.0.2', 0, 'Tunnel')}`), web);
     expect(entry?.service.reals[0]).toMatchObject({ listed: 0, mode: 'tun' });
   });
-  it('is only of its own name if the lab says port 0 or a mark', () => {
+  it('requires an exact match if the lab specifies port 0 or a mark', () => {
     const all = serviceOf(labOf(ALL), 'all');
     expect(found(`TCP  10.0.0.100:80 rr\n${rows(80)}`, all)).toBeUndefined();
     expect(found(`FWM  7 rr persistent 60\n${rows(0)}`, serviceOf(labOf(site('a', 80)), 'a'))).toEqual([
@@ -175,23 +175,26 @@ describe('the entry that takes a service', () => {
     ]);
     expect(found(`FWM  8 rr persistent 60\n${rows(0)}`, serviceOf(labOf(site('a', 80)), 'a'))).toBeUndefined();
   });
-  it('may be one of several marks', () =>
+  it('returns all matching marks', () =>
     expect(entriesFor(parseTable(`FWM  7 rr\n${rows(0)}FWM  8 rr\n${rows(0)}`), web)).toHaveLength(2));
 });
 
-describe('the entry that takes connections', () => {
+describe('finding the entry that receives connections', () => {
   const own = new Set(['tcp 10.0.0.100:80']);
   it.each([
     [4, 'tcp 10.0.0.100:80'],
     // The client got no response and gave up.
     [3, 'tcp 10.0.0.100:80'],
     [1, undefined],
-  ])('is known by %i of 4', (n, entry) => expect(takerAmong(own, new Map([['tcp 10.0.0.100:80', n]]))).toBe(entry));
-  it('is none if another one takes them', () => expect(takerAmong(own, new Map([['fwm 7', 4]]))).toBeUndefined());
+  ])('decides with %i of 4 connections counted', (n, entry) =>
+    expect(takerAmong(own, new Map([['tcp 10.0.0.100:80', n]]))).toBe(entry),
+  );
+  it('finds none if another entry receives them', () =>
+    expect(takerAmong(own, new Map([['fwm 7', 4]]))).toBeUndefined());
 });
 
-describe('the health check of a mark', () => {
-  it('is one for all its services, and probes the port of the first', () => {
+describe('health check of a firewall mark', () => {
+  it('is shared by all its services and probes the port of the first', () => {
     const checked = `mode: dr, persistence: 60s, health: { tcp: 1s, interval: 1s }, ${REALS}`;
     const lab = labOf(site('a', 80, checked) + site('b', 443, checked));
     expect(lab.services.map((s) => s.health?.port)).toEqual([undefined, 80]);
@@ -204,21 +207,21 @@ describe('the health check of a mark', () => {
   });
 });
 
-describe('real servers with modes of their own', () => {
+describe('per-server forwarding modes', () => {
   const text = (reals: string, mode = 'tun') =>
     `  web: { vip: 10.0.0.100, port: 80, mode: ${mode}, reals: { ${reals} } }\n`;
   const lab = labOf(text('rs1: { weight: 1, mode: dr }, rs2: { weight: 1, mode: tun }, rs3: 1'));
   const web = serviceOf(lab, 'web');
-  it('are parts of the service', () =>
+  it('splits the service by mode', () =>
     expect(byMode(web).map((s) => [s.mode, s.reals.map((r) => r.node)])).toEqual([
       ['dr', ['rs1']],
       ['tun', ['rs2', 'rs3']],
     ]));
-  it('have lvs_method in keepalived.conf, where it differs', () => {
+  it('sets lvs_method only for servers whose mode differs from the service', () => {
     expect(conf(lab)).toMatch(/lb_kind TUN[\s\S]*real_server 10.0.0.2 80 \{\s+weight 1\s+lvs_method DR\s+\}/);
     expect(conf(lab).match(/lvs_method/g)).toHaveLength(1);
   });
-  it('hold the VIP as their mode needs it, and get their weight back in it', () => {
+  it("uses the server's mode to configure the VIP and to set its weight", () => {
     expect(partOf(lab, nodeOf(lab, 'rs1')).ip.join()).toMatch(/10\.0\.0\.100\/32 dev lo/);
     expect(partOf(lab, nodeOf(lab, 'rs3')).ip.join()).toMatch(/10\.0\.0\.100\/32 dev tunl0/);
     const [rs1] = web.reals;
@@ -230,15 +233,15 @@ describe('real servers with modes of their own', () => {
     [text('rs1: { weight: 1, mode: fnat }'), ', lips: [10.0.0.200]', /Full-NAT is for a whole service/],
     [text('rs1: { weight: 1, mode: dr, port: 81 }', 'nat'), '', /dr does not change the port \(80\)/],
     [text('rs1: { weight: 1, mode: dr }, rs2: 1'), ', driver: dpvs', /a service has one mode here/],
-  ])('%s is a mistake', (services, lb, what) => expect(wrong(services, lb)).toMatch(what));
+  ])('rejects %s', (services, lb, what) => expect(wrong(services, lb)).toMatch(what));
 });
 
-describe('a director that is a real server', () => {
+describe('director that is also a real server', () => {
   const lab = labOf('  web: { vip: 10.0.0.100, port: 80, mode: dr, reals: { lb: 1, rs1: 1 } }\n', ', serve: [80/tcp]');
   const web = serviceOf(lab, 'web');
   const table = (own: string) =>
     parseTable(`TCP  10.0.0.100:80 rr\n  -> 10.0.0.2:80 Route 1 0 0\n  -> ${own}:80 Route 1 0 0\n`);
-  it('may be 127.0.0.1 in its own table, where commands then call it so', () => {
+  it('can appear as 127.0.0.1 in its own table, and commands then use that address', () => {
     const found = findEntry({ ...table('127.0.0.1'), director: 'lb' }, web);
     expect(found && rowsAsAnswered(found).map((r) => r.address)).toEqual(['10.0.0.2', '10.0.0.1']);
     const own = found?.service.reals.find((r) => r.node === 'lb');
@@ -247,7 +250,7 @@ describe('a director that is a real server', () => {
       'ipvsadm -d -t 10.0.0.100:80 -r 127.0.0.1:80',
     );
   });
-  it('is somebody else’s 127.0.0.1 in another table', () =>
+  it("does not match 127.0.0.1 in another director's table", () =>
     expect(findEntry({ ...table('127.0.0.1'), director: 'lb2' }, web)?.entry.reals.map((r) => r.address)).toContain(
       '127.0.0.1',
     ));
@@ -255,7 +258,7 @@ describe('a director that is a real server', () => {
 
 describe('one-packet scheduling', () => {
   const log = (more: string) => `  log: { vip: 10.0.0.100, port: 514, ops: true, ${more}, ${REALS} }\n`;
-  it('is in keepalived.conf, and a flag of the table', () => {
+  it('appears in keepalived.conf and as a table flag', () => {
     const lab = labOf(log('protocol: udp, mode: dr'));
     expect(conf(lab)).toMatch(/^ {4}ops$/m);
     expect(ipvs.shows(serviceOf(lab, 'log')).flags).toEqual(['ops']);
@@ -268,5 +271,5 @@ describe('one-packet scheduling', () => {
       /keeps no connection by which it could translate a reply, and nat needs that; use dr or tun/,
     ],
     [log('protocol: udp, mode: dr'), ', driver: dpvs', /no one-packet scheduling here/],
-  ])('%s is a mistake', (services, lb, what) => expect(wrong(services, lb)).toMatch(what));
+  ])('rejects %s', (services, lb, what) => expect(wrong(services, lb)).toMatch(what));
 });

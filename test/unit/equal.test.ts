@@ -53,7 +53,7 @@ const two = labOf('{ lb1: 100, lb2: 100 }');
 const three = labOf('{ lb1: 100, lb2: 100, lb3: 100 }');
 const above = labOf('{ lb1: 150, lb2: 100, lb3: 100 }');
 
-describe('a sync group', () => {
+describe('sync group', () => {
   const group = (priorities: string) =>
     labOf(
       '{ lb1: 100, lb2: 90 }',
@@ -73,7 +73,7 @@ describe('a sync group', () => {
       /exactly one of lb1 and lb2 .* comes first in every instance/,
     ],
   ])(
-    'with %s beside { lb1: 100, lb2: 90 } has the master that is better in all instances',
+    'with %s and { lb1: 100, lb2: 90 }, prefers a director only if it wins every instance',
     (priorities, moved, master) => {
       const lab = group(priorities);
       expect(moves(lab, 'kill:lb1')).toEqual(moved);
@@ -82,46 +82,46 @@ describe('a sync group', () => {
   );
 });
 
-describe('a director that preempts after a while', () => {
+describe('preempt delay', () => {
   const within = (more: string) => masterCheck(found(labOf('{ lb1: 100, lb2: 90 }', more).vrrp[0], 'VI')).within;
-  it('may be master so much later, if it started after the others', () =>
-    expect(within(', preempt: 20s') - within('')).toBe(20_000));
+  it('extends the time allowed to become master', () => expect(within(', preempt: 20s') - within('')).toBe(20_000));
 });
 
-describe('a director that waits after its start', () => {
+describe('startup delay', () => {
   const lab = labOf('{ lb1: 100, lb2: 90 }', ', startup: 12s');
   const back = (fault: string) => {
     const parsed = parseFault(fault, lab);
     if (!parsed.ok) throw new Error(parsed.error);
     return preemption(found(movesOf(lab, parsed.value)[0], 'move'));
   };
-  it('says so to keepalived', () =>
+  it('appears in keepalived.conf', () =>
     expect(keepalivedConf(lab, nodeOf(lab, 'lb2'), DIALECT)).toMatch(/vrrp_startup_delay 12$/m));
-  it.each(['kill:lb1', 'stop:lb1', 'kill:lb1/keepalived'])('is back so much later after %s', (fault) =>
+  it.each(['kill:lb1', 'stop:lb1', 'kill:lb1/keepalived'])('delays preemption after %s', (fault) =>
     expect(back(fault).words).toMatch(/ \+ vrrp_startup_delay 12/),
   );
-  it.each(['pause:lb1', 'mute:lb1'])('is not after %s, which starts nothing', (fault) =>
+  it.each(['pause:lb1', 'mute:lb1'])('does not apply after %s, which restarts nothing', (fault) =>
     expect(back(fault).words).not.toMatch(/startup/),
   );
 });
 
-describe('a partition', () => {
+describe('partition', () => {
   const lab = labOf('{ lb1: 100, lb2: 90, lb3: 80 }');
   const split = (text: string) => {
     const fault = parseFault(text, lab);
     return fault.ok && splitBy(lab, fault.value).map((v) => v.name);
   };
-  it('makes a second master of a backup that does not hear the first', () =>
+  it('causes split brain if a backup is cut off from the master', () =>
     expect(split('partition:lb1+lb3')).toEqual(['VI']));
-  it('finds one of the pair as master, where several directors are equally good', () => {
+  it('selects one of the partitioned pair as master when priorities are equal', () => {
     const [vrrp] = labOf('{ lb1: 100, lb2: 100, lb3: 80 }').vrrp;
     const master = (node: string, other: string) => vrrp && masterBefore(vrrp, { node, other });
     expect([master('lb3', 'lb1'), master('lb3', 'lb2'), master('lb2', 'lb3')]).toEqual(['lb1', 'lb2', 'lb2']);
   });
-  it('makes none of two backups that hear it', () => expect(split('partition:lb2+lb3')).toEqual([]));
+  it('does not cause split brain between two backups that still hear the master', () =>
+    expect(split('partition:lb2+lb3')).toEqual([]));
 });
 
-describe('a tracked cable between two directors', () => {
+describe('tracked direct link between two directors', () => {
   const tracked = (lb3: string, more = '') =>
     read(
       file('{ lb1: 100, lb2: 90 }', `, track: [{ segment: cable }]${more}`)
@@ -131,7 +131,7 @@ describe('a tracked cable between two directors', () => {
         .replace('10.20.0.13', `10.20.0.13${lb3}`),
     );
   it.each(['', ', startup: 12s'])(
-    'takes the instance from both when it is cut, until they elect one again%s',
+    'leaves the instance without a master from the cut until a new election%s',
     (more) => {
       const lab = tracked('', more);
       expect(moves(lab, 'cut:lb1@cable')).toEqual([]);
@@ -141,59 +141,59 @@ describe('a tracked cable between two directors', () => {
       );
     },
   );
-  it('does so at either end: that of the backup is no backup’s affair', () => {
+  it("also affects the master when cut at the backup's end", () => {
     const lab = tracked('');
     const cut = parseFault('cut:lb2@cable', lab);
     expect(cut.ok && orphanedBy(lab, cut.value).map((v) => v.name)).toEqual(['VI']);
     expect(cut.ok && outageBudget(lab, found(lab.services[0], 'web'), cut.value, [])).toBeUndefined();
   });
-  it('does not where a switch keeps the carrier of the other', () =>
+  it('fails over normally if a switch keeps the carrier up for the other director', () =>
     expect(moves(tracked(', cable: 10.9.0.13'), 'cut:lb1@cable')).toEqual(['lb1 to lb2, and back']));
 });
 
-describe('a positive weight', () => {
+describe('positive track weight', () => {
   const track = (weight: number) => `, track: [{ script: test -e /up, weight: ${weight} }]`;
   const member = (lab: Lab, name: string) =>
     found(
       lab.vrrp[0]?.members.find((m) => m.node === name),
       name,
     );
-  it('is part of the priority while what is tracked is well, and keepalived adds it', () => {
+  it('is added to the priority by keepalived while the tracked object is healthy', () => {
     const lab = labOf('{ lb1: 100, lb2: 80 }', track(30));
     expect(member(lab, 'lb1')).toMatchObject({ priority: 130, configured: 100 });
     const conf = keepalivedConf(lab, nodeOf(lab, 'lb1'), DIALECT);
     expect(conf).toMatch(/priority 100\n/);
     expect(conf).toMatch(/weight 30\n/);
   });
-  it('makes no priority above 254, so that two may be equal', () => {
+  it('caps the priority at 254, which can cause a tie', () => {
     const lab = labOf('{ lb1: 250, lb2: 240 }', track(20));
     expect(lab.vrrp[0]?.members.map((m) => m.priority)).toEqual([254, 254]);
     expect(moves(lab, 'kill:lb1')).toEqual(['lb1 to lb2']);
   });
-  it('of zero is a mistake', () =>
+  it('rejects zero', () =>
     expect(mistakesOf(file('{ lb1: 100, lb2: 80 }', track(0))).join('\n')).toMatch(
       /expected a whole number from -253 to -1, or from 1 to 253/,
     ));
 });
 
-describe('a fault of one of several equal directors', () => {
-  it('hits the master, whichever it names, and the master does not return', () => {
+describe('fault on a director with equal priority', () => {
+  it('treats the target as master, and does not fail back', () => {
     expect(moves(two, 'kill:lb1')).toEqual(['lb1 to lb2']);
     expect(moves(two, 'kill:lb2')).toEqual(['lb2 to lb1']);
     expect(moves(two, 'stop:lb2/keepalived')).toEqual(['lb2 to lb1']);
     expect(moves(two, 'kill:rs1')).toEqual([]);
   });
-  it('may be followed by any of the others', () => {
+  it('allows any other director to take over', () => {
     expect(moves(three, 'kill:lb2')).toEqual(['lb2 to lb3 or lb1']);
     expect(moves(above, 'kill:lb1')).toEqual(['lb1 to lb3 or lb2, and back']);
     expect(moves(above, 'kill:lb2')).toEqual([]);
   });
-  it('is over when two masters meet: the higher address wins', () => {
+  it('resolves split brain in favor of the higher address', () => {
     expect(moves(two, 'mute:lb1')).toEqual(['lb1 to lb2']);
     expect(moves(two, 'mute:lb2')).toEqual(['lb2 to lb1, and back']);
     expect(moves(two, 'pause:lb2')).toEqual(['lb2 to lb1, and back']);
   });
-  it('returns without preemption only to a director that is still master in its own eyes', () => {
+  it('without preemption, fails back only to a director that never left the master state', () => {
     const off = labOf('{ lb1: 100, lb2: 80 }', ', preempt: false');
     expect(moves(off, 'kill:lb1')).toEqual(['lb1 to lb2']);
     expect(moves(off, 'mute:lb1')).toEqual(['lb1 to lb2, and back']);
@@ -202,15 +202,15 @@ describe('a fault of one of several equal directors', () => {
 });
 
 describe('equal priorities', () => {
-  it('let no director start as master', () => {
+  it('start all directors as backup', () => {
     for (const name of ['lb1', 'lb2']) expect(keepalivedConf(two, nodeOf(two, name), DIALECT)).toMatch(/state BACKUP/);
     expect(keepalivedConf(above, nodeOf(above, 'lb1'), DIALECT)).toMatch(/state MASTER/);
   });
-  it('promise one master, whichever', () => {
+  it('expect exactly one master, which can be either director', () => {
     expect(masterCheck(found(two.vrrp[0], 'VI')).promise).toMatch(/^exactly one of lb2 and lb1 sends adverts/);
     expect(masterCheck(found(above.vrrp[0], 'VI')).promise).toMatch(/^lb1 is the only director/);
   });
-  it('let a failover name either director, and no successor that is chance', () => {
+  it('let a failover target either director, but reject an unpredictable successor', () => {
     const failover = (kill: string, to: string, priorities: string) =>
       mistakesOf(file(priorities, '', `failover: { service: web, kill: ${kill}, to: ${to} }`)).join('\n');
     expect(failover('lb2', 'lb1', '{ lb1: 100, lb2: 100 }')).toBe('');
@@ -232,7 +232,7 @@ function bedOf(lab: Lab, upTo: number, adverts: readonly Sent[]): Bed {
   return { wire: { newest: upTo * 1000, since: () => packets } } as unknown as Bed;
 }
 
-describe('a master that another took over from', () => {
+describe('former master after a takeover', () => {
   const fault = parseFault('kill:lb2', two);
   if (!fault.ok) throw new Error(fault.error);
   const check = keepsCheck('return.nopreempt', found(movesOf(two, fault.value)[0], 'move'), { at: 0, done: 2000 });
@@ -242,7 +242,7 @@ describe('a master that another took over from', () => {
     expect(await look(1000, ['lb1', 900])).toMatchObject({ ok: false });
     expect(await look(6700, ['lb1', 900], ['lb1', 6600])).toMatchObject({ ok: true });
   });
-  it('may take time to start before that', async () => {
+  it('has its startup time added to that period', async () => {
     expect(await look(4000, ['lb1', 900], ['lb1', 3900])).toMatchObject({ ok: false });
   });
   it('must not send an advert', async () =>
@@ -251,23 +251,23 @@ describe('a master that another took over from', () => {
       final: true,
       seen: 'lb2 sent an advert after 1.20 s',
     }));
-  it('must not be the only one that could be master', async () =>
+  it('fails the check if no other director sends adverts', async () =>
     expect(await look(9000)).toMatchObject({ ok: false }));
 });
 
-describe('a takeover by one of several', () => {
+describe('takeover with several candidates', () => {
   const fault = parseFault('kill:lb2', three);
   if (!fault.ok) throw new Error(fault.error);
   const move = found(movesOf(three, fault.value)[0], 'move');
   const check = takeoverCheck('it', move, { at: 0, done: 0 }, { ms: 3000, words: 'three adverts' }, { silences: true });
   const look = async (upTo: number, ...adverts: readonly Sent[]) => check.look(bedOf(three, upTo, adverts));
 
-  it('is done by whichever it is', async () => {
+  it('accepts any candidate', async () => {
     expect(check.promise).toMatch(/^lb3 or lb1 becomes the only master/);
     expect(await look(5000, ['lb1', 3000], ['lb1', 4000])).toMatchObject({ ok: true });
     expect(await look(5000, ['lb3', 3000], ['lb3', 4000])).toMatchObject({ ok: true });
   });
-  it('bears both for a moment, and not for long', async () => {
+  it('tolerates two masters only briefly', async () => {
     expect(await look(6000, ['lb1', 3000], ['lb3', 3005], ['lb3', 4000], ['lb3', 5000])).toMatchObject({ ok: true });
     const both = await look(6000, ['lb1', 3000], ['lb3', 3005], ['lb1', 4500], ['lb3', 5000]);
     expect(both).toMatchObject({ ok: false, seen: expect.stringMatching(/lb1 still sent/) });

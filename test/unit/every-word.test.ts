@@ -490,14 +490,14 @@ function labOf(part: keyof Parts, more: string | undefined): Lab {
   return read(gone.replace(/(vrrp|ospf|bgp):\n( {2}.*\n)+/g, '').replaceAll(/, lips: \[[^\]]*\]/g, ''));
 }
 
-describe('every optional word', () => {
+describe('optional lab file keys', () => {
   const keys = optionalKeys(labFile);
-  it('has an entry here, and no entry is without a word', () =>
+  it('has exactly one case per key', () =>
     expect([...Object.keys(MADE), ...Object.keys(PROMISED)].sort()).toEqual([...keys].sort()));
-  it.each(Object.entries(MADE))('%s shows in what is made', (_key, [part, without, wanted]) =>
+  it.each(Object.entries(MADE))('%s changes the generated output', (_key, [part, without, wanted]) =>
     expect(generated(labOf(part, wanted))).not.toEqual(generated(labOf(part, without))),
   );
-  it.each(Object.entries(PROMISED))('%s shows in what is promised', (_key, [part, without, wanted]) =>
+  it.each(Object.entries(PROMISED))('%s changes the resolved lab', (_key, [part, without, wanted]) =>
     expect(labOf(part, wanted)).not.toEqual(labOf(part, without)),
   );
 });

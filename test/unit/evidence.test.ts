@@ -26,8 +26,8 @@ import { oneServerLab } from './lab.ts';
 const log = (...lines: readonly string[]) =>
   lines.map((line) => `keepalived: Sun Nov 29 17:53:36 2026: ${line}\r\n`).join('nginx: started\r\n');
 
-describe('what keepalived said when it started', () => {
-  it('is nothing, if it took all as it is', () =>
+describe('keepalived startup log', () => {
+  it('ignores harmless messages', () =>
     expect(
       startWords(
         log(
@@ -69,13 +69,13 @@ describe('what keepalived said when it started', () => {
     '(VI) Priority not valid! must be between 1 & 255. Using default 100',
     'Unable to find vrrp instance VI_9 for lvs_syncd - clearing lvs_syncd config',
     '(VI2) nopreempt is incompatible with priority 255. resetting nopreempt',
-  ])('is told: %s', (complaint) =>
+  ])('reports: %s', (complaint) =>
     expect(startWords(log('Starting Keepalived v2.3.3', complaint, complaint, 'Startup complete'))).toEqual({
       complaints: [complaint],
       started: true,
     }),
   );
-  it('is that of its last start, and not what it says later', () => {
+  it('considers only messages logged during the latest startup', () => {
     const [old, late] = ["(Line 1) Unknown keyword 'old'", 'received advert - ignoring'];
     expect(
       startWords(
@@ -98,15 +98,15 @@ describe('what keepalived said when it started', () => {
   });
 });
 
-describe('what a log says of a disturbance', () => {
+describe('disruptions in logs', () => {
   const removed = 'Removing service [10.20.0.2]:udp:514 from VS [10.21.0.100]:udp:514';
   const lines = log(removed, 'Adding service [10.20.0.2]:udp:514 to VS [10.21.0.100]:udp:514').split('\r\n');
 
-  it('is which real server a health check took away', () => {
+  it('finds the real server that a health check removed', () => {
     expect(removalWords(lines, ['10.20.0.2'])).toBe(removed);
     expect(removalWords(lines, ['10.20.0.3', '10.21.0.100'])).toBeUndefined();
   });
-  it('is a check script that took too long, unless a later one did not', () => {
+  it('finds a check script timeout, unless a later run finished in time', () => {
     const service = { vip: '10.0.0.100', protocol: 'tcp', port: 80 } as Service;
     const said = (end: string, port = 80) =>
       `Misc check for [[10.0.0.2]:tcp:80 VS [10.0.0.100]:tcp:${port}] by [/lab/scripts/check.rs1.sh] ${end}.`;
@@ -116,7 +116,7 @@ describe('what a log says of a disturbance', () => {
     expect(words(slow, said('succeeded'))).toBeUndefined();
     expect(words(slow, said('failed after 1 retry (exited with status 7)'))).toBeUndefined();
   });
-  it('is why a director does not take the adverts of another one', () => {
+  it("finds why a director rejects its peer's adverts", () => {
     const refused = '(VI) received an invalid passwd from 10.20.0.12!';
     const start = 'Starting Keepalived v2.3.3';
     expect(refusedAdvert(log(start, refused, '(VI) Entering MASTER STATE'))).toBe(refused);
@@ -133,7 +133,7 @@ describe('what a log says of a disturbance', () => {
     ];
     expect(refusedAdvert(log(start, ...taken))).toBeUndefined();
   });
-  it('is why an instance is in FAULT, until it is well again', () => {
+  it('finds why an instance is in FAULT state, until it recovers', () => {
     const faulty = '(VI) entering FAULT state (tracked process chk quorum not achieved)';
     const start = 'Starting Keepalived v2.3.3';
     expect(faultyInstances(log(start, faulty, '(VI) entering FAULT state', '(OTHER) Entering BACKUP STATE'))).toEqual([
@@ -144,12 +144,12 @@ describe('what a log says of a disturbance', () => {
     expect(faultyInstances(log(start, faulty, '(VI) Entering BACKUP STATE'))).toEqual([]);
     expect(faultyInstances(log(faulty, start))).toEqual([]);
   });
-  it('is that keepalived changes a table', () => {
+  it('detects table changes by keepalived', () => {
     const lines = log(removed, 'Startup complete').split('\n').slice(0, 2);
     expect(lines.map((line) => changesTable(line))).toEqual([true, false]);
     expect(changesTable(`nginx: ${removed}`)).toBe(false);
   });
-  it('is which neighbour a router lost', () => {
+  it('finds the neighbor that a router lost', () => {
     const bgp = 'bgpd: 2026/12/19 23:11:10 BGP: [PXVXG] %ADJCHANGE: neighbor fd00::b(lb1) in vrf default';
     const ospf =
       'ospfd: 2026/12/19 23:13:04 OSPF: [Y05P2] AdjChg: Nbr 10.1.0.11, NbrIP 10.1.0.11 (default) on eth0:10.1.0.12:';
@@ -157,7 +157,7 @@ describe('what a log says of a disturbance', () => {
     expect(lostWords([`${bgp} Down BGP Notification send`])).toMatch(/^%ADJCHANGE: neighbor .* Down$/);
     expect(lostWords([`${ospf} Full -> Deleted (InactivityTimer)`])).toMatch(/^AdjChg: Nbr .* -> Deleted$/);
   });
-  it('counts from a time on', async () => {
+  it('returns only lines after a given time', async () => {
     const stamped = ['26.983638305', '28.062118332'].map((s, i) => `2026-12-19T22:26:${s}Z ${i}: said\r\n`);
     const bed = { containerOf: () => 'id', engine: { logs: async () => stamped }, logOf: Bed.prototype.logOf };
     const since = Date.parse('2026-12-19T22:26:27Z') * 1000;
@@ -167,10 +167,10 @@ describe('what a log says of a disturbance', () => {
 
 const shared: Bed['shared'] = (_what, look) => look();
 
-describe('a table that has more than the lab', () => {
-  it('is told by what it has more, and what it lacks', async () => {
+describe('table that differs from the lab', () => {
+  it('reports extra and missing entries', async () => {
     const made = readLab('labs/dr-one-arm/lab.yaml');
-    if (!made.ok) throw new Error('the lab file is wrong');
+    if (!made.ok) throw new Error('the lab file is invalid');
     const reals = [2, 4].map((n) => ({
       ...{ address: `192.168.100.${n}`, port: 80, forward: 'Route', weight: 1, activeConnections: 0 },
       inactiveConnections: 0,
@@ -192,9 +192,9 @@ describe('a table that has more than the lab', () => {
     });
     expect(await seen('table.persistence')).toMatchObject({ ok: true, seen: 'none on lb' });
   });
-  it('is not one in which a firewall mark takes the service, but one with a second mark is', async () => {
+  it('accepts one firewall mark for the service but not a second', async () => {
     const made = readLab('labs/dr-one-arm/lab.yaml');
-    if (!made.ok) throw new Error('the lab file is wrong');
+    if (!made.ok) throw new Error('the lab file is invalid');
     const reals = [2, 3].map((n) => ({
       ...{ address: `192.168.100.${n}`, port: 0, forward: 'Route', weight: 1, activeConnections: 0 },
       inactiveConnections: 0,
@@ -218,7 +218,7 @@ describe('a table that has more than the lab', () => {
   });
 });
 
-describe('a health check on the wire', () => {
+describe('captured health checks', () => {
   const real = { node: 'rs', address: '10.0.0.2', port: 80, weight: 1 };
   const check = (probe: HealthProbe, port?: number): HealthCheck => ({
     ...{ probe, timeout: 1000, every: 1000, retry: 1, pause: 1000, inhibit: false },
@@ -239,16 +239,16 @@ describe('a health check on the wire', () => {
   /** An AAAA query for www.lab, as keepalived sends it. */
   const query = Buffer.from('00010100000100000000000003777777036c616200001c0001', 'hex');
 
-  it('of a script is not known', () =>
+  it('expects no particular packets from a script', () =>
     expect(sentBy(check({ kind: 'misc', script: 'true', dynamic: false }))).toBeUndefined());
-  it('by TCP or TLS opens a connection to its port', () => {
+  it('matches a TCP or TLS check by a SYN to its port', () => {
     for (const probe of [{ kind: 'tcp' }, { kind: 'ssl', pages: [{ path: '/' }] }] as const) {
       expect(asks(probe, syn)).toBe(true);
       expect(asks(probe, syn, 99)).toBe(false);
       expect(asks(probe, echo(8))).toBe(false);
     }
   });
-  it('by HTTP asks for its path, and its host if it has one', () => {
+  it('matches an HTTP check by its path and optional host', () => {
     const probe = { kind: 'http', pages: [{ path: '/healthz', host: 'shop.example.com' }] } as const;
     expect(asks(probe, syn)).toBe(false);
     expect(asks(probe, request('/healthz', 'Shop.example.com'))).toBe(true);
@@ -257,7 +257,7 @@ describe('a health check on the wire', () => {
     expect(asks(probe, request('/healthz', '10.0.0.2'))).toBe(false);
     expect(asks({ kind: 'http', pages: [{ path: '/healthz' }] }, request('/healthz', '10.0.0.2'))).toBe(true);
   });
-  it('by HTTP asks each of its pages', () => {
+  it('expects a request for each page of an HTTP check', () => {
     const sent = sentBy(check({ kind: 'http', pages: [{ path: '/' }, { path: '/status' }] }));
     expect(sent?.words([real])).toBe('request / and /status from 10.0.0.2:80');
     expect(sent?.asks.map((ask) => ask(request('/status', '10.0.0.2'), real))).toEqual([false, true]);
@@ -268,10 +268,10 @@ describe('a health check on the wire', () => {
     ['4 × every 1.00 s', 1000, 1000, { kind: 'ssl', pages: [{ path: '/' }, { path: '/a' }, { path: '/b' }] }],
     ['pause 3.00 s + every 1.00 s', 1000, 3000, { kind: 'http', pages: [{ path: '/' }] }],
     ['pause 3.00 s + 2 × every 1.00 s', 1000, 3000, { kind: 'custom', pages: 2 }],
-  ] as const)('adds a server again after %s', (words, every, pause, probe) => {
+  ] as const)('re-adds a server after %s', (words, every, pause, probe) => {
     expect(returning({ ...check(probe), every, pause }).words).toBe(words);
   });
-  it('has asked each server once only after its warm-up', () => {
+  it('allows for the warm-up before the first check', () => {
     const late = { ...check({ kind: 'tcp' }), warmup: 12_000 };
     expect(settleBudget(late) - settleBudget(check({ kind: 'tcp' }))).toBe(11_000);
     expect(settleBudget({ ...late, warmup: 0 })).toBe(settleBudget(check({ kind: 'tcp' })));
@@ -283,7 +283,7 @@ describe('a health check on the wire', () => {
     const [soon, late12] = [within(''), within(', warmup: 12s')];
     expect(late12.map((ms, i) => ms - (soon[i] ?? 0))).toEqual([11_000, 11_000]);
   });
-  it('by DNS asks its question', () => {
+  it('matches a DNS check by its question', () => {
     const probe = { kind: 'dns', name: 'www.lab', type: 'AAAA' } as const;
     expect(asks(probe, udp(query), 53)).toBe(true);
     expect(asks({ ...probe, name: 'WWW.lab.' }, udp(query), 53)).toBe(true);
@@ -293,7 +293,7 @@ describe('a health check on the wire', () => {
     expect(questionIn(udp(query.subarray(0, 16)))).toBeUndefined();
     expect(questionIn(udp(Buffer.from('000100000001000000000000000002000100', 'hex')))).toBe('. NS');
   });
-  it('by UDP sends a datagram, and a ping an echo request', () => {
+  it('matches a UDP check by a datagram and a ping check by an echo request', () => {
     expect(asks({ kind: 'udp' }, udp(Buffer.from('x'), 80))).toBe(true);
     expect(asks({ kind: 'udp' }, syn)).toBe(false);
     expect(asks({ kind: 'ping' }, echo(8))).toBe(true);

@@ -8,12 +8,12 @@ import { brokenBy, excusable } from '../../src/scenario/verdict.ts';
 const budget = { ms: 3000, words: '' };
 const whole = 1000 * longest(budget);
 
-describe('an outage that is too long', () => {
-  it('is excused by stalls within its whole time before its end', () =>
+describe('outage over budget', () => {
+  it('can be explained by stalls within one budget before recovery', () =>
     expect(excusable({ over: true, recoveredAt: 50_000_000 }, budget, 90_000_000)).toEqual({
       from: 50_000_000 - whole,
     }));
-  it('that is not over is excused by stalls as long as what it was given beyond its time only', () => {
+  it('if still ongoing, can only be explained by stalls as long as the grace period', () => {
     const wanted = { from: 90_000_000 - whole, least: OVERTIME_MS };
     expect(excusable({ over: false, recoveredAt: undefined }, budget, 90_000_000)).toEqual(wanted);
     // A single response is not a recovery.
@@ -21,28 +21,28 @@ describe('an outage that is too long', () => {
   });
 });
 
-describe('a director that is stalled', () => {
+describe('stalled director', () => {
   it.each([
     ['dr-ospf', 'mh', 900], // BFD 3 × 300 ms
     ['fnat-ospf', 'web', 40_000], // the dead interval
     ['vrrp-equal', 'web', 1805], // 3 adverts of 500 ms and the skew of priority 100
     ['dr-one-arm', 'web', Number.POSITIVE_INFINITY],
-  ])('of lab %s goes unnoticed for so long', (name, service, ms) => {
+  ])('has the expected minimum detection time in lab %s', (name, service, ms) => {
     const lab = readLab(`labs/${name}/lab.yaml`);
     if (!lab.ok) throw new Error(`labs/${name} is invalid`);
     expect(unnoticed(lab.value, serviceOf(lab.value, service))).toBeCloseTo(ms, 0);
   });
 });
 
-describe('a connection that breaks', () => {
+describe('broken connection', () => {
   const lab = readLab('labs/dr-ospf/lab.yaml');
   if (!lab.ok) throw new Error('labs/dr-ospf is invalid');
   const step = lab.value.scenario.find((s) => s.kind === 'fault' && s.flow === 'survives');
   if (step?.kind !== 'fault') throw new Error('labs/dr-ospf has no such step');
   const of = { lab: lab.value, service: serviceOf(lab.value, 'mh'), step };
   const flows = { open: 64, survived: 59, broken: 5, first: undefined };
-  it('under the fault is excused by a stall that others notice only', () =>
+  it('during the fault, can only be explained by a stall long enough for peers to detect', () =>
     expect(brokenBy(of, 'fault', { flows })).toEqual({ atOnce: 900 }));
-  it('on the return is not promised to survive, and changes no excuse', () =>
+  it('during healing, is not expected to survive and does not affect stall tolerance', () =>
     expect(brokenBy(of, 'heal', { flows })).toBeUndefined());
 });

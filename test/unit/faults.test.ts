@@ -22,7 +22,7 @@ const lab = fnatLab();
 
 function catalogue(name: string): Lab {
   const made = readLab(`labs/${name}/lab.yaml`);
-  if (!made.ok) throw new Error(`labs/${name} is wrong`);
+  if (!made.ok) throw new Error(`labs/${name} is invalid`);
   return made.value;
 }
 
@@ -32,7 +32,7 @@ function fault(text: string, of: Lab = lab): Fault {
   return parsed.value;
 }
 
-describe('a fault', () => {
+describe('fault syntax', () => {
   it.each([
     ['kill:lb1', { kind: 'kill', node: 'lb1', segments: [] }],
     ['hang:lb1/keepalived', { kind: 'hang', program: 'keepalived' }],
@@ -41,7 +41,7 @@ describe('a fault', () => {
     ['delay:lb1=200ms', { kind: 'delay', amount: '200ms' }],
     ['partition:lb1+lb2', { kind: 'partition', other: 'lb2' }],
     ['poison:rs2=192.168.100.254', { kind: 'poison', amount: '192.168.100.254' }],
-  ])('%s is read', (text, expected) => expect(fault(text)).toMatchObject({ text, ...expected }));
+  ])('parses %s', (text, expected) => expect(fault(text)).toMatchObject({ text, ...expected }));
 
   it.each([
     ['kil:lb1', /there is no fault "kil"; did you mean "kill"\?/],
@@ -56,12 +56,12 @@ describe('a fault', () => {
     ['kill:lb1=5', /kill takes no amount/],
     ['drain:client', /"client" is a real server of no service/],
     ['withdraw:lb1', /"lb1" announces no VIP by OSPF/],
-  ])('%s is refused, with what to write', (text, expected) => {
+  ])('rejects %s with a helpful message', (text, expected) => {
     const parsed = parseFault(text, lab);
     expect(parsed.ok ? '' : parsed.error).toMatch(expected);
   });
 
-  it('that shapes a wire does so beside the others on it, the newest of each kind', () => {
+  it('combines netem faults on a link, using the latest of each kind', () => {
     const all = ['delay:lb1=50ms', 'duplicate:lb1=5%', 'rate:rs1=1mbit', 'kill:rs2', 'delay:lb1=80ms'].map((text) => {
       const made = fault(text);
       return { fault: made, story: faults[made.kind] };
@@ -72,12 +72,12 @@ describe('a fault', () => {
     expect([netemOf(all, 'rs2', 'lan'), netemOf(all, 'lb1', 'wan')]).toEqual(['', '']);
   });
 
-  it('of every kind can be written as its own form says', () => {
+  it('has a usage string for every fault kind', () => {
     for (const kind of Object.keys(faults) as FaultKind[]) expect(formOf(kind)).toMatch(new RegExp(`^${kind}:[A-Z]`));
   });
 });
 
-describe('what a fault takes from a director', () => {
+describe('failovers and route withdrawals caused by a fault', () => {
   const taken = (text: string, of = lab) =>
     movesOf(of, fault(text, of)).map((m) => `${m.vrrp.name} ${m.to.name}${m.resigned ? ' at once' : ''}`);
   it.each([
@@ -90,17 +90,17 @@ describe('what a fault takes from a director', () => {
     ['deaf:lb1', []],
     ['partition:lb1+lb2', []],
   ])('%s', (text, expected) => expect(taken(text)).toEqual(expected));
-  it('is both instances of a group, and of two on their own only the one on the wire', () => {
+  it('fails over a whole sync group, but otherwise only the instance on the cut segment', () => {
     expect(taken('cut:director1@wan', catalogue('nat-mysql'))).toEqual(['VI_1 director2', 'VI_GATEWAY director2']);
     expect(taken('cut:lb1@wan', catalogue('nat-keepalived'))).toEqual(['VI_1 lb2']);
   });
-  it('is one master too many in a partition', () =>
+  it('reports split brain for a partition', () =>
     expect(splitBy(lab, fault('partition:lb1+lb2')).map((v) => v.name)).toEqual(['VI_1']));
   it.each([
     ['kill:lb1', { notified: false, seenByBfd: true }],
     ['hang:lb1/ospfd', { notified: false, seenByBfd: false }],
     ['withdraw:lb1', { notified: true }],
-  ])('announces no more by OSPF after %s', (text, expected) => {
+  ])('withdraws the OSPF route after %s', (text, expected) => {
     const of = catalogue('fnat-ospf-bfd');
     expect(withdrawalsOf(of, fault(text, of))).toMatchObject([{ from: 'lb1', ...expected }]);
   });
@@ -111,11 +111,11 @@ describe('what a fault takes from a director', () => {
     ['deaf:lb1@lan', [{ notified: true }, { notified: true }]],
     ['loss:lb1@lan', []],
     ['cut:rs1', []],
-  ])('leaves the domains that it takes part in after %s', (text, expected) => {
+  ])('withdraws only from the affected routing domains after %s', (text, expected) => {
     const of = catalogue('dr-ospf6');
     expect(withdrawalsOf(of, fault(text, of))).toMatchObject(expected);
   });
-  it('of quorum is known only if the director takes off every VIP of the domain', () => {
+  it('expects a withdrawal on quorum loss only if the director removes every VIP of the domain', () => {
     const of = catalogue('dr-ospf6');
     const [six, four] = of.services;
     const mute = (quorum?: Service['quorum']) =>
@@ -134,13 +134,13 @@ describe('what a fault takes from a director', () => {
     ['hang:lb1/bgpd', { notified: false, seenByBfd: false }],
     ['withdraw:lb1', { notified: true }],
     ['drain:lb1', { notified: true }],
-  ])('announces no more by BGP after %s', (text, expected) => {
+  ])('withdraws the BGP route after %s', (text, expected) => {
     const of = catalogue('dr-bgp');
     expect(withdrawalsOf(of, fault(text, of))).toMatchObject([{ from: 'lb1', ...expected }]);
   });
 });
 
-describe('what clients may go without', () => {
+describe('outage budget', () => {
   const budget = (text: string, of = lab, name = of.services[0]?.name ?? '') => {
     const made = fault(text, of);
     return outageBudget(of, serviceOf(of, name), made, movesOf(of, made));
@@ -154,21 +154,18 @@ describe('what clients may go without', () => {
     ['reset:rs1', 3000 + 2 * 1000],
     ['kill:rs1', 3000 + 2 * 1000 + 3 * 3000],
   ])('%s: %d ms', (text, ms) => expect(budget(text)?.ms).toBe(ms));
-  it.each(['loss:lb1', 'starve:lb1', 'halfopen:rs1', 'pause:rs1', 'slow:rs1'])('%s: nothing bounds it', (text) =>
+  it.each(['loss:lb1', 'starve:lb1', 'halfopen:rs1', 'pause:rs1', 'slow:rs1'])('is unbounded for %s', (text) =>
     expect(budget(text)).toBeUndefined(),
   );
   it.each([
     ['sh', false, undefined],
     ['mh', false, undefined],
     ['mh', true, 0],
-  ] as const)(
-    'is chance for a drained server under %s, unless its clients go elsewhere (%s)',
-    (scheduler, falls, ms) => {
-      const more = { scheduler, ...(falls ? { fallsBack: true as const } : {}) };
-      expect(budget('drain:rs1', { ...lab, services: lab.services.map((s) => ({ ...s, ...more })) })?.ms).toBe(ms);
-    },
-  );
-  it('is not known of a server that still opens connections, where checks of the user’s own may do no more', () => {
+  ] as const)('is unbounded for a drained server with %s unless fallback is enabled (%s)', (scheduler, falls, ms) => {
+    const more = { scheduler, ...(falls ? { fallsBack: true as const } : {}) };
+    expect(budget('drain:rs1', { ...lab, services: lab.services.map((s) => ({ ...s, ...more })) })?.ms).toBe(ms);
+  });
+  it('is unknown for a hung server with custom health checks, which may only test that it accepts connections', () => {
     const asked = (probe: HealthProbe) => {
       const services = lab.services.map((s) => ({ ...s, ...(s.health ? { health: { ...s.health, probe } } : {}) }));
       return budget('hang:rs1/nginx', { ...lab, services })?.ms;
@@ -178,24 +175,23 @@ describe('what clients may go without', () => {
       undefined,
     ]);
   });
-  it('counts the dead interval, BFD where it sees more, and what throttles', () => {
+  it('includes throttling and the OSPF dead interval, or the BFD time if BFD detects the fault', () => {
     expect(budget('kill:lb1', catalogue('fnat-ospf'))?.ms).toBe(40_000 + 2 * 5000);
     expect(budget('kill:lb1', catalogue('fnat-ospf-bfd'))?.ms).toBe(900 + 2 * 50);
     expect(budget('hang:lb1/ospfd', catalogue('fnat-ospf-bfd'))?.ms).toBe(4000 + 2 * 50);
   });
-  it('counts how a director notices that its quorum is lost', () =>
+  it('includes the time to detect quorum loss', () =>
     expect(budget('cut:lb1@lan', catalogue('dr-ospf6'))?.words).toBe(
       'quorum lost: every 1.00 s + 1 retry × 1.00 s + 2 timeouts × 1.00 s + LSA and SPF throttle 2 × 50 ms',
     ));
-  it('counts the hold time of BGP, or BFD where it sees more', () => {
+  it('uses the BGP hold time, or the BFD time if BFD detects the fault', () => {
     const bgp = catalogue('dr-bgp');
     expect(budget('kill:lb1', bgp)?.words).toBe('BFD 2 × 600 ms + BGP tells at once');
     expect(budget('hang:lb1/bgpd', bgp)?.ms).toBe(6000);
     expect(budget('withdraw:lb1', bgp)?.ms).toBe(0);
   });
-  it('is nothing under a reload', () =>
-    expect(budget('reload:lb1/keepalived')).toMatchObject({ ms: 0, lossless: true }));
-  it('is more for a flow of datagrams whose director drops them until its entry expires', () => {
+  it('is zero for a reload', () => expect(budget('reload:lb1/keepalived')).toMatchObject({ ms: 0, lossless: true }));
+  it('is longer for a UDP flow that the director drops until its connection entry expires', () => {
     const of = catalogue('udp-flow');
     const flow = (sysctl: string, more: Partial<Lab> = {}) => {
       const nodes = of.nodes.map((n) => (n.kind === 'director' ? { ...n, sysctls: { [sysctl]: '1' } } : n));
@@ -208,14 +204,14 @@ describe('what clients may go without', () => {
     expect(flow('net.ipv4.vs.conntrack')).toBe(100 + 300_000 + Math.ceil((300_000 * 8) / 63));
     expect(flow('net.ipv4.vs.conntrack', { timeouts: { tcp: 9000, fin: 9000, udp: 5000 } })).toBe(100 + 5000 + 2500);
   });
-  it('is that of the service’s own instances, whose skew counts in adverts under version 3, in seconds under version 2', () => {
+  it('uses the VRRP instances of the service, with skew in advert intervals for version 3 and in seconds for version 2', () => {
     const vrrp = catalogue('vrrp');
     expect(budget('kill:lb1', vrrp, 'quick')?.words).toBe('3 × 200 ms + (256 − 80)/256 × 200 ms');
     expect(budget('kill:lb1', vrrp, 'unicast')?.words).toBe('3 × 1.00 s + (256 − 80)/256 × 1.00 s');
   });
 });
 
-describe('who was master when', () => {
+describe('VRRP master history', () => {
   const advert = (node: string, at: number, priority = 100): Packet =>
     ({
       kind: 'vrrp',
@@ -227,7 +223,7 @@ describe('who was master when', () => {
     }) as Packet;
   const [vrrp] = lab.vrrp;
   if (!vrrp) throw new Error('no instance');
-  it('is told by stretches of adverts', () => {
+  it('derives master intervals from consecutive adverts', () => {
     const seen = [0, 1000, 2000].map((at) => advert('lb1', at));
     seen.push(advert('lb1', 2100, 0), advert('lb2', 5000, 80), advert('lb2', 6000, 80));
     expect(reigns(lab, vrrp, seen)).toEqual([
@@ -236,7 +232,7 @@ describe('who was master when', () => {
     ]);
     expect(twoMasters(reigns(lab, vrrp, seen))).toBe(0);
   });
-  it('and clients believe whom they heard last', () => {
+  it('extends the budget if the old master sent the last gratuitous ARP', () => {
     const [lb1, lb2] = ['lb1', 'lb2'].map((n) => nodeOf(lab, n)) as [LabNode, LabNode];
     const garp = (node: string, at: number): Packet =>
       ({ ...advert(node, at), kind: 'arp', sender: '192.168.100.254', target: '192.168.100.254' }) as Packet;
@@ -248,19 +244,19 @@ describe('who was master when', () => {
       words: 'one advert + garp_master_delay 5.00 s, because lb2 announced its addresses again after that',
     });
   });
-  it('and for how long there were two', () => {
+  it('measures how long there were two masters', () => {
     const seen = [0, 1000, 2000].flatMap((at) => [advert('lb1', at), advert('lb2', at + 500, 80)]);
     expect(twoMasters(reigns(lab, vrrp, seen))).toBe(1500);
   });
 });
 
-describe('a distribution', () => {
-  it('takes its figures by nearest rank', () => {
+describe('distribution statistics', () => {
+  it('computes percentiles by nearest rank', () => {
     const values = Array.from({ length: 20 }, (_, i) => 20 - i);
     expect(distribution(values)).toMatchObject({ runs: 20, min: 1, median: 10, p95: 19, max: 20 });
     expect(distribution([])).toBeUndefined();
   });
-  it('has every value in one bar', () => {
+  it('puts each value in exactly one histogram bin', () => {
     const of = distribution([1, 2, 2, 3, 11]);
     if (!of) throw new Error('none');
     const bars = histogram(of, 10);

@@ -6,7 +6,7 @@ import { oneServerLab } from './lab.ts';
 
 const lab = oneServerLab('health: { tcp: 2s, interval: 3s }');
 
-it('a director that is to be cut off has checked its real servers once: until then, one check without an answer removes them', async () => {
+it('waits for the first health checks before isolating a director, because until then a single failure removes a real server', async () => {
   // Uptime of the keepalived processes in seconds, as printed by `ps`.
   const ages = ['', '      4\n      4\n', '      5\n      5\n      0\n', 'never asked for'];
   const bed = { lab, tryRun: async () => ({ code: 0, stdout: ages.shift() ?? '' }) } as unknown as Bed;

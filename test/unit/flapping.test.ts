@@ -12,41 +12,42 @@ const tables = (all: readonly At[]) =>
 const coursesOf = (...all: readonly At[]) =>
   courses(tables(all), 9_000_000).map((c) => `${c.service}: ${c.end}, ${c.flapped}`);
 
-describe('a service in the tables of a director', () => {
-  it('that stays is the same', () => expect(coursesOf([1000, WEB])).toEqual(['-t 10.0.0.100:80: same, 0']));
-  it('in another order of its servers is the same', () => {
+describe('service history across IPVS table snapshots', () => {
+  it('reports an unchanged service as the same', () =>
+    expect(coursesOf([1000, WEB])).toEqual(['-t 10.0.0.100:80: same, 0']));
+  it('ignores the order of real servers', () => {
     const second = '-a -t 10.0.0.100:80 -r 10.0.0.3:80 -g -w 1';
     expect(coursesOf([1000, [...WEB, second]], [2000, [WEB[0] ?? '', second, WEB[1] ?? '']])).toEqual([
       '-t 10.0.0.100:80: same, 0',
     ]);
   });
-  it('that was otherwise in between has flapped for that long', () =>
+  it('measures a temporary change as flapping', () =>
     expect(coursesOf([1000, WEB], [2000, WEB.slice(0, 1)], [2040, WEB])).toEqual(['-t 10.0.0.100:80: same, 40']));
-  it('may become new, changed or gone once', () => {
+  it('does not count a single addition, change or removal as flapping', () => {
     expect(coursesOf([1000, WEB], [2000, [...WEB, ...MORE]])).toContain('-t 10.0.0.100:81: new, 0');
     expect(coursesOf([1000, WEB], [2000, WEB.slice(0, 1)])).toEqual(['-t 10.0.0.100:80: changed, 0']);
     expect(coursesOf([1000, WEB], [2000, []])).toEqual(['-t 10.0.0.100:80: gone, 0']);
   });
-  it('may be removed and added line by line, as keepalived does it', () => {
+  it('allows a service to be added or removed rule by rule, as keepalived does', () => {
     const [head = ''] = WEB;
     expect(coursesOf([1000, WEB], [2000, [head]], [2100, []])).toEqual(['-t 10.0.0.100:80: gone, 0']);
     expect(coursesOf([1000, []], [2000, [head]], [2100, WEB])).toEqual(['-t 10.0.0.100:80: new, 0']);
   });
-  it('that has a server in between which it never keeps has flapped', () => {
+  it('counts a temporarily added or missing real server as flapping', () => {
     const second = '-a -t 10.0.0.100:80 -r 10.0.0.3:80 -g -w 1';
     const [head = ''] = WEB;
     expect(coursesOf([1000, []], [2000, [head, second]], [2100, WEB])).toEqual(['-t 10.0.0.100:80: new, 100']);
     expect(coursesOf([1000, WEB], [2000, [head]], [2100, [head, second]])).toEqual(['-t 10.0.0.100:80: changed, 100']);
   });
-  it('that changes in steps has flapped', () =>
+  it('counts removing and re-adding a changed service as flapping', () =>
     expect(coursesOf([1000, WEB], [2000, []], [2100, [...WEB, WEB[1]?.replace('.2:', '.3:') ?? '']])).toEqual([
       '-t 10.0.0.100:80: changed, 100',
     ]));
-  it('is unknown without a table', () => expect(courses([], 1)).toEqual([]));
-  it('of a table that is cut off does not count', () => expect(readSaved(['1000', ...WEB])).toEqual([]));
+  it('is empty without snapshots', () => expect(courses([], 1)).toEqual([]));
+  it('ignores a truncated snapshot', () => expect(readSaved(['1000', ...WEB])).toEqual([]));
 });
 
-describe('the watch over a table', () => {
+describe('IPVS table watcher', () => {
   /** Starts a watcher at time 0, feeds it the timed output and returns its state at `endSeconds`. */
   async function watched(printed: readonly (readonly [second: number, text: string])[], until: number) {
     const clock = vi.spyOn(performance, 'now').mockReturnValue(0);
@@ -71,7 +72,7 @@ describe('the watch over a table', () => {
     return { isSettled, gap, lines: lines.length };
   }
 
-  it('is settled when somebody has looked for a second and seen no change', async () => {
+  it('settles after one second of polling without a change', async () => {
     expect(await watched([[0.6, 'looked 40']], 0.7)).toMatchObject({ isSettled: false });
     expect(
       await watched(
@@ -83,7 +84,7 @@ describe('the watch over a table', () => {
       ),
     ).toEqual({ isSettled: true, gap: 100, lines: 4 });
   });
-  it('knows for how long nobody looked, also while a look takes long', async () => {
+  it('reports the longest gap between polls, including a poll still in progress', async () => {
     expect(
       await watched(
         [

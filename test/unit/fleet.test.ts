@@ -54,8 +54,8 @@ function lines(task: number, tried: string, messages: readonly Message[], job = 
 
 const begin = (machine: string): Message => ({ type: 'begin', machine, names: NAMES });
 
-describe('a job', () => {
-  it('comes back as it was, packed and as JSON', () => {
+describe('fleet job', () => {
+  it('round-trips in packed and JSON form', () => {
     expect(parseJob(packJob(JOB))).toEqual(JOB);
     expect(parseJob(JSON.stringify(JOB))).toEqual(JOB);
   });
@@ -66,11 +66,11 @@ describe('a job', () => {
     ['{}', /LAB_JOB is no job: version/],
     [JSON.stringify({ ...JOB, tasks: [] }), /LAB_JOB is no job: tasks/],
     [JSON.stringify({ ...JOB, tasks: [{ argument: 'x', name: '../x' }] }), /LAB_JOB is no job: tasks.0.name/],
-  ])('is refused if it is something else: %s', (text, why) => {
+  ])('rejects invalid input: %s', (text, why) => {
     expect(() => parseJob(text)).toThrow(why);
   });
 
-  it('starts with the longest lab, and with those of which nothing is known', () => {
+  it('schedules labs of unknown duration first, then the longest', () => {
     const durations = new Map([
       ['one', 1000],
       ['three', 3000],
@@ -78,7 +78,7 @@ describe('a job', () => {
     expect(longestFirst(JOB.tasks, durations).map((t) => t.name)).toEqual(['two', 'three', 'one']);
   });
 
-  it('names the copies of labs so that they are known again', () => {
+  it('encodes the job ID in the names of lab copies', () => {
     const name = copyName(
       'abc23',
       { argument: 'dr-keepalived-persistent', name: 'dr-keepalived-persistent-768' },
@@ -89,7 +89,7 @@ describe('a job', () => {
   });
 });
 
-describe('the task of a process', () => {
+describe('task selection', () => {
   it.each([
     [{ LAB_TASK: '2' }, [2]],
     [{ JOB_COMPLETION_INDEX: '0' }, [0]],
@@ -99,7 +99,7 @@ describe('the task of a process', () => {
     [{ CI_NODE_INDEX: '3', CI_NODE_TOTAL: '3' }, [2]],
     [{ LAB_SLOT: 'engine1', LAB_TASKS: '2,1' }, [2]],
     [{ LAB_SLOT: '1', LAB_TASKS: '2,1' }, [1]],
-  ])('is what its scheduler says: %j', (env, expected) => {
+  ])('reads the task from the scheduler environment: %j', (env, expected) => {
     expect(tasksOf(env, 3)).toEqual(expected);
   });
 
@@ -108,13 +108,13 @@ describe('the task of a process', () => {
     [{ LAB_TASK: '3' }, /LAB_TASK=3 names no task/],
     [{ LAB_TASK: 'x' }, /LAB_TASK=x names no task/],
     [{ LAB_SLOT: '2', LAB_TASKS: '0' }, /LAB_SLOT=2 names no task/],
-  ])('is refused if there is none: %j', (env, why) => {
+  ])('rejects a missing or invalid task: %j', (env, why) => {
     expect(() => tasksOf(env, 3)).toThrow(why);
   });
 });
 
-describe('what tasks print', () => {
-  it('comes back in any order and as often as it is read, cut into lines that loggers leave whole', () => {
+describe('task output', () => {
+  it('splits messages into lines short enough for log drivers and reassembles them despite reordering and duplicates', () => {
     const big: Message = { type: 'unable', why: 'ä"\n'.repeat(20_000) };
     const all = lines(1, 'x', [begin('m'), big]);
     expect(Math.max(...all.map((line) => Buffer.byteLength(line)))).toBeLessThan(16_384);
@@ -127,21 +127,21 @@ describe('what tasks print', () => {
     expect(heard).toContainEqual(big);
   });
 
-  it('is told apart from what is something else', () => {
+  it('ignores unrelated lines', () => {
     const reader = new LineReader();
     for (const text of ['', 'hello', '{"lvslab":1}', '{"lvslab":1,"job":"a","task":-1,"text":""}', '"lvslab":1'])
       expect(reader.read(text)).toBeUndefined();
   });
 
   it.each(['null', '{"type":"begin"}', '{"type":"end"}', '{"type":"end","report":{"lab":"x"}}', '{"type":"x"}'])(
-    'is no message of a task if it is %s',
+    'ignores the malformed message %s',
     (text) => {
       const line = JSON.stringify({ lvslab: 1, job: 'a', task: 0, try: 'x', seq: 0, part: 0, of: 1, text });
       expect(new LineReader().read(line)).toBeUndefined();
     },
   );
 
-  it('has no verdict for a task of which only the middle was kept', async () => {
+  it('reports a missing verdict if the start and end of the output are lost', async () => {
     const lines: string[] = [];
     lineWriter({ job: 'a', task: 2, try: 'x' }, (line) => lines.push(line))({ type: 'file', name: 'a', gz: '' });
     writeFileSync(join(folder, 'output'), lines.join('\n'));
@@ -149,7 +149,7 @@ describe('what tasks print', () => {
     expect(missing).toMatchObject([{ lab: 'task-2', error: 'no output has a verdict of its task' }]);
   });
 
-  it('is a verdict once, if a task is started twice: the first one', () => {
+  it('keeps the first verdict if a task runs twice', () => {
     const collector = new Collector(join(folder, 'twice'), JOB.id);
     const first = lines(0, 'a', [begin('m1'), { type: 'end', report: report('one', 'first') }]);
     const second = lines(0, 'b', [begin('m2'), { type: 'end', report: report('one', 'second') }]);
@@ -159,7 +159,7 @@ describe('what tasks print', () => {
     expect(collector.notes).toEqual([expect.stringMatching(/one was tested on m1 and again on m2/)]);
   });
 
-  it('says whose captures were not kept, if its verdict counts', () => {
+  it('reports unsaved captures only for the attempt that counts', () => {
     const collector = new Collector(join(folder, 'unkept'));
     const unkept = (tried: string) =>
       lines(0, tried, [begin(tried), { type: 'end', report: report('one'), unkept: `not kept by ${tried}` }]);
@@ -167,7 +167,7 @@ describe('what tasks print', () => {
     expect(collector.notes).toEqual(['not kept by a', expect.stringContaining('tested on a and again on b')]);
   });
 
-  it('is written as a report, apart from files that are no names of a report', () => {
+  it('writes a report and skips unsafe file names', () => {
     const collector = new Collector(join(folder, 'files'));
     const file = (name: string): Message => ({ type: 'file', name, gz: packFile(Buffer.from(name)) });
     const end: Message = { type: 'end', report: report('three') };
@@ -182,15 +182,15 @@ describe('what tasks print', () => {
     expect([collector.job, collector.names]).toEqual([JOB.id, NAMES]);
   });
 
-  it('names no folder outside of the report', () => {
+  it('rejects a lab name that escapes the report folder', () => {
     const collector = new Collector(join(folder, 'outside'), JOB.id);
     for (const line of lines(0, 'a', [begin('m'), { type: 'end', report: report('../../etc') }])) collector.line(line);
     expect(collector.settled.size).toBe(0);
   });
 });
 
-describe('a capture on its way', () => {
-  it('has the frames that checks name', () => {
+describe('capture transfer', () => {
+  it('keeps only the frames that checks refer to', () => {
     const bytes = Buffer.from('0123456789abcdef');
     const header = namedFrames(Buffer.from('d4c3b2a1020004000000000000000000ffff000001000000', 'hex'), new Set());
     const record = (at: number) => {
@@ -207,7 +207,7 @@ describe('a capture on its way', () => {
   });
 });
 
-describe('a swarm', () => {
+describe('Swarm machine inspection', () => {
   /** Creates a fake two-machine swarm whose tasks print the given messages. */
   const swarmOf = (...said: [string, Message][]) =>
     ({
@@ -227,7 +227,7 @@ describe('a swarm', () => {
     lacks,
   });
 
-  it('says of each machine that cannot take tasks why, in its own words', async () => {
+  it('reports why each unusable machine cannot run tasks', async () => {
     const run = new SwarmRun(
       swarmOf(['a', { type: 'unable', why: 'the disk is full' }], ['b', machine('b', ['lvslab/node:1'])]),
       JOB,
@@ -237,13 +237,13 @@ describe('a swarm', () => {
       /nothing was started\na: the disk is full\nb lacks lvslab\/node:1/,
     );
   });
-  it('has the machines that can', async () => {
+  it('returns the usable machines', async () => {
     const run = new SwarmRun(swarmOf(['a', machine('a')], ['b', machine('b')]), JOB, () => undefined);
     expect((await run.look(new AbortController().signal)).map((n) => n.name)).toEqual(['a', 'b']);
   });
 });
 
-describe('captures of a swarm’s tasks', () => {
+describe('captures of Swarm tasks', () => {
   const room = { cpus: 1, memoryMb: 1 };
 
   /** Creates a fake swarm that records services and secrets, or optionally rejects every service. */
@@ -285,7 +285,7 @@ describe('captures of a swarm’s tasks', () => {
     return captures;
   };
 
-  it('go to the caller’s store, to which only tasks with labs know the way, until the job ends', async () => {
+  it('shares the store credentials only with lab tasks and removes them when the job ends', async () => {
     const { swarm, services, secrets } = swarmWith();
     const run = await giveTwice(swarm, store());
     await run.look(AbortSignal.abort()).catch(() => undefined);
@@ -303,13 +303,13 @@ describe('captures of a swarm’s tasks', () => {
     expect([...secrets]).toEqual([]);
   });
 
-  it('leave no credentials in a swarm that takes no job', async () => {
+  it('removes the credentials if the swarm rejects the job', async () => {
     const { swarm, secrets } = swarmWith({ refuses: true });
     await expect(new SwarmRun(swarm, JOB, () => undefined, store()).start(1, room)).rejects.toThrow('no service');
     expect([...secrets]).toEqual([]);
   });
 
-  it('go to a volume of each machine, in a folder of the job', async () => {
+  it('saves to a job folder in a volume on each machine', async () => {
     const { swarm, services } = swarmWith();
     await giveTwice(swarm, capturesOn('kept', JOB.id));
     const kept = { volume: 'kept', env: { LAB_CAPTURES: '/captures/abc23', LAB_VOLUME: 'kept' } };
@@ -353,7 +353,7 @@ describe('a lab that a machine cannot run', () => {
     } as unknown as Swarm;
   };
 
-  it('goes to another one, and is skipped with all reasons where none can', async () => {
+  it('moves to another machine, or is skipped with every reason if none can run it', async () => {
     const told: string[] = [];
     const swarm = swarmWhere((machine, task) => {
       const refuses = task === 1 || (task === 0 && machine === 'a');
@@ -376,7 +376,7 @@ describe('a lab that a machine cannot run', () => {
     expect(told).toEqual([0, 1].map((task) => `${NAMES[task]} goes to another machine: a: a has no ip_vs`));
   });
 
-  it('is not given again by a caller who takes the job up', async () => {
+  it('is not resubmitted by a caller that attaches to the job', async () => {
     const swarm = swarmWhere((machine, task) => {
       const refuses = machine === 'a';
       return { type: 'end', report: report(NAMES[task] ?? ''), ...(refuses ? { cannot: true } : {}) };
@@ -401,8 +401,8 @@ describe('a lab that a machine cannot run', () => {
   });
 });
 
-describe('room on machines', () => {
-  it('is what is scarcer, processors or memory, on each', () => {
+describe('machine capacity', () => {
+  it('is limited by CPU or memory on each machine, whichever is scarcer', () => {
     const room = { cpus: 0.5, memoryMb: 1000 };
     expect(
       roomFor(
@@ -418,12 +418,12 @@ describe('room on machines', () => {
   });
 });
 
-describe('a job on Kubernetes', () => {
+describe('Kubernetes manifests', () => {
   const image = { arch: 'amd64', image: `registry.example.org/lvslab/lab@sha256:${'0'.repeat(64)}` };
   const how = { image, room: { cpus: 0.6, memoryMb: 900 }, atOnce: 2 };
 
   it.each(['sidecar', 'socket'] as const)(
-    'is an index for each task, which reads the job that it is given: %s',
+    'creates one index per task and passes the job in the environment: %s',
     (engine) => {
       const indexed = indexedJob(JOB, { ...how, engine });
       const { containers, initContainers, volumes, nodeSelector } = indexed.spec.template.spec as unknown as Record<
@@ -442,7 +442,7 @@ describe('a job on Kubernetes', () => {
     },
   );
 
-  it('has tasks that machines refused in another Indexed Job, away from them', () => {
+  it('moves rejected tasks to a new Indexed Job that avoids the rejecting machines', () => {
     const first = indexedJob(JOB, { ...how, engine: 'socket' });
     const moved = movedJob(first, { tasks: [2, 0], without: ['a', 'b'] }, 2);
     expect([tasksIn(first, 3), tasksIn(moved, 3), tasksIn(movedJob(moved, { tasks: [1], without: [] }, 3), 3)]).toEqual(
@@ -452,13 +452,13 @@ describe('a job on Kubernetes', () => {
     expect(moved.metadata.name).toBe('lvslab-abc23-2');
   });
 
-  it('is swept without the Secret of its captures, which goes with it', () => {
+  it('omits the capture Secret from the cleanup pod, because it is deleted with the job', () => {
     const first = indexedJob(JOB, { ...how, engine: 'socket', captures: { store: { LAB_CAPTURES: 's3://captures' } } });
     expect(first.spec.template.spec.containers[0]['envFrom']).toHaveLength(1);
     expect(sweepPod(first, 'a', 0).spec.containers[0]['envFrom']).toEqual([]);
   });
 
-  it.each(['sidecar', 'socket'] as const)('is as the schemas of the API want it: %s', (engine) => {
+  it.each(['sidecar', 'socket'] as const)('conforms to the API schemas: %s', (engine) => {
     type Data = ConstructorParameters<typeof IndexedJob>[0];
     const first = indexedJob(JOB, { ...how, engine });
     for (const made of [first, movedJob(first, { tasks: [1], without: ['a'] }, 2)])

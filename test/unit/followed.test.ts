@@ -14,9 +14,9 @@ FWM 7 IPv6 rr
 
 `;
 const { followed } = ipvs;
-if (!followed) throw new Error('kernel LVS prints its table');
+if (!followed) throw new Error('the IPVS driver must support table streaming');
 
-it('a table that is followed is read with rates, tunnels, persistence and marks', () =>
+it('parses rates, tunnels, persistence and firewall marks from a streamed table', () =>
   expect(followed.read(printed(100))).toMatchObject({
     services: [
       {
@@ -30,7 +30,7 @@ it('a table that is followed is read with rates, tunnels, persistence and marks'
     ],
   }));
 
-describe('tables that are followed', () => {
+describe('table streaming', () => {
   let told: (number | undefined)[];
   let runs: { readonly stdout: PassThrough; readonly end: (code: number) => void }[];
   let hand: Hand;
@@ -55,7 +55,7 @@ describe('tables that are followed', () => {
     vi.useRealTimers();
   });
 
-  it('come from one program, and are told as they come', async () => {
+  it('uses a single process and reports each update', async () => {
     const first = ask();
     await vi.advanceTimersByTimeAsync(10);
     runs[0]?.stdout.write(printed(100));
@@ -66,7 +66,7 @@ describe('tables that are followed', () => {
     expect([told, runs.length]).toEqual([[100, 7], 1]);
   });
 
-  it('leave no program behind that begins when they are given up', async () => {
+  it('stops a process that starts after the stream was closed', async () => {
     const { spawn } = hand;
     const ended = vi.fn();
     hand = {
@@ -83,7 +83,7 @@ describe('tables that are followed', () => {
     expect(ended).toHaveBeenCalled();
   });
 
-  it('are absent while a director is silent, prints nonsense, or has no program any more', async () => {
+  it('has no table while the director is silent or prints invalid output, or after the process exits', async () => {
     const first = ask();
     await vi.advanceTimersByTimeAsync(3100);
     expect(await first).toBeUndefined();

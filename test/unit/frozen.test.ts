@@ -17,10 +17,10 @@ function handOf(status: number, said: string): Hand {
   } as unknown as Hand;
 }
 
-describe('an engine that has no means to stop a container', () => {
+describe('an engine that cannot pause or throttle containers', () => {
   const said = 'cannot toggle freezer: cgroups not configured for container';
 
-  it.each(['pause', 'starve'] as const)('leaves the effect of %s unjudged, and says why', async (kind) => {
+  it.each(['pause', 'starve'] as const)('makes %s inconclusive and reports the reason', async (kind) => {
     const fault = { kind, node: 'c2', segments: [], text: `${kind}:c2`, amount: '5%' } as unknown as Fault;
     const injected = faultInjectors[kind].inject(handOf(500, said), fault, []);
     await expect(injected).rejects.toThrow(CannotObserve);
@@ -30,7 +30,7 @@ describe('an engine that has no means to stop a container', () => {
     const fault = { kind: 'starve', node: 'c2', segments: [], text: 'starve:c2' } as unknown as Fault;
     expect(await faultInjectors.starve.heal(handOf(500, said), fault, [], 0)).toBe(1);
   });
-  it('is no engine that does not know the container', async () => {
+  it('is distinguished from a missing container', async () => {
     const fault = { kind: 'pause', node: 'c2', segments: [], text: 'pause:c2' } as unknown as Fault;
     const injected = faultInjectors.pause.inject(handOf(404, 'no such container: c2'), fault, []);
     await expect(injected).rejects.not.toThrow(CannotObserve);

@@ -20,7 +20,7 @@ describe('a timed command', () => {
   const running = { fabric: { id: 'fabric' } } as unknown as RunningLab;
   const hand = new Hand(slowEngine(300), running, new AbortController().signal);
 
-  it('has the time at which it began, not that at which it was asked for', async () => {
+  it('records when it started, not when it was requested', async () => {
     const asked = Date.now();
     const { at, stdout } = await hand.timedInFabric(['printf', '%s\n%s', 'first', 'second']);
     expect(stdout).toBe('first\nsecond');
@@ -28,7 +28,7 @@ describe('a timed command', () => {
     expect(at / 1000).toBeLessThan(Date.now() + 1);
   });
 
-  it('that fails is told with its words', async () => {
+  it('reports the command, exit code and stderr on failure', async () => {
     await expect(hand.timedInFabric(['sh', '-c', 'echo no way >&2; exit 3'])).rejects.toThrow(
       /^fabric: `sh -c .*` ended with 3: no way$/,
     );

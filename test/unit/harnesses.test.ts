@@ -9,7 +9,7 @@ const textOf = (folder: string, end: string) =>
     .map((file) => readFileSync(join(folder, file), 'utf8'))
     .join('\n');
 
-it('each reader of foreign bytes in the node’s own programs has a harness', () => {
+it('every parser of untrusted input in the node programs has a fuzz harness', () => {
   const headers = textOf('images/node/src', '.h');
   const readers = [
     ...headers.matchAll(/\b(\w+)\(const (?:unsigned )?char \*\w+, size_t len\b/g),

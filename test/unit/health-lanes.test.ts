@@ -3,7 +3,7 @@ import { readLab } from '../../src/lab/read.ts';
 import { healthChanges, healthLanes } from '../../src/page/health-lanes.ts';
 
 const lab = readLab('labs/health-checks/lab.yaml');
-if (!lab.ok) throw new Error('the lab file is wrong');
+if (!lab.ok) throw new Error('the lab file is invalid');
 const [service] = lab.value.services;
 if (!service) throw new Error('no service');
 const [real] = service.reals;
@@ -13,7 +13,7 @@ const line = (second: number, what: string, way: string, vip = service.vip) =>
   `2026-12-21T02:00:0${second}.500000000Z keepalived: Mon Dec 21 02:00:0${second} 2026: ${what} service [${real.address}]:tcp:${real.port} ${way} VS [${vip}]:tcp:${service.port}\r`;
 const at = (second: number) => 1000 * Date.parse(`2026-12-21T02:00:0${second}.500Z`);
 
-it('a timeline shows when health checks had a real server in the table', () => {
+it('the timeline shows when health checks kept a real server in the table', () => {
   const log = [
     line(1, 'Removing', 'from'),
     line(3, 'Adding', 'to'),

@@ -4,7 +4,7 @@ import { healthTrafficChecks } from '../../src/checks/health.ts';
 import { nodeOf, serviceOf } from '../../src/model/lookup.ts';
 import { labOf } from './lab.ts';
 
-it('a health check that a tunnel carries comes from its address, and leaves by the card below it', async () => {
+it('a tunnelled health check uses the tunnel address as its source and leaves through the underlying interface', async () => {
   const lab = labOf(`lab: x
 segments: { wan: 10.21.0.0/24, inet: 10.99.0.0/24, far: 10.22.0.0/24 }
 nodes:

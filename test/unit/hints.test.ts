@@ -17,13 +17,13 @@ it.each([
   ['scenario:\n- contract: web\n- fa', ['scenario', '-'], 'key', 'fault'],
   ['scenario:\n  - fault:\n      inject: kill:lb1\n      ser', ['scenario', '-', 'fault'], 'key', 'service'],
   ['scenario:\n  - contract: web\n\nvr', [], 'key', 'vrrp'],
-] as const)('after %j stand %j', (text, path, next, label) => {
+] as const)('completes %j at path %j', (text, path, next, label) => {
   const place = placeOf(text);
   expect(place).toEqual({ path, next });
   expect(hintsAt(schema, place).map((h) => h.label)).toContain(label);
 });
 
-it('a key is explained, with examples in YAML', () => {
+it('describes a key with YAML examples', () => {
   expect(aboutPath(schema, ['services', 'web', 'persistence'])).toEqual([
     expect.stringContaining('A client stays with its real server'),
     'persistence: 60s',

@@ -2,7 +2,7 @@ import { hostname } from 'node:os';
 import { expect, it } from 'vitest';
 import { fateOf, whoWeAre } from '../../src/plan/hold.ts';
 
-it('a process that brings a lab up is known to run, if it does and is on this machine', () => {
+it('detects whether the lock owner is running only if it is on this machine', () => {
   expect(fateOf(whoWeAre())).toBe('runs');
   // Linux PIDs never exceed 2^22.
   expect(fateOf(`process 99999999 on ${hostname()}, since 2026-01-01T00:00:00Z`)).toBe('ended');

@@ -49,7 +49,7 @@ const nameOf = (s: Service) => `${s.protocol} ${endpoint(s.vip, s.port)}`;
 /** The bundled labs whose keepalived.conf is generated entirely from the lab file. */
 const labs = readdirSync('labs').flatMap((name) => {
   const read = readLab(`labs/${name}/lab.yaml`);
-  if (!read.ok) throw new Error(`labs/${name} is wrong`);
+  if (!read.ok) throw new Error(`labs/${name} is invalid`);
   const own = directors(read.value);
   const plain = own.every((d) => d.driver === 'ipvs' && !d.keepalived && !d.manual && d.setup === undefined);
   const confs = own.map((d) => [`${d.name}.conf`, keepalivedConf(read.value, d, DIALECT)] as const);
@@ -57,8 +57,8 @@ const labs = readdirSync('labs').flatMap((name) => {
   return plain && balances ? [{ name, lab: read.value, confs: Object.fromEntries(confs) }] : [];
 });
 
-describe('the configuration of a lab', () => {
-  it.each(labs)('$name is imported as that lab, and what is left out is told', ({ lab, confs }) => {
+describe('importing a generated configuration', () => {
+  it.each(labs)('reproduces $name and reports omissions', ({ lab, confs }) => {
     const again: Made = made(confs);
     for (const service of lab.services) {
       const same = again.lab.services.find((s) => nameOf(s) === nameOf(service));
@@ -69,7 +69,7 @@ describe('the configuration of a lab', () => {
   });
 });
 
-describe('several configurations', () => {
+describe('importing multiple configurations', () => {
   const balancing = (what: string) => `virtual_server ${what} {
   protocol TCP
   lb_kind DR
@@ -78,25 +78,25 @@ describe('several configurations', () => {
 }
 `;
 
-  it('without VRRP are a lab with the first director', () => {
+  it('keeps only the first director without VRRP', () => {
     const one = balancing('10.0.0.100 80');
     const { lab, lost } = made({ 'a.conf': one, 'b.conf': one });
     expect(directors(lab).map((d) => d.name)).toEqual(['lb1']);
     expect(lost.join()).toMatch(/b\.conf:1 this director is not carried over: no vrrp_instance/);
   });
-  it('with nothing that a lab can say are refused, with what each has', () => {
+  it('fails and lists the omissions if nothing can be imported', () => {
     const one = balancing('fwmark 7');
     expect(imported({ 'a.conf': one, 'b.conf': one })).toMatch(
       /fwmark 7 is not carried over[\s\S]*nothing to make a lab of/,
     );
   });
-  it('may have timeouts and no service that a lab can say', () => {
+  it('accepts timeouts without an importable service', () => {
     const vrrp =
       'vrrp_instance V {\n  interface eth0\n  virtual_router_id 7\n  virtual_ipaddress {\n    10.0.0.100\n  }\n}\n';
     const conf = `global_defs {\n  lvs_timeouts tcp 60\n}\n${vrrp}${balancing('fwmark 7')}`;
     expect(made({ 'a.conf': conf, 'b.conf': conf }).lab.vrrp).toHaveLength(1);
   });
-  it('tell a sync daemon that no instance is beside', () => {
+  it('reports a sync daemon on an interface without a VRRP instance', () => {
     const conf = `global_defs {\n  lvs_sync_daemon eth7\n}\n${balancing('10.0.0.100 80')}`;
     expect(made({ 'a.conf': conf }).lost.join()).toMatch(/a\.conf:2 lvs_sync_daemon is not carried over/);
   });

@@ -31,14 +31,14 @@ function read(files: Readonly<Record<string, string | Buffer>>, host?: string) {
 const one = (text: string, host?: string) => read({ 'k.conf': text }, host);
 const words = (line: string) => tokensOf(line).tokens.map((t) => ('word' in t ? t.word : t.brace));
 
-describe('a line of keepalived.conf', () => {
+describe('keepalived.conf lines', () => {
   it.each([
     ['weight 1 # one', 'weight 1 '],
     ['weight 1 ! one', 'weight 1 '],
     ['script "a # b"', 'script "a # b"'],
     ["script 'a ! b' # c", "script 'a ! b' "],
     ['x \\# y', 'x \\# y'],
-  ])('%s loses its comment', (line, rest) => expect(withoutComment(line)).toBe(rest));
+  ])('strips comments from %s', (line, rest) => expect(withoutComment(line)).toBe(rest));
   it.each([
     ['real_server 10.0.0.2 80 { weight 1 }', ['real_server', '10.0.0.2', '80', '{', 'weight', '1', '}']],
     ['url{path /}', ['url', '{', 'path', '/', '}']],
@@ -48,37 +48,38 @@ describe('a line of keepalived.conf', () => {
     ['s ""', ['s', '']],
     ["s 'it''s'", ['s', 'its']],
     ['path ${X}/y', ['path', '${X}/y']],
-  ])('%s has these words', (line, wanted) => expect(words(line)).toEqual(wanted));
+  ])('tokenizes %s', (line, wanted) => expect(words(line)).toEqual(wanted));
 });
 
 describe('blocks', () => {
-  it('open on their line, on the next, and close anywhere', () =>
+  it('accepts an opening brace on the same or next line and a closing brace anywhere', () =>
     expect(one('a {\n b 1\n}\nc\n{\n d { e } }\n').tree).toBe('a { b 1 }; c { d { e } }'));
-  it('not closed are told where they begin', () =>
+  it('reports an unclosed block at its start', () =>
     expect(one('a {\n b {\n c\n}\n').mistakes).toMatch(/^k\.conf:1:1 the block "a" is not closed; a } is missing/));
-  it('one } too many is told, and passed over', () => {
+  it('reports and skips an extra closing brace', () => {
     const { tree, lost } = one('a { b }\n}\nc d\n');
     expect(tree).toBe('a { b }; c d');
     expect(lost).toEqual([expect.stringMatching(/^k\.conf:2 this } closes no block/)]);
   });
-  it('a { of no block is told', () => expect(one('{ a }').mistakes).toMatch(/^k\.conf:1:1 this { follows no name/));
-  it.each(['interface {{ card }}', 'a {\n{% if x %}\nb\n}'])('of a template are told as one: %j', (text) =>
+  it('rejects a block without a name', () =>
+    expect(one('{ a }').mistakes).toMatch(/^k\.conf:1:1 this { follows no name/));
+  it.each(['interface {{ card }}', 'a {\n{% if x %}\nb\n}'])('detects template syntax: %j', (text) =>
     expect(one(text).mistakes).toMatch(/this is a template, not a configuration/),
   );
-  it('are none in quotes', () =>
+  it('ignores braces in quotes', () =>
     expect(one('script "docker inspect -f \'{{.State.Running}}\' web"').mistakes).toBe(''));
-  it('are not too deep', () =>
+  it('limits the nesting depth', () =>
     expect(one('a {\n'.repeat(IMPORT_LIMITS.depth + 1)).mistakes).toMatch(/k\.conf:33:1 more than 32 blocks/));
-  it('a quote that does not end is told', () =>
+  it('reports an unterminated quote', () =>
     expect(one('script "x\n').lost[0]).toMatch(/k\.conf:1 a quote does not end/));
 });
 
 describe('conditions', () => {
   const TEXT = '@lb1 priority 100\n@lb2 priority 90\n@^lb1 state BACKUP\nid 1\n';
-  it('name machines', () => expect(one(TEXT).hosts).toEqual(['lb1', 'lb2']));
-  it('hold for one', () => expect(one(TEXT, 'lb1').tree).toBe('priority 100; id 1'));
-  it('hold for all but one', () => expect(one(TEXT, 'lb2').tree).toBe('priority 90; state BACKUP; id 1'));
-  it('decide on definitions', () => expect(one('@lb1 $P=1\n@lb2 $P=2\np $P\n', 'lb2').tree).toBe('p 2'));
+  it('lists the host names', () => expect(one(TEXT).hosts).toEqual(['lb1', 'lb2']));
+  it('applies @host to that host only', () => expect(one(TEXT, 'lb1').tree).toBe('priority 100; id 1'));
+  it('applies @^host to all other hosts', () => expect(one(TEXT, 'lb2').tree).toBe('priority 90; state BACKUP; id 1'));
+  it('applies to parameter definitions', () => expect(one('@lb1 $P=1\n@lb2 $P=2\np $P\n', 'lb2').tree).toBe('p 2'));
 });
 
 describe('parameters', () => {
@@ -100,25 +101,25 @@ describe('parameters', () => {
     ['~LST({P, Q}, {1, 2}, {3, 4}) x ${P} ${Q}', 'x 1 2; x 3 4'],
     ['$IF=@lb1\n$IF x', ''],
   ])('%j', (text, wanted) => expect(one(text).tree).toBe(wanted));
-  it('repeat wrongly', () => expect(one('a 1\n~SEQ(N) x\n').mistakes).toMatch(/^k\.conf:2:1 expected ~SEQ/));
+  it('rejects a malformed ~SEQ', () => expect(one('a 1\n~SEQ(N) x\n').mistakes).toMatch(/^k\.conf:2:1 expected ~SEQ/));
   it.each(['$A=$A\nx $A', '$A=x${A}\n$A', '$A=${B}${B}\n$B=${A}${A}\nx ${A}', '$L= \\\n$L \\\n$L\n$L'])(
-    'that contain themselves are told: %j',
+    'handles recursive definitions: %j',
     (text) => expect(one(text).mistakes + one(text).tree).toMatch(/itself|more than|x \$A|x\$\{A\}/),
   );
-  it('grow no further than the limit', () => {
+  it('limits the length of an expansion', () => {
     const doubling = Array.from({ length: 30 }, (_, i) => `$A${i + 1}=\${A${i}}\${A${i}}`).join('\n');
     expect(one(`$A0=xxxxxxxx\n${doubling}\ny \${A30}\n`).mistakes).toMatch(
       /k\.conf:32:1 a parameter contains itself, or the line grows/,
     );
   });
-  it('repeat no more than the limit', () =>
+  it('limits the number of generated lines', () =>
     expect(one('~SEQ(A, 1, 1000) ~SEQ(B, 1, 1000) x ${A}${B}\n').mistakes).toMatch(
       /k\.conf:1:1 more than 100,000 lines/,
     ));
 });
 
 describe('includes', () => {
-  it('are read where they stand, below the folder of the file', () => {
+  it('expands in place, relative to the including file', () => {
     const { tree, places } = read({
       'k.conf': 'a 1\ninclude sub/b.conf\nd 4\ninclude /etc/keepalived/conf.d/*.conf\n',
       'sub/b.conf': 'b 2\ninclude c.conf\n',
@@ -143,12 +144,12 @@ describe('includes', () => {
       { 'k.conf': 'include b\n', b: 'include c\n', c: '\ninclude b\n' },
       /^c:2:1 b includes itself: k\.conf → b → c → b/,
     ],
-  ])('go in no circle: %j', (files, what) => expect(read(files).mistakes).toMatch(what));
-  it('that are not there are told', () =>
+  ])('rejects a cycle: %j', (files, what) => expect(read(files).mistakes).toMatch(what));
+  it('reports a missing file', () =>
     expect(read({ 'k.conf': 'x\ninclude /etc/keepalived/more.conf\n' }).lost[0]).toMatch(
       /^k\.conf:2 include \/etc\/keepalived\/more\.conf: there is no such file at more\.conf/,
     ));
-  it('have names with wildcards, as many as there are', () => {
+  it('supports any number of wildcards', () => {
     const long = 'a'.repeat(200);
     const found = (pattern: string) =>
       read({ 'k.conf': `include ${pattern}`, 'ab-cd.conf': 'b 1', [long]: 'c 1' }).tree;
@@ -156,11 +157,11 @@ describe('includes', () => {
     expect(found('a*-*x')).toBe('');
     expect(found(`${'*a'.repeat(20)}*b`)).toBe('');
   });
-  it('stay in the folder of the configuration', () =>
+  it('rejects a file outside the configuration folder', () =>
     expect(read({ 'k.conf': 'include /etc/hostname\n' }).mistakes).toMatch(
       /^k\.conf:1:1 \/etc\/hostname is outside the folder of the configuration; --allow-outside/,
     ));
-  it('are not too many', () => {
+  it('limits the include depth', () => {
     const deep = Object.fromEntries(Array.from({ length: 20 }, (_, i) => [`${i}.conf`, `include ${i + 1}.conf\n`]));
     expect(read({ ...deep, '20.conf': '' }).mistakes).toMatch(
       /15?6?\.conf:1:1 more than 16 files that include one another/,
@@ -168,8 +169,9 @@ describe('includes', () => {
   });
 });
 
-describe('a file that is no configuration', () => {
-  it('is binary', () =>
+describe('invalid files', () => {
+  it('rejects a binary file', () =>
     expect(read({ 'k.conf': Buffer.from([1, 0, 2]) }).mistakes).toBe('k.conf: is a binary file, not a configuration'));
-  it('is too large', () => expect(one('x\n'.repeat(600_000)).mistakes).toBe('k.conf: has 1.1 MB; the limit is 1 MB'));
+  it('rejects an oversized file', () =>
+    expect(one('x\n'.repeat(600_000)).mistakes).toBe('k.conf: has 1.1 MB; the limit is 1 MB'));
 });

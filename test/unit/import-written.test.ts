@@ -15,8 +15,8 @@ const neutron = (address: string) => `vrrp_instance VR_1 {
 }
 `;
 
-describe('configurations as other software writes them', () => {
-  it('name the router in the routes that move with a VIP (OpenStack Octavia)', () => {
+describe('importing real-world configurations', () => {
+  it('infers the router from virtual_routes (OpenStack Octavia)', () => {
     const { lab, guesses } = made({
       'k.conf': `vrrp_instance amphora {
   interface eth1
@@ -41,13 +41,13 @@ virtual_server 10.0.0.37 53 {
     expect(guesses.join()).not.toMatch(/router’s address/);
   });
 
-  it('move an IPv6 address on another card than the one that sends adverts (OpenStack Neutron)', () => {
+  it('imports an IPv6 VIP on a different interface than the adverts (OpenStack Neutron)', () => {
     const { lab, lost } = made({ 'k.conf': neutron('2001:db8::1/64 dev qr-1') });
     expect(lab.vrrp[0]?.addresses.map((a) => a.address)).toEqual(['169.254.0.1', '10.0.0.1', '2001:db8::1']);
     expect(lost.join()).not.toMatch(/not carried over/);
   });
 
-  it('leave it to chance who is master, and no check names one', () => {
+  it('expects no particular master when priorities are equal', () => {
     const conf = (priority: number) => `vrrp_instance V {
   interface eth0
   virtual_router_id 1
@@ -61,7 +61,7 @@ virtual_server 10.0.0.37 53 {
     expect(of(50).lost.join()).toMatch(/a\.conf:1 which director is master of "V" is not tested: lb1 and lb2 have/);
   });
 
-  it('move an address for machines that balance nothing: the lab asks it, and its directors answer', () => {
+  it('tests a VIP without virtual servers by having the directors serve requests', () => {
     const conf = (state: string, more: string) => `vrrp_instance V {
   state ${state}
   interface ens18
@@ -92,13 +92,13 @@ virtual_server 10.0.0.37 53 {
     expect(of('no_accept').lab.scenario.map((s) => s.kind)).toEqual(['check']);
   });
 
-  it('move a link-local address on a card without other addresses of IPv6, which becomes a comment (OpenStack Neutron)', () => {
+  it('comments out a link-local VIP on an interface without other IPv6 addresses (OpenStack Neutron)', () => {
     const { lab, written } = made({ 'k.conf': neutron('fe80::f816:3eff:fe4c:9eb7/64 dev qr-1 scope link') });
     expect(lab.vrrp[0]?.addresses.map((a) => a.address)).toEqual(['169.254.0.1', '10.0.0.1']);
     expect(written[0]?.bytes.toString()).toContain('\n#    fe80::f816:3eff:fe4c:9eb7/64 dev qr-1 scope link\n');
   });
 
-  it('advertise an IPv6 address and move one of IPv4 with it', () => {
+  it('imports an advertised IPv6 VIP with an excluded IPv4 VIP', () => {
     const conf = (priority: number) => `vrrp_instance V {
   interface eth0
   virtual_router_id 5
@@ -114,7 +114,7 @@ ${['10.0.0', '2001:db8:'].map((net, i) => `virtual_server ${net}${i ? ':' : '.'}
     });
   });
 
-  it('give a service to one machine each, as pairs of databases do: the lab tests who has the address', () => {
+  it('tests only VIP ownership when each director has a different real server, as in database pairs', () => {
     const conf = (priority: number, real: string) => `vrrp_instance V {
   interface eth1
   virtual_router_id 5
@@ -139,7 +139,7 @@ virtual_server 10.0.0.200 3306 {
     expect(of('10.0.0.11').lab.services).toHaveLength(1);
   });
 
-  it('may move one link-local address on each of their wires, as IPv6 routers do', () => {
+  it('allows the same link-local VIP on several segments, as on IPv6 routers', () => {
     const side = (id: number) => `vrrp_instance V${id} {
   interface eth${id}
   virtual_router_id ${id}
@@ -157,7 +157,7 @@ virtual_server 10.0.0.200 3306 {
     ]);
   });
 
-  it('have addresses of the loopback device beside others (kube-proxy)', () => {
+  it('skips services on loopback addresses (kube-proxy)', () => {
     const { lab, lost } = made({
       'rules.txt': `-A -t 10.96.0.10:53 -s rr
 -a -t 10.96.0.10:53 -r 10.244.0.5:53 -m -w 1
@@ -169,7 +169,7 @@ virtual_server 10.0.0.200 3306 {
     expect(lost.join()).toMatch(/127\.0\.0\.1:30080 is not carried over/);
   });
 
-  it('have nothing that a lab can say: their director is left out, and told', () => {
+  it('skips and reports a director with nothing to import', () => {
     const conf = (id: string) => `vrrp_instance V {
   interface eth0
   ${id}
@@ -183,7 +183,7 @@ virtual_server 10.0.0.200 3306 {
     );
   });
 
-  it('tell machines apart by names that no node can have', () => {
+  it('renames hosts whose names are not valid node names', () => {
     const { lab, lost, written } = made({
       'k.conf': `vrrp_instance V {
   interface eth0
@@ -204,7 +204,7 @@ virtual_server 10.0.0.200 3306 {
     expect(lost.join()).toMatch(/"LB-Prod-EU-West-01" is "lb1" in the lab/);
   });
 
-  it('have names that no machine of another file and no peer has', () => {
+  it('keeps director names unique across files and peers', () => {
     const conf = (id: number, more: string) => `vrrp_instance V${id} {
   interface eth0
   virtual_router_id ${id}
@@ -230,7 +230,7 @@ virtual_server 10.0.0.200 3306 {
     expect(names({ 'a.conf': conf(1, '@lb2 priority 9\n  unicast_peer { 10.0.1.3 }') })).toEqual(['lb2', 'lb3']);
   });
 
-  it('let a director return as master that begins as one, whatever nopreempt says', () => {
+  it('ignores nopreempt when the initial state is MASTER', () => {
     const conf = (state: string, priority: number) => `vrrp_instance V {
   interface eth0
   state ${state}
@@ -245,7 +245,7 @@ virtual_server 10.0.0.200 3306 {
     expect([preempts('MASTER'), preempts('BACKUP')]).toEqual([true, false]);
   });
 
-  it('check each real server in a way of its own, which the lab’s servers answer, too', () => {
+  it('serves the health check port of each real server when their checks differ', () => {
     const { lab } = made({
       'k.conf': `virtual_server 10.0.0.100 80 {
   lb_kind DR

@@ -54,10 +54,10 @@ virtual_server 10.1.0.100 80 { protocol TCP
 }
 `;
 
-describe('two configurations of one cluster', () => {
+describe('importing both configurations of a cluster', () => {
   const { lab, lost, written, guesses } = made({ 'a.conf': pair('MASTER', 100), 'b.conf': pair('BACKUP', 90) });
   const node = (name: string) => lab.nodes.find((n) => n.name === name);
-  it('are two directors with their own cards and configurations', () => {
+  it('creates two directors with their original interfaces and configurations', () => {
     expect(node('lb1')?.interfaces.map((i) => i.name)).toEqual(['ens192', 'bond0.100']);
     expect([node('lb1')?.keepalived?.path, node('lb2')?.keepalived?.path]).toEqual([
       './lb1/keepalived.conf',
@@ -68,13 +68,13 @@ describe('two configurations of one cluster', () => {
       ['lb2/keepalived.conf', pair('BACKUP', 90)],
     ]);
   });
-  it('share segments that their VIPs show', () =>
+  it('infers segments from the VIPs', () =>
     expect(lab.segments.map((s) => [s.name, s.subnets])).toEqual([
       ['front', ['10.1.0.0/24']],
       ['back', ['172.16.5.0/24']],
       ['outside', ['198.51.100.0/24']],
     ]));
-  it('have their service as it is', () =>
+  it('preserves the service settings', () =>
     expect(lab.services).toEqual([
       expect.objectContaining({
         name: 'tcp80',
@@ -96,7 +96,7 @@ describe('two configurations of one cluster', () => {
         ],
       }),
     ]));
-  it('have their instances with members, sync group and password', () =>
+  it('preserves VRRP members, sync group and password', () =>
     expect(lab.vrrp).toEqual([
       expect.objectContaining({
         name: 'VI_1',
@@ -114,24 +114,24 @@ describe('two configurations of one cluster', () => {
       }),
       expect.objectContaining({ name: 'VI_GW', segment: 'back', sync: 'G' }),
     ]));
-  it('give real servers of NAT the gateway that moves', () =>
+  it('routes NAT real servers through the floating gateway', () =>
     expect(node('rs1')?.routes).toEqual([{ to: 'default', via: '172.16.5.1' }]));
-  it('tell every guess with its line', () => {
+  it('reports every guess with its line', () => {
     expect(guesses.map((g) => g.text)).toContain('lb1’s address on front is not known: 10.1.0.254 is free');
     expect(guesses.every((g) => g.line > 0)).toBe(true);
   });
-  it('tell what is not carried over with file and line', () =>
+  it('reports omissions with file and line', () =>
     expect(lost).toContain('a.conf:12 auth_pass: keepalived uses its first 8 characters, and so does the lab'));
-  it('test the contract, and what a failover costs', () =>
+  it('generates a contract step and a failover step', () =>
     expect(lab.scenario.map((s) => s.kind)).toEqual(['contract', 'fault']));
 });
 
-describe('a health check that begins late', () => {
+describe('health check warmup', () => {
   it.each([
-    ['its service', 'warmup 12', ''],
-    ['its checker', 'warmup 20', 'warmup 12'],
-    ['neither, if that is no longer than an interval', 'warmup 3', ''],
-  ])('does so as %s says', (where, service, checker) => {
+    ['the service', 'warmup 12', ''],
+    ['the checker', 'warmup 20', 'warmup 12'],
+    ['neither if it does not exceed the interval', 'warmup 3', ''],
+  ])('is read from %s', (where, service, checker) => {
     const { lab } = made({
       'a.conf': `virtual_server 10.1.0.1 80 {
 protocol TCP
@@ -149,7 +149,7 @@ ${checker}
   });
 });
 
-describe('health checks that a lab file does not describe', () => {
+describe('health checks that a lab file cannot express', () => {
   const server = (host: number, checks: string) => `real_server 10.2.0.${host} 80 {\n${checks}\n}`;
   const TCP = 'TCP_CHECK {\nconnect_timeout 2\nretry 4\n}';
   const HTTP = 'HTTP_GET {\nurl {\npath /\nstatus_code 200\n}\nconnect_timeout 1\ndelay_before_retry 2\n}';
@@ -157,7 +157,7 @@ describe('health checks that a lab file does not describe', () => {
     ['it differs between the real servers', [server(1, TCP), server(2, HTTP)]],
     ['a real server has several', [server(1, `${TCP}\n${HTTP}`), server(2, HTTP)]],
     ['some real servers have none', [server(1, `${TCP}\n${HTTP}`), server(2, '')]],
-  ])('keep their times and what depends on them: %s', (why, reals) => {
+  ])('preserves timing and dependent settings: %s', (why, reals) => {
     const text = `virtual_server 10.1.0.1 80 {
 protocol TCP
 delay_loop 5
@@ -198,8 +198,8 @@ virtual_server 192.0.2.100 53 {
 }
 `;
 
-describe('one configuration', () => {
-  it('has directors for its peers, which the lab generates', () => {
+describe('importing a single configuration', () => {
+  it('generates directors for unicast peers', () => {
     const { lab, guesses } = made({ 'k.conf': UNICAST });
     const directors = lab.nodes.filter((n) => n.kind === 'director');
     expect(directors.map((n) => [n.name, n.interfaces[0]?.addresses[0]?.address, n.keepalived !== undefined])).toEqual([
@@ -215,7 +215,7 @@ describe('one configuration', () => {
     );
   });
 
-  it('with @host lines is that of several machines, called so', () => {
+  it('creates a director for each @host name', () => {
     const text = UNICAST.replace(
       '    unicast_src_ip 192.0.2.11',
       '    @one unicast_src_ip 192.0.2.11\n    @two unicast_src_ip 192.0.2.12',
@@ -231,7 +231,7 @@ describe('one configuration', () => {
     expect(written.map((w) => w.path)).toEqual(['one/keepalived.conf']);
   });
 
-  it('brings its includes and programs to their places', () => {
+  it('copies includes and scripts to their original paths', () => {
     const { lab, written, lost } = made(
       {
         'k.conf': `include conf.d/*.conf
@@ -293,8 +293,8 @@ virtual_server group G { protocol TCP
   });
 });
 
-describe('an instance', () => {
-  it('keeps its IPvlan devices, with each director’s own address, and promoted addresses', () => {
+describe('importing a VRRP instance', () => {
+  it('preserves per-director IPvlan addresses and promote_secondaries', () => {
     const conf = (address: string, word: string) =>
       `vrrp_instance V { interface eth0
 virtual_router_id 4
@@ -311,8 +311,8 @@ virtual_ipaddress { 10.0.0.100/24 } }`.replace('ADDRESS', address);
   });
 });
 
-describe('a service', () => {
-  it('speaks TLS or DNS where its own health check does', () => {
+describe('importing a service', () => {
+  it('infers HTTPS or DNS from the health check', () => {
     const { lab, lost } = made({
       'k.conf': `virtual_server 10.0.0.100 443 { protocol TCP
   protocol TCP
@@ -334,7 +334,7 @@ virtual_server 10.0.0.100 53 { protocol TCP
     expect(lost.join()).not.toContain('not carried over');
   });
 
-  it('keeps one-packet scheduling, every port, and forwarding methods of single real servers', () => {
+  it('preserves one-packet scheduling, wildcard ports and per-server forwarding methods', () => {
     const { lab, lost } = made({
       'k.conf': `virtual_server 10.0.0.100 53 { protocol TCP
   protocol UDP
@@ -366,7 +366,7 @@ virtual_server 10.0.0.100 80 { protocol TCP
     expect(lost).toEqual([]);
   });
 
-  it('is NAT if its forwarding method is in small letters, and left out if keepalived does not know it at all', () => {
+  it('falls back to NAT for a lowercase forwarding method and skips the service for an unknown one', () => {
     const { lab, lost } = made({
       'k.conf': `virtual_server 10.0.0.100 80 { protocol TCP
   lb_kind dr
@@ -393,7 +393,7 @@ virtual_server 10.0.0.100 82 { protocol TCP
     );
   });
 
-  it('may have the director itself as a real server, by 127.0.0.1, if its own address is known', () => {
+  it('maps real server 127.0.0.1 to the director if its address is known', () => {
     const conf = (own: string, other: string) => `vrrp_instance VI {
   interface eth0
   virtual_router_id 9
@@ -413,7 +413,7 @@ virtual_server 10.0.0.100 80 { protocol TCP
     expect(lost).toEqual([]);
   });
 
-  it('may have a real server of its own as its sorry server', () => {
+  it('allows a real server to be the sorry server', () => {
     const { lab, lost } = made({
       'k.conf': `virtual_server 10.0.0.100 80 { protocol TCP
   lb_kind DR
@@ -425,7 +425,7 @@ virtual_server 10.0.0.100 80 { protocol TCP
     expect([lab.services[0]?.sorry, lost]).toEqual([{ node: 'rs1', address: '10.0.0.2', port: 80 }, []]);
   });
 
-  it.each(['DR', 'TUN'])('may have a sorry server that holds the VIP: %s', (method) => {
+  it.each(['DR', 'TUN'])('allows a sorry server that has the VIP: %s', (method) => {
     const { lab, lost } = made({
       'k.conf': `virtual_server 10.0.0.100 80 { protocol TCP
   lb_kind ${method}
@@ -437,7 +437,7 @@ virtual_server 10.0.0.100 80 { protocol TCP
     expect(lab.nodes.find((n) => n.name === 'sorry1')?.kind).toBe('realserver');
   });
 
-  it('may have the director itself as its sorry server', () => {
+  it('allows the director to be the sorry server', () => {
     const conf = (kind: string) => `virtual_server 10.0.0.100 80 { protocol TCP
   lb_kind ${kind}
   sorry_server 127.0.0.1 80
@@ -451,7 +451,7 @@ virtual_server 10.0.0.100 80 { protocol TCP
     expect(deaf.lost.join()).toMatch(/k\.conf:3 sorry_server 127\.0\.0\.1: in NAT the kernel sends nothing/);
   });
 
-  it('is asked by echo requests where its configuration says so', () => {
+  it('imports PING_CHECK', () => {
     const { lab } = made({
       'k.conf': `virtual_server 10.0.0.100 80 { protocol TCP
   delay_loop 3
@@ -468,7 +468,7 @@ virtual_server 10.0.0.100 80 { protocol TCP
   });
 });
 
-describe('what the lab’s own servers do not meet', () => {
+describe('directives that cannot work in a lab', () => {
   const { lab, lost, written } = made({
     'k.conf': `virtual_server 10.0.0.100 80 { protocol TCP
   lb_kind DR
@@ -490,7 +490,7 @@ describe('what the lab’s own servers do not meet', () => {
 }
 `,
   });
-  it('is a comment in its copy, and told once for each kind', () => {
+  it('comments them out in the copy and reports each kind once', () => {
     const lines = written[0]?.bytes.toString().split('\n') ?? [];
     expect(lines.flatMap((line, i) => (line.startsWith('#') ? [i + 1] : []))).toEqual([4, 8, 13, 14]);
     expect(lines[7]).toContain('ä');
@@ -503,7 +503,7 @@ describe('what the lab’s own servers do not meet', () => {
       expect.stringMatching(/^k\.conf:14 "status_code 301 302" is a comment .* answer 200$/),
     ]);
   });
-  it('takes no service away', () => {
+  it('keeps the service', () => {
     expect(lab.services[0]?.health).toMatchObject({
       probe: { kind: 'http', pages: [{ path: '/a.jsp' }, { path: '/b' }] },
     });
@@ -512,7 +512,7 @@ describe('what the lab’s own servers do not meet', () => {
     ['nb_get_retry 3', /"nb_get_retry" is no known word of TCP_CHECK; did you mean "retry"\?$/],
     ['retry 3\u3000\u3000', /has no number/],
     ['重试 3', /is no known word of TCP_CHECK$/],
-  ])('is a comment if keepalived would refuse it: %s', (line, why) => {
+  ])('comments out a line that keepalived would reject: %s', (line, why) => {
     const {
       lab: one,
       lost: of,
@@ -548,7 +548,7 @@ describe('what the lab’s own servers do not meet', () => {
     ['"pidof haproxy"', true],
     ['"/usr/bin/pgrep -x keepalived"', false],
     ['"/usr/bin/killall -0 nginx"', true],
-  ])('is a comment if it looks for a process that directors do not have: %s', (script, omitted) => {
+  ])('comments out a script only if it checks for a process that directors do not run: %s', (script, omitted) => {
     const { written: copy, lost: of } = made({
       'k.conf': `vrrp_script chk {\n  script ${script}\n}\nvrrp_instance V {\n  interface eth0\n  virtual_router_id 5\n  virtual_ipaddress {\n    10.0.0.100/24\n  }\n  track_script {\n    chk\n  }\n}\n`,
     });
@@ -562,7 +562,7 @@ describe('what the lab’s own servers do not meet', () => {
     ['/etc/keepalived/chk.sh', 'A=`ps -C haproxy --no-header |wc -l`\n'],
     ['/etc/keepalived/chk.sh', 'num=$(ps -ef | grep -v grep | grep "haproxy" | wc -l)\n'],
     ['/etc/keepalived/chk.sh', 'pid=$(pidof -s haproxy) || exit 1\n'],
-  ])('is a comment if it runs %s, which looks for a process that directors do not have: %j', (script, text) => {
+  ])('comments out %s, which checks for a process that directors do not run: %j', (script, text) => {
     const conf = (process: string) =>
       made(
         {
@@ -576,7 +576,7 @@ describe('what the lab’s own servers do not meet', () => {
     );
     expect(conf('keepalived').lost.join('\n')).not.toContain('is a comment');
   });
-  it('is a comment if it stands behind the brace of its block, as a comment of another language does', () => {
+  it('comments out a C-style comment after an opening brace', () => {
     const { written: copy, lab: of } = made({
       'k.conf': `vrrp_instance V {
   interface eth0 // card
@@ -602,8 +602,10 @@ describe('what the lab’s own servers do not meet', () => {
     ['/usr/sbin/nginx', 2, false],
     ['haproxy', 2, true],
     ['keepalived', 1, false],
-  ])('is a comment if it tracks the process %s, which %i directors do not have: %s', (process, count, omitted) => {
-    const text = `vrrp_track_process chk {
+  ])(
+    'comments out a tracked process only if it does not run (%s, %i directors, omitted: %s)',
+    (process, count, omitted) => {
+      const text = `vrrp_track_process chk {
   process ${process}
 }
 vrrp_instance V {
@@ -618,28 +620,29 @@ vrrp_instance V {
   }
 }
 `;
-    const confs = Object.fromEntries(
-      Array.from({ length: count }, (_, i) => [`${i}.conf`, text.replace('priority 1', `priority ${100 + i}`)]),
-    );
-    const { written: copies } = made(confs);
-    expect(copies).toHaveLength(count);
-    for (const copy of copies) {
-      const said = copy.bytes.toString();
-      expect([said.includes('#vrrp_track_process chk'), said.includes('#    chk')]).toEqual([omitted, omitted]);
-    }
-  });
+      const confs = Object.fromEntries(
+        Array.from({ length: count }, (_, i) => [`${i}.conf`, text.replace('priority 1', `priority ${100 + i}`)]),
+      );
+      const { written: copies } = made(confs);
+      expect(copies).toHaveLength(count);
+      for (const copy of copies) {
+        const said = copy.bytes.toString();
+        expect([said.includes('#vrrp_track_process chk'), said.includes('#    chk')]).toEqual([omitted, omitted]);
+      }
+    },
+  );
   it.each([
     [
-      'a machine’s name as its address',
+      'a host name used as an address',
       '  mcast_src_ip node1',
       /^k\.conf:5 "mcast_src_ip node1" is a comment .*"node1" is not an address/,
     ],
     [
-      'adverts in IPsec',
+      'IPsec authentication',
       '  authentication {\n    auth_type AH\n    auth_pass x\n  }',
       /^k\.conf:5 "authentication" is a comment .*IPsec/,
     ],
-  ])('is a comment if it has %s, and the rest of the instance stays', (_, line, why) => {
+  ])('comments out %s and keeps the rest of the instance', (_, line, why) => {
     const {
       written: copy,
       lost: of,
@@ -654,7 +657,7 @@ vrrp_instance V {
   it.each([
     ['state MASTER', ['#vrrp_strict', '#vrrp_garp_interval 0', '#vrrp_gna_interval 0']],
     ['state BACKUP', ['#vrrp_garp_interval 0', '#vrrp_gna_interval 0']],
-  ])('is a comment in the beginning that distributions ship, with %s', (state, comments) => {
+  ])('comments out the incompatible global_defs that distributions ship, with %s', (state, comments) => {
     const { written: copy } = made({
       'k.conf': `global_defs {
 vrrp_strict
@@ -671,7 +674,7 @@ vrrp_instance V {
     });
     expect(`${copy[0]?.bytes}`.split('\n').filter((l) => l.startsWith('#'))).toEqual(comments);
   });
-  it('is left out with its whole block, once for all that are alike', () => {
+  it('comments out entire blocks and reports repeats once', () => {
     const real = (address: string, port: number) => `  real_server ${address} ${port} {
     SMTP_CHECK {
       host {
@@ -728,7 +731,7 @@ real_server 10.0.0.3 80 { uthreshold 20000 }}
 -a -t 10.0.0.100:80 -r 10.0.0.3:80 -g -w 1 -x 20000
 `,
   ],
-])('carries over limits and the fallback of a hash from %s', (name, text) => {
+])('imports connection limits and hash fallback from %s', (name, text) => {
   const { lab, lost } = made({ [name]: text });
   const [service] = lab.services;
   expect([service?.fallsBack, service?.reals.map((r) => r.limit)]).toEqual([
@@ -738,7 +741,7 @@ real_server 10.0.0.3 80 { uthreshold 20000 }}
   expect(lost).toEqual([]);
 });
 
-it('names real servers on one address by their ports', () => {
+it('adds the port to the names of real servers that share an address', () => {
   const real = (address: string, port: number) => `real_server ${address} ${port} { }\n`;
   const { lab } = made({
     'k.conf': `virtual_server 10.0.0.100 80 { protocol TCP
@@ -753,11 +756,11 @@ ${real('10.0.0.2', 8001)}${real('10.0.0.2', 8002)}${real('10.0.0.3', 80)}}
   ]);
 });
 
-describe('a scheduler that keepalived does not know', () => {
+describe('an unknown scheduler', () => {
   it.each([
     ['RR', /^k\.conf:2 "RR" is no scheduler of keepalived, which takes wlc instead; did you mean "rr"\?$/m],
     ['loadbalance', /^k\.conf:2 "loadbalance" is no scheduler of keepalived, which takes wlc instead$/m],
-  ])('is wlc, as keepalived takes it, and that is told: %s', (name, why) => {
+  ])('falls back to wlc like keepalived and is reported: %s', (name, why) => {
     const { lab, lost } = made({
       'k.conf': `virtual_server 10.0.0.100 80 {\nlb_algo ${name}\nprotocol TCP\nlb_kind DR\nreal_server 10.0.0.2 80 { }\n}\n`,
     });
@@ -766,7 +769,7 @@ describe('a scheduler that keepalived does not know', () => {
   });
 });
 
-describe('real servers of NAT in a subnet where no director is known to be', () => {
+describe('NAT real servers outside the known director subnets', () => {
   const conf = (priority: number, more = '') => `vrrp_instance V {
   interface eth0
   virtual_router_id 5
@@ -783,7 +786,7 @@ virtual_server 10.0.0.100 80 {
   const routesOf = (lab: ReturnType<typeof of>['lab'], name: string) =>
     lab.nodes.find((n) => n.name === name)?.routes.map((r) => `${r.to} ${'via' in r ? r.via : ''}`);
 
-  it('reply through a router that follows the VIP, if it moves, and that is told', () => {
+  it('reply through a guessed router whose gateway is the floating VIP', () => {
     const { lab, guesses } = of(conf(100), conf(90));
     expect(routesOf(lab, 'inner')).toEqual([expect.stringMatching(/ 10\.0\.0\.100$/)]);
     expect(routesOf(lab, 'lb1')?.join()).toContain('10.1.0.0');
@@ -792,7 +795,7 @@ virtual_server 10.0.0.100 80 {
       /10\.1\.0\.0\/24 is behind a router, whose gateway is 10\.0\.0\.100/,
     );
   });
-  it('reply to one director, if both are known to have a card there, and that one is made master first', () => {
+  it('reply through one director, which is made master first, if the facts put both on that subnet', () => {
     const facts = (n: number) =>
       `2: eth0: <UP> mtu 1500\n    inet 10.0.0.1${n}/24 scope global eth0\n3: eth1: <UP> mtu 1500\n    inet 10.1.0.1${n}/24 scope global eth1\n`;
     const steps = (more: string) =>
@@ -808,9 +811,9 @@ virtual_server 10.0.0.100 80 {
     expect(steps('nopreempt')).toEqual(['check', 'check', 'contract']);
     expect(steps('')).toEqual(['contract']);
   });
-  it('are beside a director that is alone', () =>
+  it('are directly connected to a single director', () =>
     expect(of(conf(100)).lab.nodes.find((n) => n.name === 'lb1')?.interfaces).toHaveLength(2));
-  it('are beside the directors if another service needs that', () => {
+  it('are directly connected to the directors if another service requires it', () => {
     const { lab } = of(
       ...[100, 90].map(
         (p) =>
@@ -822,35 +825,35 @@ virtual_server 10.0.0.100 80 {
   });
 });
 
-describe('wires that have directors only', () => {
+describe('director-only segments', () => {
   const conf = (more: string, priority: number) =>
     `vrrp_instance V {\ninterface bond0.5\nvirtual_router_id 5\npriority ${priority}\n${more}\nvirtual_ipaddress {\n10.0.0.100/24\n}\n}\n`;
   const on = (more: string) => {
     const { lab } = made({ 'a.conf': conf(more, 100), 'b.conf': conf(more, 90) });
     return lab.segments.map(({ name }) => lab.nodes.filter((n) => n.interfaces.some((i) => i.segment === name)).length);
   };
-  it('have a third machine where addresses are moved, and where VLANs are on the same card', () => {
+  it('get a third node if they carry VIPs or VLANs', () => {
     expect(on('no_accept')).toEqual([3]);
     expect(on('track_interface {\nbond0\n}')).toEqual([3, 3]);
   });
-  it('may else be a cable', () => expect(on('track_interface {\neth7\n}')).toEqual([3, 2]));
+  it('stay point-to-point otherwise', () => expect(on('track_interface {\neth7\n}')).toEqual([3, 2]));
 });
 
-describe('adverts more often than once a second', () => {
+describe('sub-second advert intervals', () => {
   const conf = (version: string) =>
     `vrrp_instance V {\ninterface eth0\nvirtual_router_id 5\nadvert_int 0.4\n${version}\nvirtual_ipaddress {\n10.0.0.100/24\n}\n}\n`;
-  it('are rounded under version 2, as keepalived does, and that is told', () => {
+  it('are rounded for version 2, as in keepalived, and reported', () => {
     const { lab, lost } = made({ 'k.conf': conf('priority 100') });
     expect(lab.vrrp.map((v) => v.advert)).toEqual([1000]);
     expect(lost.join('\n')).toMatch(
       /^k\.conf:4 advert_int 0\.4: VRRP version 2 has whole seconds, and keepalived takes 1;/m,
     );
   });
-  it('are as written under version 3', () =>
+  it('are preserved for version 3', () =>
     expect(made({ 'k.conf': conf('version 3') }).lab.vrrp.map((v) => v.advert)).toEqual([400]));
 });
 
-describe('a service that a lab cannot promise is told with its place', () => {
+describe('reports unsupported service settings with their location', () => {
   const service = (body: string, head = '10.0.0.100 80') =>
     `virtual_server ${head} { protocol TCP\nlb_kind DR\n${body}\n}\nvirtual_server 10.0.0.100 9 { protocol TCP\nlb_kind DR\nreal_server 10.0.0.9 9 { }\n}\n`;
   it.each([
@@ -890,8 +893,8 @@ describe('a service that a lab cannot promise is told with its place', () => {
   });
 });
 
-describe('rules of ipvsadm', () => {
-  it('are a director of the lab’s own', () => {
+describe('importing ipvsadm rules', () => {
+  it('creates a director with a generated configuration', () => {
     const { lab, lost } = made({
       rules: `-A -t 10.0.0.1:80 -s wlc -p 300 -M 255.255.255.0
 -a -t 10.0.0.1:80 -r 10.0.0.11:80 -g -w 2
@@ -912,7 +915,7 @@ describe('rules of ipvsadm', () => {
   });
 });
 
-describe('rules of ipvsadm as people keep them', () => {
+describe('ipvsadm input formats', () => {
   const WANTED = [
     '10.0.0.1:80 tcp wrr 300000 24 10.0.0.11 dr 3, 10.0.0.12 nat 1',
     '10.0.0.1:53 udp sh - - 10.0.0.11 tun 1',
@@ -933,7 +936,7 @@ ipvsadm -a -u $VIP:53 -r \${RIP}:53 -i
 `,
     ],
     [
-      'commands behind prompts',
+      'commands with shell prompts',
       `[root@lvs ~]# ipvsadm -A -t 10.0.0.1:80 -s wrr -p 300 -M 255.255.255.0
 $ sudo ipvsadm -a -t 10.0.0.1:80 -r 10.0.0.11 -g -w 3  # DR
 root@lvs:~# ipvsadm -a -t 10.0.0.1:80 -r 10.0.0.12 -m
@@ -942,7 +945,7 @@ sudo -n ipvsadm -A -u 10.0.0.1:53 -s sh -b sh-port
 `,
     ],
     [
-      'the table that ipvsadm prints',
+      'an ipvsadm table listing',
       `IP Virtual Server version 1.2.1 (size=4096)
 Prot LocalAddress:Port Scheduler Flags
   -> RemoteAddress:Port           Forward Weight ActiveConn InActConn
@@ -953,7 +956,7 @@ UDP  10.0.0.1:53 sh (sh-port)
   -> 10.0.0.11:53                 Tunnel  1      0          0
 `,
     ],
-  ])('are read from %s', (_, rules) => {
+  ])('reads %s', (_, rules) => {
     const { lab } = made({ rules });
     const all = lab.services.map((s) => {
       const reals = s.reals.map((r) => `${r.address} ${r.mode ?? s.mode} ${r.weight}`).join(', ');
@@ -962,7 +965,7 @@ UDP  10.0.0.1:53 sh (sh-port)
     expect(all).toEqual(WANTED);
     expect(lab.services[1]?.hashesPort).toBe(true);
   });
-  it('are told where they add nothing, once', () => {
+  it('reports all irrelevant lines in one message', () => {
     const { lost } = made({
       rules: 'modprobe ip_vs\nipvsadm -C\nipvsadm -A -t 10.0.0.1:80 -s rr\nipvsadm -a -t 10.0.0.1:80 -r 10.0.0.2 -g\n',
     });
@@ -972,7 +975,7 @@ UDP  10.0.0.1:53 sh (sh-port)
   });
 });
 
-describe('facts of the machines', () => {
+describe('machine facts', () => {
   const conf = (priority: number) => `vrrp_instance V {
  interface ens3
  virtual_router_id 1
@@ -998,7 +1001,7 @@ virtual_server 10.5.0.100 80 { protocol TCP
     },
     { confs: ['one.conf', 'two.conf'], facts: true },
   );
-  it('replace guesses: addresses, subnets and the gateway', () => {
+  it('replace guessed addresses, subnets and gateway', () => {
     expect(lab.segments[0]).toEqual({ name: 'lan', subnets: ['10.5.0.0/16'] });
     expect(lab.nodes.filter((n) => n.kind === 'director').map((n) => n.interfaces[0]?.addresses)).toEqual([
       [{ address: '10.5.0.11', prefix: 16 }],
@@ -1007,7 +1010,7 @@ virtual_server 10.5.0.100 80 { protocol TCP
     expect(lab.nodes.find((n) => n.name === 'gw')?.interfaces[0]?.addresses[0]?.address).toBe('10.5.0.1');
     expect(guesses.map((g) => g.text)).toEqual(['where clients are is not known: they are behind a router']);
   });
-  it('tell that a director has no address beside its VIP', () => {
+  it('reveal that a director has no address in the VIP subnet', () => {
     const outside = (text: string) => text.replaceAll('10.5.0.100', '10.9.0.100').replace('10.5.7.11', '10.9.0.21');
     const files = {
       'one.conf': outside(conf(100)).replace('{ 10.9.0.100 }', '{ 10.9.0.100/24 }'),
@@ -1018,7 +1021,7 @@ virtual_server 10.5.0.100 80 { protocol TCP
   });
 });
 
-describe('what nothing can be made of', () => {
+describe('input that cannot be imported', () => {
   it.each([
     [{ 'k.conf': 'global_defs { }\n' }, /^k\.conf:1:1 there is no virtual_server and no vrrp_instance/],
     [
@@ -1033,21 +1036,21 @@ describe('what nothing can be made of', () => {
     );
   const balanced = (port: number, count: number) =>
     `virtual_server 10.0.0.1 ${port} { protocol TCP\nlb_kind DR\n${reals(count)}}\n`;
-  it('more real servers than a lab has nodes', () =>
+  it('rejects more real servers than a lab can have', () =>
     expect(imported({ 'k.conf': balanced(80, 901) })).toMatch(/^k\.conf:1:1 more than 900 real servers/));
-  it('more than a lab file holds', () =>
+  it('rejects a configuration that exceeds the lab file size limit', () =>
     expect(imported({ 'k.conf': Array.from({ length: 8 }, (_, i) => balanced(i + 1, 300)).join('') })).toBe(
       'k.conf: the lab would have more than 60,000 YAML tokens; that is the limit for a lab file; import a part of it',
     ));
-  it('VIPs that leave the director no address', () => {
+  it('rejects VIPs that leave no free address for the director', () => {
     const group = 'virtual_server_group g {\n10.0.0.0-255 80\n}\nvirtual_server group g { protocol TCP\nlb_kind DR\n';
     expect(imported({ 'k.conf': `${group}real_server 10.0.0.2 80 { }\n}\n` })).toMatch(/no valid lab can be made/);
   });
-  it('a file that is not there', () =>
+  it('rejects a missing file', () =>
     expect(imported({ 'k.conf': '' }, { confs: ['gone.conf'] })).toBe('gone.conf: does not exist'));
 });
 
-it('300 services take no more than two seconds of work', () => {
+it('imports and validates 300 services in under four seconds of CPU time', () => {
   const services = Array.from(
     { length: 300 },
     (_, i) =>

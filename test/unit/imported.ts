@@ -60,7 +60,7 @@ export function imported(
   const plain = (text: string) => text.replaceAll(`${folder}/`, '');
   if (!made.ok) return plain(made.error.map(formatDiagnostic).join('\n'));
   const lab = checked(made.value.yaml);
-  if (!('nodes' in lab)) throw new Error('the import made an invalid lab');
+  if (!('nodes' in lab)) throw new Error('the import produced an invalid lab');
   const lost = made.value.lost.map((l) => plain(`${l.place ? placeText(l.place) : ''} ${l.text}`));
   return { ...made.value, lab, lost };
 }

@@ -14,16 +14,16 @@ function withScript(text: string, kind: LabNode['kind'] = 'director'): LabNode {
   return { ...node, setup: { path: './x.sh', base64: Buffer.from(text).toString('base64'), mode: 0o755 } };
 }
 
-describe('a service over SCTP', () => {
+describe('SCTP kernel support', () => {
   const over: Lab = { ...lab, services: lab.services.map((s) => ({ ...s, protocol: 'sctp' })) };
   const needs = (kind: LabNode['kind']) =>
     over.nodes.filter((n) => n.kind === kind).flatMap((n) => kernelNeeds(over, n).map(({ need }) => need));
-  it('needs a kernel that has it for its client, its director and its real servers', () => {
+  it('is required by the client, director and real servers of an SCTP service', () => {
     const [client, director, real] = (['client', 'director', 'realserver'] as const).map(needs);
     expect(new Set([...(client ?? []), ...(director ?? []), ...(real ?? [])])).toEqual(new Set(['sctp']));
     expect([client, director, real].every((n) => n && n.length > 0)).toBe(true);
   });
-  it('or a port of a node’s own list, needs it there', () => {
+  it('is required by a node that serves an SCTP port', () => {
     const node = { ...lab.nodes[0], serve: [{ port: 3868, protocol: 'sctp' }] } as LabNode;
     expect(kernelNeeds(lab, node)).toEqual([{ need: 'sctp', why: 'it serves a port over SCTP' }]);
   });
@@ -37,7 +37,7 @@ describe('a setup script', () => {
     ['/usr/sbin/iptables-restore < rules', 'iptables-restore'],
     ['nft -f rules.nft', 'nft'],
     ['iptables -A INPUT \\\n  -j DROP', 'iptables'],
-  ])('that runs %j needs netfilter', (text, command) =>
+  ])('requires netfilter for %j', (text, command) =>
     expect(kernelNeeds(lab, withScript(text))).toEqual([{ need: 'netfilter', why: `./x.sh calls ${command}` }]),
   );
   it.each([
@@ -48,16 +48,16 @@ describe('a setup script', () => {
     'iptables -t nat -A PREROUTING -j DNAT --to 1.2.3.4 && exit 0',
     'if iptables -L; then echo; fi',
     'nftables',
-  ])('that runs %j does not', (text) => expect(kernelNeeds(lab, withScript(text))).toEqual([]));
-  it('makes a node need a kernel that has it', () => {
+  ])('does not require netfilter for %j', (text) => expect(kernelNeeds(lab, withScript(text))).toEqual([]));
+  it('determines whether the node needs kernel features', () => {
     expect(needsKernel(lab, withScript('iptables -F'))).toBe(true);
     expect(needsKernel(lab, withScript('ip link', 'client'))).toBe(false);
   });
-  it('says nothing of a node that has the engine’s kernel anyway', () =>
+  it('is ignored on a node that always uses the host kernel', () =>
     expect(kernelNeeds(lab, withScript('iptables -F', 'client'))).toEqual([]));
 });
 
-describe('a keepalived.conf of the user’s own', () => {
+describe('a custom keepalived.conf', () => {
   const file = (path: string, text: string) => ({ path, base64: Buffer.from(text).toString('base64'), mode: 0o644 });
   const needs = (text: string, part = '') => {
     const [node] = lab.nodes.filter((n) => n.kind === 'director');
@@ -65,23 +65,23 @@ describe('a keepalived.conf of the user’s own', () => {
     const keepalived = file('./k.conf', text);
     return kernelNeeds(lab, { ...node, keepalived, files: { '/etc/keepalived/part.conf': file('./part.conf', part) } });
   };
-  it.each(['vrrp_strict', 'no_accept', 'strict_mode on'])('that says %s needs netfilter', (word) => {
+  it.each(['vrrp_strict', 'no_accept', 'strict_mode on'])('requires netfilter for %s', (word) => {
     const need = [{ need: 'netfilter', why: `./k.conf has ${word}` }];
     expect(needs(`global_defs {\n  ${word}\n}`)).toEqual(need);
     expect(needs('include part.conf', word)).toEqual(need);
   });
-  it('that tracks a process needs events of processes', () =>
+  it('requires process events to track a process', () =>
     expect(needs('vrrp_track_process web {\n  process nginx\n}\n')).toEqual([
       { need: 'processes', why: './k.conf has vrrp_track_process' },
     ]));
   it.each(['# vrrp_strict', 'strict_mode off', 'accept', '#vrrp_track_process web {'])(
-    'that says %s does not',
+    'requires nothing for %s',
     (word) => expect(needs(`global_defs {\n  ${word}\n}`)).toEqual([]),
   );
 });
 
-describe('a list of needs', () => {
-  it('is a need, once', () => {
+describe('explicit kernel requirements', () => {
+  it('are listed once even if also inferred', () => {
     const node: LabNode = { ...withScript('iptables -F'), needs: ['netfilter', 'sctp'] };
     expect(kernelNeeds(lab, node)).toEqual([
       { need: 'netfilter', why: 'the lab file says so' },
@@ -90,22 +90,22 @@ describe('a list of needs', () => {
   });
 });
 
-describe('a director’s script', () => {
+describe('source NAT in the setup script of a director', () => {
   const hides = (text: string) => hidesClients(withScript(text, 'director'), '10.21.0.100');
   it.each([
     'iptables -t nat -A POSTROUTING -m ipvs --vaddr 10.21.0.100/32 --vport 80 -j MASQUERADE',
     'iptables -t nat -A POSTROUTING -j MASQUERADE',
     'iptables -t nat -A POSTROUTING -m ipvs --vaddr 10.21.0.100 -j SNAT --to-source 10.20.0.1',
     'iptables -t nat -A POSTROUTING \\\n  -j MASQUERADE',
-  ])('hides the clients with %j', (text) => expect(hides(text)).toBe(true));
+  ])('is detected in %j', (text) => expect(hides(text)).toBe(true));
   it.each([
     'iptables -t nat -A POSTROUTING -m ipvs --vaddr 10.21.0.10/32 --vport 80 -j MASQUERADE',
     '# iptables -t nat -A POSTROUTING -j MASQUERADE',
     'iptables -t mangle -A PREROUTING -j MARK --set-mark 7',
-  ])('does not with %j', (text) => expect(hides(text)).toBe(false));
+  ])('is not detected in %j', (text) => expect(hides(text)).toBe(false));
 });
 
-describe('a director without a service and without VRRP', () => {
+describe('a director without services or VRRP', () => {
   it('runs on a kernel without IPVS', async () => {
     const bare = labOf(`lab: x
 segments: { lan: 10.0.0.0/24 }

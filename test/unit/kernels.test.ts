@@ -22,15 +22,15 @@ const stranger: Kernel = {
 const registry = kernels as Record<string, Kernel>;
 
 describe('kernels', () => {
-  it('are in the registry by their own names', () =>
+  it('are registered under their names', () =>
     expect(Object.entries(kernels).map(([name, kernel]) => [name, kernel.name])).toEqual(
       Object.keys(kernels).map((k) => [k, k]),
     ));
-  it('are as many as there are words', () => expect(Object.keys(kernels).sort()).toEqual([...KERNELS].sort()));
-  it('have one that nodes share', () => expect(kernels[PLAIN].own).toBe(false));
+  it('match the list of kernel names', () => expect(Object.keys(kernels).sort()).toEqual([...KERNELS].sort()));
+  it('include the shared host kernel', () => expect(kernels[PLAIN].own).toBe(false));
 });
 
-describe('a kernel that is new', () => {
+describe('a newly registered kernel', () => {
   beforeEach(() => {
     registry['stranger'] = stranger;
   });
@@ -38,12 +38,12 @@ describe('a kernel that is new', () => {
     delete registry['stranger'];
   });
 
-  it('keeps the names of its devices for itself', () => {
+  it('reserves its device names', () => {
     expect(takenName('virt3')).toBe('reserved for lab’s own devices');
     delete registry['stranger'];
     expect(takenName('virt3')).toBeUndefined();
   });
-  it('keeps its programs for itself', () => {
+  it('reserves its program paths', () => {
     const text = `lab: x
 segments: { lan: 10.0.0.0/24 }
 nodes: { c: { kind: client, lan: 10.0.0.9, files: { /usr/bin/stranger: ./x } } }
@@ -53,7 +53,7 @@ nodes: { c: { kind: client, lan: 10.0.0.9, files: { /usr/bin/stranger: ./x } } }
     delete registry['stranger'];
     expect(mistakes()).toEqual([]);
   });
-  it('counts with what it takes of the machine, also where any may be chosen', () => {
+  it('counts towards the memory estimate, even when the kernel is chosen automatically', () => {
     const lab = fnatLab();
     const nodes = lab.nodes.map((n) => ({ ...n, kernel: stranger.name }));
     expect(needOf({ ...lab, nodes })).toBe(lab.nodes.length * 1000 + kernels[PLAIN].takesMb);
@@ -61,7 +61,7 @@ nodes: { c: { kind: client, lan: 10.0.0.9, files: { /usr/bin/stranger: ./x } } }
     delete registry['stranger'];
     expect(asked).toBeGreaterThan(needOf(lab));
   });
-  it('lays out its own files, and loads modules in its own way', () => {
+  it('provides its files and module loading commands', () => {
     const lab = fnatLab();
     const files = nodeFiles(lab, nodeOf(lab, 'lb1'), stranger);
     expect(files['/lab/stranger.sh']).toBe('boots');

@@ -16,7 +16,7 @@ import { mistakesOf, NO_FILES } from './lab.ts';
 
 function labOf(name: string): Lab {
   const lab = readLab(`labs/${name}/lab.yaml`, { driver: 'dpvs' });
-  if (!lab.ok) throw new Error('the lab file is wrong');
+  if (!lab.ok) throw new Error('the lab file is invalid');
   return lab.value;
 }
 
@@ -39,7 +39,7 @@ function onSockets(): Lab {
     Buffer.from(readFileSync('labs/kni/lab.yaml', 'utf8').replace(/^ +ports: virtio$/m, '')),
   );
   const lab = source.ok ? checkLab(source.value, NO_FILES) : source;
-  if (!lab.ok) throw new Error('the lab file is wrong');
+  if (!lab.ok) throw new Error('the lab file is invalid');
   return lab.value;
 }
 
@@ -47,14 +47,14 @@ describe('a director with KNI addresses', () => {
   const lab = onSockets();
   const lb = nodeOf(lab, 'lb');
 
-  it('has KNI on, and a device of the kernel for each card', () => {
+  it('enables KNI with a kernel device for each interface', () => {
     expect(dpvsConf(lab, lb)).toContain('    kni on\n');
     expect(dpvsConf(lab, lb)).toContain('        promisc_mode\n        kni_name dpdk0.kni\n    }\n');
     const without = labOf('fnat-simple');
     expect(dpvsConf(without, nodeOf(without, 'lb'))).not.toContain('kni_name');
   });
 
-  it('sets them up as the tutorial does: addresses of the kernel, and routes that give it their packets', () =>
+  it('configures kernel addresses and kni_host routes as in the DPVS tutorial', () =>
     expect(setupCommands(lab, lb).map((words) => words.join(' '))).toEqual([
       'dpip addr add 192.168.100.1/24 dev dpdk0',
       'dpip addr add 192.168.100.254/32 dev dpdk0',
@@ -67,7 +67,7 @@ describe('a director with KNI addresses', () => {
       'ipvsadm --add-laddr -z 192.168.100.200 -t 192.168.100.254:80 -F dpdk0',
     ]));
 
-  it('gives the kernel the routes by their gateways, too', () => {
+  it('also adds gateway routes to the kernel', () => {
     const routed = { ...lb, routes: [{ to: 'default', via: '192.168.100.99' }] };
     expect(setupCommands(lab, routed).map((words) => words.join(' '))).toContain(
       'ip route replace default via 192.168.100.99 dev dpdk0.kni',
@@ -75,22 +75,27 @@ describe('a director with KNI addresses', () => {
   });
 });
 
-describe('KNI addresses that cannot be', () => {
+describe('KNI address validation', () => {
   it.each<[string, string, string, RegExp]>([
-    ['of kernel LVS', 'lan: 10.0.0.1, kni: [10.0.0.20]', 'ipvs', /cards of kernel LVS are the kernel’s own/],
-    ['of no card', 'lan: 10.0.0.1, kni: [10.7.0.20]', 'dpvs', /10\.7\.0\.20 is on the subnet of no card of "lb"/],
-    ['of IPv6', 'lan: [10.0.0.1, "fd00::1"], kni: ["fd00::20"]', 'dpvs', /KNI addresses are IPv4 here/],
-    ['the director’s own', 'lan: 10.0.0.1, kni: [10.0.0.1]', 'dpvs', /10\.0\.0\.1 is taken already/],
+    ['KNI on kernel LVS', 'lan: 10.0.0.1, kni: [10.0.0.20]', 'ipvs', /cards of kernel LVS are the kernel’s own/],
+    [
+      'an address outside the interface subnets',
+      'lan: 10.0.0.1, kni: [10.7.0.20]',
+      'dpvs',
+      /10\.7\.0\.20 is on the subnet of no card of "lb"/,
+    ],
+    ['an IPv6 address', 'lan: [10.0.0.1, "fd00::1"], kni: ["fd00::20"]', 'dpvs', /KNI addresses are IPv4 here/],
+    ['the address of the director', 'lan: 10.0.0.1, kni: [10.0.0.1]', 'dpvs', /10\.0\.0\.1 is taken already/],
     ['an empty list', 'lan: 10.0.0.1, kni: []', 'dpvs', /expected at least one address/],
-  ])('are some %s', (_what, node, driver, words) => expect(mistakesWith(node, '', driver)).toMatch(words));
-  it('are those beside keepalived', () =>
+  ])('rejects %s', (_what, node, driver, words) => expect(mistakesWith(node, '', driver)).toMatch(words));
+  it('rejects KNI addresses combined with keepalived', () =>
     expect(
       mistakesWith(
         'lan: 10.0.0.1, lips: [10.0.0.200], kni: [10.0.0.20]',
         'services: { web: { vip: 10.0.0.100, port: 80, mode: fnat, reals: { rs: 1 }, health: { tcp: 1s, interval: 1s } } }',
       ),
     ).toMatch(/beside keepalived or OSPF the kernel has the cards’ own addresses/));
-  it('are those of another node', () =>
+  it('rejects KNI on a node that is not a director', () =>
     expect(
       mistakesOf(
         'lab: x\nsegments: { lan: 10.0.0.0/24 }\nnodes: { c: { kind: client, lan: 10.0.0.9, kni: [10.0.0.20] } }\n',
@@ -119,20 +124,20 @@ describe('a lab with KNI on packet sockets', () => {
     return { engine: engine as unknown as Engine, tried };
   }
 
-  it('cannot run where the engine’s machine has no vhost-net: the device is named', async () => {
+  it('fails and names the device if the host has no vhost-net', async () => {
     const chosen = chooseKernels(engineWith(['/dev/net/tun']).engine, onSockets());
     await expect(chosen).rejects.toThrow(CannotRun);
     await expect(chosen).rejects.toThrow(
       'node "lb" has `kni`, which does not work on this engine: the engine’s machine has no /dev/vhost-net',
     );
   });
-  it('can where it has both devices, after a trial with KNI', async () => {
+  it('runs after a KNI probe if both devices exist', async () => {
     const { engine, tried } = engineWith(['/dev/vhost-net', '/dev/net/tun']);
     expect((await chooseKernels(engine, onSockets())).get('lb')).toBe('host');
     expect(tried.some((command) => command.includes('try-kni'))).toBe(true);
     expect(dpvs.extra(nodeOf(onSockets(), 'lb'))?.devices).toEqual(['/dev/vhost-net', '/dev/net/tun']);
   });
-  it('is the only one that needs them', async () => {
+  it('is the only kind of lab that needs these devices', async () => {
     expect((await chooseKernels(engineWith([]).engine, labOf('fnat-two-arm'))).get('lb')).toBe('host');
   });
 });

@@ -94,7 +94,7 @@ function right(schema: z.ZodType): fc.Arbitrary<unknown> {
     case 'never': // A key that the object does not allow.
       return anything;
     default:
-      throw new Error(`no values of a ${def.type}`);
+      throw new Error(`cannot generate values of type ${def.type}`);
   }
 }
 

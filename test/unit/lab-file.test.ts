@@ -12,13 +12,13 @@ const GOOD = readFileSync('labs/fnat-keepalived/lab.yaml', 'utf8').replace(
 
 /** Returns the valid lab with one substring replaced. Throws if it is not found. */
 function but(from: string, to: string): string {
-  if (!GOOD.includes(from)) throw new Error(`the lab file does not hold ${from}`);
+  if (!GOOD.includes(from)) throw new Error(`the lab file does not contain ${from}`);
   return GOOD.replace(from, to);
 }
 
-describe('a lab file', () => {
-  it('that is right has no mistakes', () => expect(mistakes(GOOD)).toEqual([]));
-  it('names several real servers of one node by their ports, where the mode maps ports', () => {
+describe('lab file validation', () => {
+  it('accepts a valid file', () => expect(mistakes(GOOD)).toEqual([]));
+  it('allows several real servers on one node as node:port if the mode maps ports', () => {
     const reals = (text: string) => mistakes(but('reals: { rs1: 100, rs2: 100 }', `reals: { ${text} }`)).join('\n');
     expect(reals('rs1:8001: 1, rs1:8002: 1, rs1: 2')).toBe('');
     expect(reals('rs1:8001: 1, rs1:8001: 1')).toMatch(/given twice/);
@@ -27,7 +27,7 @@ describe('a lab file', () => {
     expect(reals('rs1:99999: 1')).toMatch(/invalid name "rs1:99999"/);
     expect(reals('rs9:80: 1')).toMatch(/there is no node "rs9"/);
   });
-  it('names one service of a VIP in a VRRP instance: the others move with it', () =>
+  it('accepts a VRRP instance that lists only one of the services on a VIP', () =>
     expect(
       mistakes(but('\nvrrp:', '  more: { vip: 192.168.100.254, port: 81, mode: fnat, reals: { rs1: 1 } }\n\nvrrp:')),
     ).toEqual([]));
@@ -52,11 +52,11 @@ describe('a lab file', () => {
       /"lam" is neither a segment of this lab nor a key of nodes; did you mean "lan"\?/,
     ],
     [
-      'an address that is none',
+      'an invalid address',
       but('lan: 192.168.100.146', 'lan: 192.168.100.1460'),
       /expected an address such as 192\.168\.100\.11 or .*, not "192\.168\.100\.1460"/,
     ],
-    ['a subnet that is none', but('192.168.100.0/24', '192.168.100.0/33'), /expected a subnet such as/],
+    ['an invalid subnet', but('192.168.100.0/24', '192.168.100.0/33'), /expected a subnet such as/],
     [
       'host bits in a subnet',
       but('192.168.100.0/24', '192.168.100.9/24'),
@@ -78,14 +78,18 @@ describe('a lab file', () => {
       but('lan: 192.168.100.3', 'lan: 192.168.100.2'),
       /192\.168\.100\.2 is taken already[\s\S]*it is the address of node "rs1" \(line 12\)/,
     ],
-    ['a VIP that a node has', but('vip: 192.168.100.254', 'vip: 192.168.100.2'), /192\.168\.100\.2 is taken already/],
-    ['a VIP nobody can reach', but('vip: 192.168.100.254', 'vip: 10.0.0.1'), /outside every segment/],
     [
-      'a service naming no node',
+      'a VIP already used by a node',
+      but('vip: 192.168.100.254', 'vip: 192.168.100.2'),
+      /192\.168\.100\.2 is taken already/,
+    ],
+    ['an unreachable VIP', but('vip: 192.168.100.254', 'vip: 10.0.0.1'), /outside every segment/],
+    [
+      'an unknown real server',
       but('rs2: 100', 'rs3: 100'),
       /there is no node "rs3"; did you mean "rs1"\?|did you mean "rs2"\?/,
     ],
-    ['a service naming a client', but('rs2: 100', 'client: 100'), /"client" is a client; expected a realserver/],
+    ['a client used as a real server', but('rs2: 100', 'client: 100'), /"client" is a client; expected a realserver/],
     [
       'fnat without a LIP',
       but(', lips: [192.168.100.201]', ''),
@@ -97,7 +101,7 @@ describe('a lab file', () => {
       but('lan: 192.168.100.3 ', 'lan: 192.168.100.3, lips: [192.168.100.9] '),
       /only a director has LIPs/,
     ],
-    ['a VIP nobody announces', GOOD.replace(/vrrp:[\s\S]*?\n\n/, ''), /no director announces VIP 192\.168\.100\.254/],
+    ['an unannounced VIP', GOOD.replace(/vrrp:[\s\S]*?\n\n/, ''), /no director announces VIP 192\.168\.100\.254/],
     [
       'an unknown segment in vrrp',
       but('    on: lan', '    on: lam'),
@@ -114,7 +118,7 @@ describe('a lab file', () => {
       /there is no service "wep"; did you mean "web"\?/,
     ],
     [
-      'a missing file of the user',
+      'a missing referenced file',
       but('kind: client, ', 'kind: client, setup: ./nope.sh, '),
       /the file ".\/nope\.sh" is not there/,
     ],
@@ -124,30 +128,35 @@ describe('a lab file', () => {
     ['an alias without an anchor', but('lan: 192.168.100.0/24', 'lan: *net'), /"\*net" refers to no anchor above it/],
     ['a cycle of aliases', `${GOOD}\nloop: &a\n  - *a\n`, /is inside the value that it refers to/],
     [
-      'a merge key of a text',
+      'a merge key with a scalar value',
       but('rs1:    { kind', 'rs1:    { <<: none, kind'),
       /^lab\.yaml:\d+:\d+ "<<" needs a mapping/,
     ],
     ['an empty file', '', /the file is empty/],
-    ['a comment only', '# nothing\n', /the file is empty/],
-    ['lines that end with CR alone', '# x\rlab: x\r', /lines end with CR alone/],
-    ['a list', '- a\n- b\n', /expected a lab/],
+    ['a file with only a comment', '# nothing\n', /the file is empty/],
+    ['CR-only line endings', '# x\rlab: x\r', /lines end with CR alone/],
+    ['a top-level list', '- a\n- b\n', /expected a lab/],
     ['a 10 MB file', Buffer.alloc(10 * 1024 * 1024, 'a: 1\n'), /has 10 MB; a lab file has at most 1 MB/],
     ['a binary file', Buffer.from([0x7f, 0x45, 0x4c, 0x46, 0, 1, 2]), /binary file/],
     ['text that is not UTF-8', Buffer.from([0x61, 0x3a, 0xff, 0xfe]), /not UTF-8/],
-  ])('with %s says so', (_what, text, expected) => {
+  ])('rejects %s', (_what, text, expected) => {
     expect(mistakes(text).join('\n')).toMatch(expected);
   });
 
   it.each([
-    ['a key that stands twice', 'port: 80\n', 'port: 80\n    port: 80\n', ['clint', 'twice', 'rrr', 'lb3']],
-    ['a brace that is not closed', 'lan: 192.168.100.2 }', 'lan: 192.168.100.2', ['clint', 'not YAML', 'rrr']],
-    ['a quote that is not closed', 'mode: fnat', 'mode: "fnat', ['clint', 'not YAML']],
-    ['a bracket that is not closed', '    addresses: [web]', '    addresses: [web', ['clint', 'rrr', 'not YAML']],
-    ['a bracket in the segments', 'lan: 192.168.100.0/24', 'lan: [192.168.100.0/24', ['not YAML', 'clint', 'rrr']],
+    ['a duplicate key', 'port: 80\n', 'port: 80\n    port: 80\n', ['clint', 'twice', 'rrr', 'lb3']],
+    ['an unclosed brace', 'lan: 192.168.100.2 }', 'lan: 192.168.100.2', ['clint', 'not YAML', 'rrr']],
+    ['an unclosed quote', 'mode: fnat', 'mode: "fnat', ['clint', 'not YAML']],
+    ['an unclosed bracket', '    addresses: [web]', '    addresses: [web', ['clint', 'rrr', 'not YAML']],
+    [
+      'an unclosed bracket in the segments',
+      'lan: 192.168.100.0/24',
+      'lan: [192.168.100.0/24',
+      ['not YAML', 'clint', 'rrr'],
+    ],
     ['an unknown tag', 'mode: fnat', 'mode: !special fnat', ['clint', 'no tags', 'rrr', 'lb3']],
     ['a second document', '\nvrrp:', '\n---\nvrrp:', ['clint', 'rrr', 'a second document']],
-  ])('with %s tells all other mistakes that can be read', (_what, from, to, expected) => {
+  ])('reports the other errors despite %s', (_what, from, to, expected) => {
     const others = but('kind: client', 'kind: clint')
       .replace('scheduler: rr', 'scheduler: rrr')
       .replace('lb2: 80 }', 'lb3: 80 }')
@@ -159,24 +168,20 @@ describe('a lab file', () => {
 
   it.each([
     [
-      'in the first of two nodes',
+      'in the first of two duplicate nodes',
       '  rs1:    { kind: realserver',
       '  rs1:    { kind: relserver }\n  rs1:    { kind: realserver',
     ],
-    ['in the first of two sections', 'nodes:\n', 'nodes:\n  rs1: { kind: relserver }\nnodes:\n'],
-    [
-      'before a brace that is not closed',
-      '  rs1:    {',
-      '  rs0:    { kind: relserver, lan: 192.168.100.7\n  rs1:    {',
-    ],
-  ])('tells a mistake %s', (_where, from, to) => {
+    ['in the first of two duplicate sections', 'nodes:\n', 'nodes:\n  rs1: { kind: relserver }\nnodes:\n'],
+    ['inside an unclosed brace', '  rs1:    {', '  rs0:    { kind: relserver, lan: 192.168.100.7\n  rs1:    {'],
+  ])('reports an error %s', (_where, from, to) => {
     const found = mistakes(but(from, to));
     expect(found).toHaveLength(2);
     expect(found.join('\n')).toMatch(/not "relserver"; did you mean "realserver"/);
     expect(found.join('\n')).toMatch(/given twice|not YAML/);
   });
 
-  it('tells nothing of what a bracket that is not closed has taken in', () => {
+  it('reports only syntax errors inside an unclosed bracket', () => {
     const found = mistakes(but('lan: 192.168.100.2 }', 'lan: [192.168.100.2, routes: 5 }'));
     expect(found).not.toEqual([]);
     for (const mistake of found) expect(mistake).toMatch(/not YAML/);
@@ -203,13 +208,13 @@ describe('a lab file', () => {
     ['interval: 3s', 'interval: 3s, port:8080', '22:\\d+ unknown key "port:8080"; .* a space: "port: 8080"'],
     ['lan: 192.168.100.146', 'lan: 192.168.101.146', '9:\\d+ 192.168.101.146 is outside segment "lan"'],
     ['lan: 192.168.100.0/24', 'lan: 192.168.100.0', '6:8 expected a subnet'],
-  ])('with "%s" as "%s" has one mistake, at its place', (from, to, expected) => {
+  ])('reports one error with its location when "%s" becomes "%s"', (from, to, expected) => {
     expect(mistakes(but(from, to).replace(/^ {4}covers.*\n/m, ''))).toEqual([
       expect.stringMatching(new RegExp(`^lab\\.yaml:${expected}`)),
     ]);
   });
 
-  it('tells an exponential heap of aliases without working it out', () => {
+  it('rejects exponential aliases without expanding them', () => {
     const lines = ['a: &a [x,x,x,x,x,x,x,x,x,x]'];
     for (let i = 1; i < 12; i++) {
       const [before, here] = [String.fromCharCode(96 + i), String.fromCharCode(97 + i)];
@@ -218,7 +223,7 @@ describe('a lab file', () => {
     expect(mistakes(lines.join('\n')).join()).toMatch(/more than 20,000 keys and values, with its aliases followed/);
   });
 
-  it('tells all mistakes at once, with place, line and underline', () => {
+  it('reports all errors with location, source line and underline', () => {
     const found = mistakes(but('port: 80', 'port: 70000').replace('id: 123', 'id: 999'));
     expect(found).toHaveLength(2);
     expect(found[0]).toBe(
@@ -226,7 +231,7 @@ describe('a lab file', () => {
     );
   });
 
-  it('tells mistakes of shape and of meaning together, and none that only follows from another', () => {
+  it('reports schema and semantic errors together, without follow-on errors', () => {
     const found = mistakes(
       but('scheduler: rr', 'scheduler: round')
         .replace('lan: 192.168.100.3 ', 'lan: 192.168.101.3 ')
@@ -239,7 +244,7 @@ describe('a lab file', () => {
     ]);
   });
 
-  it('may use anchors and merge keys', () => {
+  it('accepts anchors and merge keys', () => {
     const text = but(
       'rs1:    { kind: realserver, lan: 192.168.100.2 }',
       'rs1: &rs { kind: realserver, lan: 192.168.100.2 }',
@@ -248,7 +253,7 @@ describe('a lab file', () => {
   });
 });
 
-describe('what the kernel cannot do', () => {
+describe('unsupported configurations', () => {
   const lab = (service: string, more = '') => `lab: x
 segments: { wan: [10.0.0.0/24, "2001:db8::/64"], lan: 192.168.100.0/24 }
 nodes:
@@ -276,7 +281,7 @@ ${more}`;
       /without persistence they go to another real server/,
     ],
     [
-      'another port in dr',
+      'port mapping in dr',
       lab('{ vip: 10.0.0.100, port: 80, mode: dr, reals: { rs1: { weight: 1, port: 81 } } }'),
       /only nat and fnat map ports/,
     ],
@@ -293,12 +298,12 @@ ${more}`;
       /the service is UDP/,
     ],
     [
-      'fnat over IPv6 without such a LIP',
+      'fnat over IPv6 without an IPv6 LIP',
       lab('{ vip: "2001:db8::100", port: 80, mode: fnat, reals: { rs1: 1 } }'),
       /has no LIP of IPv6/,
     ],
     [
-      'fnat and nat to one port',
+      'fnat and nat to the same port',
       lab(
         '{ vip: 10.0.0.100, port: 80, mode: fnat, reals: { rs1: 1 } }',
         '  b: { vip: 10.0.0.101, port: 80, mode: nat, reals: { rs1: 1 } }',
@@ -306,7 +311,7 @@ ${more}`;
       /cannot tell which source to translate/,
     ],
     [
-      'persistence that need not move',
+      'a persistence step with a scheduler that may pick the same server',
       lab(
         '{ vip: 10.0.0.100, port: 80, mode: nat, scheduler: sh, persistence: 3s, reals: { rs1: 1, rs2: 1 } }',
         'scenario: [{ persistence: web }]',
@@ -314,7 +319,7 @@ ${more}`;
       /a client is sure to move only with scheduler rr, or wrr with equal weights/,
     ],
     [
-      'persistence that ended connections outlive',
+      'a persistence step where closed connections outlast persistence',
       lab(
         '{ vip: 10.0.0.100, port: 80, mode: nat, persistence: 3s, reals: { rs1: 1, rs2: 1 } }',
         'scenario: [{ persistence: web }]',
@@ -322,7 +327,7 @@ ${more}`;
       /driver ipvs keeps ended connections of nat for 120\.00 s, .* longer than the persistence of 3\.00 s/,
     ],
     [
-      'persistence that connections after a FIN outlive',
+      'a persistence step where the FIN timeout outlasts persistence',
       lab(
         '{ vip: 10.0.0.100, port: 80, mode: dr, persistence: 3s, reals: { rs1: 1, rs2: 1 } }',
         'scenario: [{ persistence: web }]',
@@ -330,7 +335,7 @@ ${more}`;
       /driver ipvs keeps ended connections of dr for 120\.00 s/,
     ],
     [
-      'SNAT to an address that nobody has',
+      'SNAT to an unassigned address',
       lab(
         '{ vip: 10.0.0.100, port: 80, mode: nat, reals: { rs1: 1 } }',
         'snat: { o: { from: 192.168.100.0/24, to: 10.0.0.77, out: wan } }',
@@ -338,7 +343,7 @@ ${more}`;
       /no director has the address 10\.0\.0\.77/,
     ],
     [
-      'a gateway out of reach',
+      'an unreachable gateway',
       lab('{ vip: 10.0.0.100, port: 80, mode: nat, reals: { rs1: 1 } }').replace(
         'lan: 192.168.100.2 }',
         'lan: 192.168.100.2, routes: { default: 10.9.9.9 } }',
@@ -346,7 +351,7 @@ ${more}`;
       /gateway 10\.9\.9\.9 is in no subnet that "rs1" is on/,
     ],
     [
-      'a bond over nothing',
+      'a bond without slaves',
       lab('{ vip: 10.0.0.100, port: 80, mode: nat, reals: { rs1: 1 } }').replace(
         'lan: 192.168.100.2 }',
         'lan: 192.168.100.2, devices: { bond1: { bond: 4 } } }',
@@ -362,7 +367,7 @@ ${more}`;
       /expected exactly one of bond, vlan, bridge, gre, ipip/,
     ],
     [
-      'a step that cuts a wire that is not there',
+      'cutting a nonexistent link',
       lab(
         '{ vip: 10.0.0.100, port: 80, mode: nat, reals: { rs1: 1 } }',
         'scenario: [{ cut: { service: web, node: rs1, links: [wan], expect: unreachable } }]',
@@ -370,19 +375,19 @@ ${more}`;
       /"rs1" has no card on segment "wan"/,
     ],
     [
-      'a regular expression that is none',
+      'an invalid regular expression',
       lab(
         '{ vip: 10.0.0.100, port: 80, mode: nat, reals: { rs1: 1 } }',
         'scenario: [{ run: { on: rs1, command: x, matches: "(" } }]',
       ),
       /expected a regular expression/,
     ],
-  ])('%s is refused, with the reason', (_what, text, expected) => {
+  ])('rejects %s with the reason', (_what, text, expected) => {
     expect(mistakes(text).join('\n')).toMatch(expected);
   });
 });
 
-describe('high availability in a lab file', () => {
+describe('high availability validation', () => {
   const lab = (more: string) => `lab: x
 segments: { lan: [192.168.100.0/24, "2001:db8::/64"], link: 172.10.0.0/30 }
 nodes:
@@ -398,7 +403,7 @@ ${more}`;
   const vrrp = (more: string, addresses = '[web]') =>
     `vrrp:\n  V: { on: lan, id: 1, priorities: { lb1: 100, lb2: 80 }, addresses: ${addresses}${more} }\n  S: { on: lan, id: 2, priorities: { lb1: 100, lb2: 80 }, addresses: [six] }\n`;
   const step = (text: string) => `${vrrp('')}scenario: [${text}]\n`;
-  it('has room for the clients that a step takes', () => {
+  it('requires enough free client addresses for a step', () => {
     const asking = lab(step('{ check: { responds: web, from: 32 } }'));
     expect(mistakes(asking)).toEqual([]);
     const small = asking.replaceAll(
@@ -409,38 +414,50 @@ ${more}`;
   });
   it.each([
     ['accepts a valid configuration', vrrp(''), /^$/],
-    ['both families on a device of its own', vrrp(', vmac: true', '[web, six]'), /need separate instances/],
-    ['version 2 for IPv6', vrrp(', version: 2', '["2001:db8::99"]'), /VRRP for IPv6 needs version 3/],
-    ['a password in version 3', vrrp(', version: 3, password: x'), /VRRP version 3 has no authentication/],
-    ['adverts of version 2 within a second', vrrp(', advert: 200ms'), /version 2 needs whole seconds/],
-    ['a group that is none', vrrp(', group: 10.0.0.1'), /10\.0\.0\.1 is not a multicast address/],
-    ['a group for unicast', vrrp(', unicast: true, group: 224.0.0.99'), /unicast adverts use no multicast group/],
-    ['an address that somebody has', vrrp('', '[web, 192.168.100.2]'), /192\.168\.100\.2 is taken already/],
-    ['an address out of reach', vrrp('', '[web, 10.9.9.9]'), /10\.9\.9\.9 is outside every segment/],
+    ['rejects both address families on one VMAC', vrrp(', vmac: true', '[web, six]'), /need separate instances/],
+    ['rejects version 2 for IPv6', vrrp(', version: 2', '["2001:db8::99"]'), /VRRP for IPv6 needs version 3/],
+    ['rejects a password in version 3', vrrp(', version: 3, password: x'), /VRRP version 3 has no authentication/],
+    ['rejects sub-second adverts in version 2', vrrp(', advert: 200ms'), /version 2 needs whole seconds/],
     [
-      'a tracked segment that one is not on',
+      'rejects a group that is not a multicast address',
+      vrrp(', group: 10.0.0.1'),
+      /10\.0\.0\.1 is not a multicast address/,
+    ],
+    [
+      'rejects a multicast group with unicast',
+      vrrp(', unicast: true, group: 224.0.0.99'),
+      /unicast adverts use no multicast group/,
+    ],
+    ['rejects an address already in use', vrrp('', '[web, 192.168.100.2]'), /192\.168\.100\.2 is taken already/],
+    ['rejects an unreachable address', vrrp('', '[web, 10.9.9.9]'), /10\.9\.9\.9 is outside every segment/],
+    [
+      'rejects tracking a segment that a director is not on',
       vrrp(', track: [{ segment: link }]'),
       /director "lb2" is not on a segment "link"/,
     ],
     [
-      'a segment tracked twice',
+      'rejects tracking a segment twice',
       vrrp(', track: [{ segment: lan, weight: -5 }, { segment: lan, weight: -20 }]'),
       /"lan" is tracked already; keepalived ignores the second one/,
     ],
-    ['an IPv4 and an IPv6 instance with one id', vrrp('').replace('id: 2', 'id: 1'), /^$/],
+    ['accepts the same ID for an IPv4 and an IPv6 instance', vrrp('').replace('id: 2', 'id: 1'), /^$/],
     [
-      'two IPv4 instances with one id',
+      'rejects the same ID for two IPv4 instances',
       vrrp('').replace('id: 2', 'id: 1').replace('[six]', '[web]'),
       /already has id 1/,
     ],
-    ['an instance of nobody', vrrp('').replace('{ lb1: 100, lb2: 80 }', '{}'), /expected at least one director/],
     [
-      'a program that is not there',
+      'rejects an instance without members',
+      vrrp('').replace('{ lb1: 100, lb2: 80 }', '{}'),
+      /expected at least one director/,
+    ],
+    [
+      'rejects an unknown program',
       step('{ fault: stop:lb1/keepalivd }'),
       /:15:21 the lab starts no program "keepalivd" on lb1; did you mean "keepalived"\?$/m,
     ],
     [
-      'a health check of a server of another service',
+      'rejects a health step for a real server of another service',
       `${vrrp('').replace(
         'vrrp:',
         `  b: { vip: 192.168.100.253, port: 80, mode: dr, reals: { rs2: 1 }, health: { tcp: 1s, interval: 1s } }
@@ -449,59 +466,59 @@ vrrp:`,
       /"rs1" is no real server of "b"; did you mean "rs2"\?$/m,
     ],
     [
-      'ARP for an IPv6 address',
+      'rejects ARP for an IPv6 address',
       step('{ arp: { address: "2001:db8::254", from: c, replies: 1 } }'),
       /ARP is for IPv4 addresses/,
     ],
     [
-      'an SNAT rule with the name of a service',
+      'rejects an SNAT rule named like a service',
       `${vrrp('')}snat: { web: { from: 192.168.100.0/24, to: 172.10.0.2, out: link } }`,
       /"web" is a service already; a step `contract: web` can mean only one of them/,
     ],
     [
-      'a reserved autonomous system',
+      'rejects a reserved AS number',
       `${vrrp('')}bgp: { b: { on: [link], as: 23456, addresses: [web] } }`,
       /23456 is reserved \(AS_TRANS, RFC 6793\)/,
     ],
     [
-      'two things tracked as one',
+      'rejects a track entry with both a segment and a script',
       vrrp(', track: [{ segment: lan, script: x }]'),
       /expected exactly one of script, segment/,
     ],
-    ['a fault that is none', step('{ fault: kil:lb1 }'), /there is no fault "kil"; did you mean "kill"\?/],
-    ['a fault of a node that is not there', step('{ fault: kill:lb9 }'), /there is no node "lb9"/],
+    ['rejects an unknown fault', step('{ fault: kil:lb1 }'), /there is no fault "kil"; did you mean "kill"\?/],
+    ['rejects a fault on an unknown node', step('{ fault: kill:lb9 }'), /there is no node "lb9"/],
     [
-      'a failover from the backup',
+      'rejects a failover from the backup',
       step('{ failover: { service: web, kill: lb2, to: lb1 } }'),
       /"lb2" is not the master/,
     ],
     [
-      'two expectations in one',
+      'rejects two expectations in one check',
       step('{ check: { unreachable: web, responds: web } }'),
       /expected exactly one of master, responds/,
     ],
     [
-      'clients that stay where nothing keeps them',
+      'rejects expecting stickiness without persistence or hashing',
       step('{ fault: { inject: kill:lb1, sticky: true } }'),
       /service "web" has neither persistence nor a hashing scheduler/,
     ],
     [
-      'a client that is none',
+      'rejects a real server used as a client',
       step('{ fault: { inject: kill:lb1, clients: [c, rs1] } }'),
       /"rs1" is a realserver; expected a client/,
     ],
     [
-      'an address that nothing moves',
+      'rejects probing an address that VRRP does not manage',
       step('{ fault: { inject: kill:lb1, vip: 192.168.100.77 } }'),
       /no VRRP instance moves 192\.168\.100\.77; they move 192\.168\.100\.254/,
     ],
     [
-      'an address at which nobody answers',
+      'rejects probing a VIP with no listener',
       `${vrrp('', '[web, 192.168.100.77]')}scenario: [{ fault: { inject: kill:lb1, vip: 192.168.100.77 } }]`,
       /lb1 and lb2 serve no TCP port in common, so nobody answers at 192\.168\.100\.77; add serve: \[80\/tcp\] to each/,
     ],
     [
-      'an address at which real servers answer',
+      'rejects probing a service by its VIP',
       step('{ fault: { inject: kill:lb1, vip: 192.168.100.254 } }').replaceAll(
         'kind: director',
         'kind: director, serve: [80/tcp]',
@@ -509,40 +526,44 @@ vrrp:`,
       /real servers of "web" answer at 192\.168\.100\.254, not its directors; write service: web/,
     ],
     [
-      'an address in place of a service, and a service',
+      'rejects probing both a VIP and a service',
       step('{ fault: { inject: kill:lb1, service: web, vip: 192.168.100.254 } }'),
       /it is probed in place of a service; leave out service, or vip/,
     ],
-    ['no connection held', step('{ fault: { inject: kill:lb1, flows: 0 } }'), /expected a whole number from 1 to 256/],
+    ['rejects zero flows', step('{ fault: { inject: kill:lb1, flows: 0 } }'), /expected a whole number from 1 to 256/],
     [
-      'ports hashed by a scheduler that does not hash',
+      'rejects port hashing with a non-hashing scheduler',
       `  odd: { vip: 192.168.100.253, port: 80, mode: dr, hash: port, reals: { rs1: 1 } }\n${vrrp('')}`,
       /only the schedulers sh and mh can hash ports; service "odd" has rr/,
     ],
-    ['a weight of nobody', step('{ check: { weight: 0 } }'), /the real server is missing; add real/],
-    ['a master that takes no part', step('{ check: { master: rs1 } }'), /"rs1" is a realserver; expected a director/],
     [
-      'an instance that is not there',
-      step('{ check: { master: lb1, instance: VI } }'),
-      /there is no VRRP instance "VI"/,
+      'rejects a weight check without a real server',
+      step('{ check: { weight: 0 } }'),
+      /the real server is missing; add real/,
     ],
     [
-      'an OSPF domain without a router',
+      'rejects a real server as master',
+      step('{ check: { master: rs1 } }'),
+      /"rs1" is a realserver; expected a director/,
+    ],
+    ['rejects an unknown instance', step('{ check: { master: lb1, instance: VI } }'), /there is no VRRP instance "VI"/],
+    [
+      'rejects an OSPF domain without a router',
       `${vrrp('')}ospf: { o: { on: [link], addresses: [web] } }`,
       /no router is on these segments/,
     ],
     [
-      'open connections through an outage that lasts',
+      'rejects a flow expectation for an outage that lasts until healed',
       `${vrrp('')}scenario: [{ fault: { inject: kill:rs1, service: web, outage: until-healed, flow: breaks } }]`,
       /open connections are not looked at; leave out flow/,
     ],
     [
-      'a dead interval below two hellos',
+      'rejects a dead interval below two hello intervals',
       `${vrrp('')}ospf: { o: { on: [link], hello: 3s, dead: 4s, addresses: [web] } }`,
       /must be at least two hello intervals/,
     ],
     [
-      'two health checks in one',
+      'rejects two health check types in one service',
       vrrp('').replace(
         'vrrp:',
         '  b: { vip: 192.168.100.253, port: 80, mode: dr, reals: { rs1: 1 }, health: { tcp: 1s, http: /, interval: 1s } }\nvrrp:',
@@ -550,7 +571,7 @@ vrrp:`,
       /expected exactly one of tcp, http, ssl, misc, dns, udp/,
     ],
     [
-      'a sorry server without a check',
+      'rejects a sorry server without a health check',
       vrrp('').replace(
         'vrrp:',
         '  b: { vip: 192.168.100.253, port: 80, mode: dr, reals: { rs1: 1 }, sorry: c }\nvrrp:',
@@ -560,11 +581,12 @@ vrrp:`,
   ])('%s', (_what, text, expected) => expect(mistakes(lab(text)).join('\n')).toMatch(expected));
 });
 
-describe('the schema', () => {
-  it('is the committed one', () => expect(JSON.parse(readFileSync('lab.schema.json', 'utf8'))).toEqual(jsonSchema()));
-  it('is what the reference says', () =>
+describe('the JSON schema', () => {
+  it('matches the committed lab.schema.json', () =>
+    expect(JSON.parse(readFileSync('lab.schema.json', 'utf8'))).toEqual(jsonSchema()));
+  it('matches the reference documentation', () =>
     expect(readFileSync('docs/lab-file.md', 'utf8').trim()).toBe(reference().trim()));
-  it('has examples that it accepts', async () => {
+  it('accepts all of its examples', async () => {
     const { Ajv2020 } = await import('ajv/dist/2020.js');
     const ajv = new Ajv2020({ strict: false });
     const wrong: unknown[] = [];
@@ -583,7 +605,7 @@ describe('the schema', () => {
     expect(wrong).toEqual([]);
     expect(count).toBeGreaterThan(10);
   });
-  it('accepts the labs that come with it', async () => {
+  it('accepts a bundled lab and rejects an invalid port', async () => {
     const { Ajv2020 } = await import('ajv/dist/2020.js');
     const { parse } = await import('yaml');
     const check = new Ajv2020({ strict: false }).compile(jsonSchema());

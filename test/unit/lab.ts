@@ -12,7 +12,7 @@ export const NO_FILES: ReadBeside = () => fail('is not there');
 /** Loads the bundled fnat-keepalived lab. */
 export function fnatLab(): Lab {
   const result = readLab('labs/fnat-keepalived/lab.yaml');
-  if (!result.ok) throw new Error('the lab file is wrong');
+  if (!result.ok) throw new Error('the lab file is invalid');
   return result.value;
 }
 

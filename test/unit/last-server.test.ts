@@ -21,11 +21,11 @@ scenario:
 }
 
 it.each(['kill:rs1', 'cut:rs1', 'stop:rs1/nginx', 'drain:rs1', '{ inject: kill:rs1, outage: until-healed }'])(
-  '%s takes the only real server, so the service fails until it is healed',
+  'expects an outage until healed when %s removes the only real server',
   (fault) => expect(allowed(fault)).toBe('lasts'),
 );
 
-it('is otherwise derived from timers, unless the lab says how long', () => {
+it('otherwise derives the allowed outage from timers unless the lab sets it', () => {
   for (const fault of ['kill:rs2', 'kill:lb', 'slow:rs1', 'kill:lb/keepalived']) expect(allowed(fault)).toBe('budget');
   expect(allowed('kill:rs1', { reals: '{ rs1: 1, rs2: 1 }' })).toBe('budget');
   expect(allowed('kill:rs1', { more: ', health: { tcp: 1s, interval: 1s }, sorry: sorry' })).toBe('budget');

@@ -54,28 +54,28 @@ describe('a check that failed while a node was stalled', () => {
   it('is inconclusive', async () => {
     expect(await judged({ stalled: 20 })).toMatchObject({ verdict: 'inconclusive', stalled: true });
   });
-  it('fails if it shows the present state, and that lasts longer than the stall', async () => {
+  it('fails if it observes current state and the failure outlasts the stall', async () => {
     const { verdict, stalled, ms } = await judged({ stalled: 20, lasting: true });
     expect({ verdict, stalled }).toEqual({ verdict: 'failed', stalled: undefined });
     expect(ms).toBeGreaterThanOrEqual(2 * WITHIN);
   });
-  it('is inconclusive if it holds a little later', async () => {
+  it('is inconclusive if it passes shortly afterwards', async () => {
     expect(await judged({ stalled: 20, lasting: true, holdsLater: true })).toMatchObject({
       verdict: 'inconclusive',
       actual: 'not yet; lb was stalled for 20',
     });
   });
-  it('is inconclusive if it ends at once again: it has not lasted', async () => {
+  it('is inconclusive if the recheck ends immediately, which does not show a lasting failure', async () => {
     expect(await judged({ stalled: 20, lasting: true, final: true })).toMatchObject({ verdict: 'inconclusive' });
   });
-  it('is inconclusive if the stall was as long as the time that it had', async () => {
+  it('is inconclusive if the stall was as long as its timeout', async () => {
     expect(await judged({ stalled: WITHIN, lasting: true })).toMatchObject({ verdict: 'inconclusive', stalled: true });
   });
-  it('fails if only a longer stall explains it', async () => {
+  it('fails if the stall was too short to explain it', async () => {
     expect(await judged({ stalled: 20, excusable: { least: 21 } })).toMatchObject({ verdict: 'failed' });
     expect(await judged({ stalled: 20, excusable: { least: 20 } })).toMatchObject({ verdict: 'inconclusive' });
   });
-  it('is inconclusive by what the stall did, if only that explains it', async () => {
+  it('is inconclusive only if its custom explanation applies, when it has one', async () => {
     expect(await judged({ stalled: 20, excuse: async () => undefined })).toMatchObject({ verdict: 'failed' });
     const seen = 'not yet; lb1 and lb2 were master';
     expect(await judged({ stalled: 0, excuse: async () => 'lb1 and lb2 were master' })).toMatchObject({
@@ -84,7 +84,7 @@ describe('a check that failed while a node was stalled', () => {
   });
 });
 
-describe('a check script that took too long', () => {
+describe('a health check script that timed out', () => {
   const SERVICE = {
     vip: '10.0.0.100',
     protocol: 'tcp',
@@ -117,10 +117,10 @@ describe('a check script that took too long', () => {
     wire.newest = 1e6 * seconds;
     return context.upset(SERVICE, 1e6 * (seconds - 1));
   };
-  it('excuses a table without its servers while its director is starved', async () => {
+  it('explains missing real servers if the director was starved of CPU', async () => {
     expect(await excuse(1500)).toMatch(/^lb: Misc check .* timed out .*; lb was stalled for 1500$/);
   });
-  it('excuses nothing on a director that has its processor time', async () => {
+  it('explains nothing if the director had enough CPU time', async () => {
     expect(await excuse(900)).toBeUndefined();
     expect(await excuse(150, 2)).toBeUndefined();
   });

@@ -5,7 +5,7 @@ import { readLab } from '../../src/lab/read.ts';
 import { CannotObserve } from '../../src/plan/hand.ts';
 
 const made = readLab('labs/fnat-keepalived/lab.yaml');
-if (!made.ok) throw new Error('labs/fnat-keepalived is wrong');
+if (!made.ok) throw new Error('labs/fnat-keepalived is invalid');
 const lab = made.value;
 
 /**
@@ -28,21 +28,21 @@ function bedOf(pressure: string | undefined): Bed {
 const some = (avg60: string) =>
   `some avg10=90.98 avg60=${avg60} avg300=87.06 total=45976449773\nfull avg10=0.00 avg60=99.00 avg300=0.00 total=0\n`;
 
-describe('a keepalived that is late', () => {
-  it('explains a failure where programs wait for a processor', async () =>
+describe('late keepalived timers', () => {
+  it('explain a failure under CPU pressure', async () =>
     expect(await lateKeepalived(bedOf(some('50.43')), 0, 5000)).toBe(
       'lb2 was short of processor time: its keepalived was late by 7.62 s',
     ));
-  it('explains none where programs wait, if it does not say that it was late', async () => {
+  it('are not inferred from CPU pressure alone', async () => {
     const silent = { ...bedOf(some('99.00')), linesSince: async () => [] } as unknown as Bed;
     expect(await lateKeepalived(silent, 0, 0)).toBeUndefined();
   });
   it.each<[string, string | undefined, number]>([
-    ['that is longer than it was late', some('50.43'), 8000],
-    ['for a reason of its own: the processor is idle', some('2.00'), 5000],
-    ['on a kernel that does not tell', '', 5000],
-    ['on a node that is gone', undefined, 5000],
-  ])('explains none %s', async (_what, pressure, ms) =>
+    ['that is longer than the delay', some('50.43'), 8000],
+    ['if the CPU is idle', some('2.00'), 5000],
+    ['if the kernel does not report CPU pressure', '', 5000],
+    ['if the node is gone', undefined, 5000],
+  ])('do not explain a failure %s', async (_what, pressure, ms) =>
     expect(await lateKeepalived(bedOf(pressure), 0, ms)).toBeUndefined(),
   );
 });

@@ -30,7 +30,7 @@ ${nodes}
 ${more}
 `;
 
-describe('a limit of a lab file', () => {
+describe('lab file limits', () => {
   it.each([
     [
       '60,000 keys',
@@ -48,7 +48,7 @@ describe('a limit of a lab file', () => {
       /^lab\.yaml:5:.* more than 1,000 aliases/,
     ],
     [
-      '100,000 aliases in one',
+      '100,000 aliases in one list',
       `a: &a 1\nb: [${'*a,'.repeat(100_000)}]`,
       /^lab\.yaml:2:.* more than 1,000 (entries|aliases)/,
     ],
@@ -56,18 +56,14 @@ describe('a limit of a lab file', () => {
     ['nested mappings', '{a: '.repeat(200_000), /more than 32 levels of nested mappings and lists/],
     ['nested blocks', '- '.repeat(500_000), /more than 32 levels of nested mappings and lists/],
     ['nested keys', '? '.repeat(500_000), /more than 32 levels of nested mappings and lists/],
-    [
-      'small mappings without end',
-      `x:\n${list(900, () => `- [${'{a: 1}, '.repeat(100)}]`)}`,
-      /more than 60,000 YAML tokens/,
-    ],
+    ['many small mappings', `x:\n${list(900, () => `- [${'{a: 1}, '.repeat(100)}]`)}`, /more than 60,000 YAML tokens/],
     ['comments', '#\n'.repeat(400_000), /more than 60,000 YAML tokens/],
     ['empty lines', '\n'.repeat(400_000), /more than 60,000 YAML tokens/],
     ['documents', '---\n'.repeat(200_000), /more than 60,000 YAML tokens/],
     ['commas', `[${','.repeat(900_000)}`, /more than 60,000 YAML tokens/],
     ['anchors', '&a '.repeat(300_000), /more than 60,000 YAML tokens/],
     [
-      'values behind aliases',
+      'values multiplied by aliases',
       list(5, (i) => `a${i}: &a${i} [${i === 0 ? '1,'.repeat(99) : `*a${i - 1},`.repeat(10)}]`),
       /more than 20,000 keys and values, with its aliases followed/,
     ],
@@ -77,23 +73,21 @@ describe('a limit of a lab file', () => {
       /more than 20,000 keys and values, with its aliases followed/,
     ],
     ['bytes', 'x'.repeat(LIMITS.bytes + 1), /the file has 1 MB; a lab file has at most 1 MB/],
-  ])('refuses %s soon, by its name', (_what, text, expected) => expect(mistakes(text)[0]).toMatch(expected));
+  ])('quickly rejects %s and names the limit', (_what, text, expected) => expect(mistakes(text)[0]).toMatch(expected));
 
   it.each([
     ['quotes', "'".repeat(1_000_000)],
-    ['open quotes', '"a\n'.repeat(300_000)],
-    ['words of one line', 'a b '.repeat(250_000)],
-    ['lines of one word', 'a\n'.repeat(500_000)],
+    ['unclosed quotes', '"a\n'.repeat(300_000)],
+    ['words on one line', 'a b '.repeat(250_000)],
+    ['one-word lines', 'a\n'.repeat(500_000)],
     ['colons', '::'.repeat(500_000)],
     ['spaces', ' '.repeat(1_000_000)],
     ['tabs', '\t'.repeat(1_000_000)],
     ['returns', '\r'.repeat(1_000_000)],
     ['backslashes', `"${'\\'.repeat(1_000_000)}`],
     ['ampersands', '&'.repeat(1_000_000)],
-    ['a block', `a: |\n${' x\n'.repeat(300_000)}`],
-  ])('is not needed for a megabyte of %s to be answered soon', (_what, text) =>
-    expect(mistakes(text).length).toBeGreaterThan(0),
-  );
+    ['block scalar text', `a: |\n${' x\n'.repeat(300_000)}`],
+  ])('quickly rejects a megabyte of %s', (_what, text) => expect(mistakes(text).length).toBeGreaterThan(0));
 
   it.each([
     [
@@ -125,44 +119,44 @@ describe('a limit of a lab file', () => {
       (n: number) =>
         lab('').replace('lan: 10.0.0.1 }', `lan: [${list(n, (i) => `10.1.${i >> 8}.${i & 255}`, ', ')}] }`),
     ],
-  ])('lets %s be as many as it says', (_what, made) => {
+  ])('accepts %s up to the limit', (_what, made) => {
     expect(mistakes(made(900))).toEqual([]);
     expect(mistakes(made(1100))[0]).toMatch(/more than 1,000 entries/);
   });
 });
 
-describe('thousands of mistakes', () => {
+describe('a file with very many errors', () => {
   it.each([
-    ['of syntax', list(900, () => '- @x')],
-    ['of anchors', list(900, (i) => `k${i}: *a${i}`)],
-    ['of keys', lab(list(900, (i) => `k${i}: 1`))],
-    ['of a node’s keys', lab('', `  n: { kind: host, lan: 10.0.0.3, ${list(900, (i) => `k${i}: 1`, ', ')} }`)],
+    ['syntax', list(900, () => '- @x')],
+    ['anchor', list(900, (i) => `k${i}: *a${i}`)],
+    ['key', lab(list(900, (i) => `k${i}: 1`))],
+    ['node key', lab('', `  n: { kind: host, lan: 10.0.0.3, ${list(900, (i) => `k${i}: 1`, ', ')} }`)],
     [
-      'of names',
+      'name',
       lab(
         '',
         list(900, (i) => `  N${i}: { kind: host, lan: 10.0.0.3 }`),
       ),
     ],
     [
-      'of addresses',
+      'address',
       lab(
         '',
         list(900, (i) => `  n${i}: { kind: host, lan: 10.0.0.1 }`),
       ),
     ],
     [
-      'of references',
+      'reference',
       lab(
         `services:\n${list(8, (s) => `  s${s}: { vip: 10.9.0.${s + 1}, port: 80, mode: dr, reals: { ${list(500, (i) => `x${i}: 1`, ', ')} } }`)}`,
         list(900, (i) => `  n${i}: { kind: host, lan: 10.1.${i >> 8}.${i & 255} }`),
       ),
     ],
     [
-      'of overlaps',
+      'overlap',
       lab('').replace('{ lan: 10.0.0.0/8 }', `\n  lan: 10.0.0.0/8\n${list(900, (i) => `  s${i}: 10.0.0.0/9`)}`),
     ],
-  ])('%s are told soon: the first, and how many more there are', (_what, text) => {
+  ])('quickly reports the first %s errors and counts the rest', (_what, text) => {
     const found = mistakes(text);
     expect(found).toHaveLength(51);
     expect(found.at(-1)).toMatch(/^lab\.yaml: [\d,]+ more mistakes, not shown$/);
@@ -170,7 +164,7 @@ describe('thousands of mistakes', () => {
   });
 });
 
-describe('a name that objects have themselves', () => {
+describe('names of built-in object properties', () => {
   const names = ['constructor', 'tostring', 'valueof', '__proto__', 'toString', 'hasOwnProperty', 'prototype'];
   const places: readonly (readonly [string, (name: string) => string])[] = [
     ['a segment', (n) => lab('').replace('{ lan: 10.0.0.0/8 }', `{ lan: 10.0.0.0/8, ${n}: 11.0.0.0/8 }`)],
@@ -197,7 +191,7 @@ describe('a name that objects have themselves', () => {
     ['an option', (n) => lab(`${n}: { a: 1 }`)],
   ];
   it.each(places.flatMap(([place, text]) => names.map((name) => [place, name, text(name)] as const)))(
-    'as %s, %s, works as any other or is refused with its place',
+    'treats %s named %s like any other, or rejects it with a location',
     (_place, name, text) => {
       const other = mistakes(text.replaceAll(name, name === '__proto__' ? '_' : name.replace(/^./, 'q')));
       const found = mistakes(text);
@@ -207,7 +201,7 @@ describe('a name that objects have themselves', () => {
     },
   );
 
-  it('makes no card on a segment that the node does not name', () => {
+  it('does not attach every node to a segment named constructor', () => {
     const source = readSource('lab.yaml', Buffer.from(lab('').replace('{ lan:', '{ constructor: 11.0.0.0/8, lan:')));
     const made = source.ok ? checkLab(source.value, NO_FILES) : source;
     expect(made.ok && made.value.nodes.map((n) => n.interfaces.map((i) => i.segment))).toEqual([['lan'], ['lan']]);

@@ -50,12 +50,12 @@ function groupsOf(lab: Lab, node: string): string {
 
 const mistakesWith = (services: string, driver?: string) => mistakesOf(text(services, driver)).join('\n');
 
-describe('a service that names LIPs of its own', () => {
+describe('a service with explicit LIPs', () => {
   const lab = written(`  web: { vip: 10.0.0.100, ${FNAT}, reals: { rs1: 1 }, lips: [192.168.100.201, 192.168.100.203] }
   app: { vip: 10.0.0.101, ${FNAT}, reals: { rs1: 1 }, lips: [192.168.100.202, 192.168.100.204] }
   dmz: { vip: 10.0.0.102, ${FNAT}, reals: { rs3: 1 } }`);
 
-  it('has a group of its own in DPVS’s keepalived.conf, of the director’s own LIPs', () => {
+  it('gets a separate group in the DPVS keepalived.conf, with the LIPs of that director', () => {
     expect(groupsOf(lab, 'lb1')).toBe(`local_address_group laddr_g1 {
     192.168.100.201 dpdk1
 }
@@ -72,7 +72,7 @@ local_address_group laddr_g3 {
     expect(groupsOf(lab, 'lb2')).toContain('laddr_g2 {\n    192.168.100.204 dpdk1\n}\n');
   });
 
-  it('is promised to use these only, on the wire and where real servers ask for them', () => {
+  it('is expected to use only those LIPs, in captures and at the real servers', () => {
     const promised = lab.scenario.flatMap((step) => promisesOf(lab, step)).filter((p) => p.subject === 'web');
     expect(promised.find((p) => p.id === 'fnat.lip')?.expected).toMatch(
       /: 192\.168\.100\.201 on lb1, 192\.168\.100\.203 on lb2$/,
@@ -82,7 +82,7 @@ local_address_group laddr_g3 {
     );
   });
 
-  it('has them with ipvsadm, too, and with kernel LVS if its real servers’ ports are its own', () => {
+  it('also works with ipvsadm, and with kernel LVS unless it shares a real server port', () => {
     const services = (more: string) =>
       `  web: { vip: 10.0.0.100, port: 80, mode: fnat, reals: { rs1: 1 }, lips: [192.168.100.201, 192.168.100.203] }
   app: { vip: 10.0.0.100, port: 81, mode: fnat, reals: { rs1: ${more} }, lips: [192.168.100.202, 192.168.100.204] }
@@ -113,8 +113,8 @@ local_address_group laddr_g3 {
   });
 });
 
-describe('a service that names no LIPs', () => {
-  it('shares one group with every service of the same segment, and has another one on another segment', () =>
+describe('a service without explicit LIPs', () => {
+  it('shares a group with the services on the same segments', () =>
     expect(
       groupsOf(
         written(`  web: { vip: 10.0.0.100, ${FNAT}, reals: { rs1: 1 } }
@@ -144,27 +144,31 @@ local_address_group laddr_g3 {
 `));
 });
 
-describe('LIPs that a service cannot have', () => {
+describe('service LIP validation', () => {
   const web = (lips: string, more = `${FNAT}, reals: { rs1: 1 }`) =>
     mistakesWith(
       `  web: { vip: 10.0.0.100, ${more}, lips: ${lips} }\n  all: { vip: 10.0.0.101, ${FNAT}, reals: { rs1: 1 } }`,
     );
   it.each<[string, string, RegExp]>([
     [
-      'that nobody has',
+      'a LIP that no director has',
       '[192.168.100.99]',
       /192\.168\.100\.99 is no LIP of a director; the LIPs are 192\.168\.100\.201,/,
     ],
-    ['of another family', '["2001::200"]', /2001::200 is not of the family of the real servers, IPv4/],
-    ['of one director only', '[192.168.100.201]', /director "lb2" has none of these LIPs; each director uses its own/],
+    ['a LIP of the wrong family', '["2001::200"]', /2001::200 is not of the family of the real servers, IPv4/],
+    [
+      'LIPs that cover only one director',
+      '[192.168.100.201]',
+      /director "lb2" has none of these LIPs; each director uses its own/,
+    ],
     ['an empty list', '[]', /expected at least one LIP/],
-    ['no address', '[lb1]', /expected an address such as/],
-  ])('are some %s', (_what, lips, words) => expect(web(lips)).toMatch(words));
-  it('are any in a mode without LIPs', () =>
+    ['an invalid address', '[lb1]', /expected an address such as/],
+  ])('rejects %s', (_what, lips, words) => expect(web(lips)).toMatch(words));
+  it('rejects LIPs in a mode that does not use them', () =>
     expect(web('[192.168.100.201]', 'port: 80, mode: dr, reals: { rs1: 1 }')).toMatch(
       /dr uses no LIP; only fnat does/,
     ));
-  it('are told when no service is left that uses them', () =>
+  it('reports a LIP that no service uses', () =>
     expect(
       mistakesWith(`  web: { vip: 10.0.0.100, ${FNAT}, reals: { rs1: 1 }, lips: [192.168.100.201, 192.168.100.203] }`),
     ).toMatch(/every service has other LIPs of its own: the LIP 192\.168\.100\.202 is never used/));

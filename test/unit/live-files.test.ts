@@ -6,7 +6,7 @@ import { LabFiles } from '../../src/live/lab-files.ts';
 
 const LAB = readFileSync('labs/dr-one-arm/lab.yaml', 'utf8').replace(/^lab: .*/m, 'lab: mine');
 
-describe('the lab files of the live page', () => {
+describe('lab files in the live page', () => {
   let folder = '';
   let path = '';
   beforeEach(() => {
@@ -17,7 +17,7 @@ describe('the lab files of the live page', () => {
   });
   afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-  it('are those of labs/, and those of the command line by the names in them', () => {
+  it('lists bundled labs and command-line labs by lab name', () => {
     const files = new LabFiles([join(folder, 'own')]);
     expect(files.names).toEqual(expect.arrayContaining(['mine', 'dr-one-arm']));
     expect(files.argumentOf('mine')).toBe(join(folder, 'own'));
@@ -27,7 +27,7 @@ describe('the lab files of the live page', () => {
   });
 
   it.each(['../labs/dr-one-arm', '/etc/passwd', './labs/dr-one-arm/lab.yaml', 'dr-one-arm/../dr-one-arm', '', '..'])(
-    'are never reached by the path "%s"',
+    'rejects the path "%s" as a lab name',
     (name) => {
       const files = new LabFiles([]);
       expect(() => files.read(name)).toThrow('there is no lab');
@@ -36,7 +36,7 @@ describe('the lab files of the live page', () => {
     },
   );
 
-  it('are not those to which a link leads out of the folder', () => {
+  it('rejects a symlink that leaves the lab folder', () => {
     const other = join(folder, 'other.yaml');
     writeFileSync(other, LAB);
     rmSync(path);
@@ -47,7 +47,7 @@ describe('the lab files of the live page', () => {
     expect(readFileSync(other, 'utf8')).toBe(LAB);
   });
 
-  it('are checked as they are typed, with the place of each mistake', () => {
+  it('validates unsaved text and locates each error', () => {
     const files = new LabFiles([path]);
     const wrong = LAB.replace(/kind: client/, 'kind: cleint');
     const line = wrong.split('\n').findIndex((text) => text.includes('cleint')) + 1;
@@ -56,7 +56,7 @@ describe('the lab files of the live page', () => {
     expect(readFileSync(path, 'utf8')).toBe(LAB);
   });
 
-  it('are found by the new name of a lab that the page has renamed, and by the old one, which an open editor has', () => {
+  it('finds a renamed lab by its new name and, for open editors, by its old name', () => {
     const files = new LabFiles([path]);
     const { version } = files.read('mine');
     files.save('mine', LAB.replace(/^lab: .*/m, 'lab: ours'), version);
@@ -65,7 +65,7 @@ describe('the lab files of the live page', () => {
     expect([files.read('ours').path, files.read('mine').path]).toEqual([path, path]);
   });
 
-  it('are saved, unless another program has changed them meanwhile', () => {
+  it('saves a file unless another program has modified it', () => {
     const files = new LabFiles([path]);
     const { version, text } = files.read('mine');
     expect(text).toBe(LAB);

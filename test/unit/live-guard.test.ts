@@ -9,31 +9,31 @@ const page = (headers: Guarded['headers'], more: Partial<Guarded> = {}) =>
 const socket = (headers: Guarded['headers'], path = '/live') =>
   page({ origin: ORIGIN, 'sec-websocket-protocol': `lvslab, ${TOKEN}`, ...headers }, { path, socket: true });
 
-describe('the page', () => {
-  it('is given without the token, which a browser does not send with it', () => {
+describe('HTTP access', () => {
+  it('serves the page without the token, which browsers do not send on navigation', () => {
     expect(page({})).toBeUndefined();
     expect(page({ host: 'localhost:8080', 'sec-fetch-site': 'none' })).toBeUndefined();
   });
 
   it.each(['evil.example:8080', '127.0.0.1:8081', '127.0.0.1', '[::1]:8080', '', '127.0.0.1:8080.evil.example'])(
-    'is refused under the host "%s": another name that leads here is DNS rebinding',
+    'rejects host "%s" to prevent DNS rebinding',
     (host) => expect(page({ host })).toMatchObject({ status: 403 }),
   );
 
-  it('is refused to other sites, and only read', () => {
+  it('rejects cross-site and POST requests', () => {
     expect(page({ origin: 'http://evil.example' })).toMatchObject({ status: 403 });
     expect(page({ 'sec-fetch-site': 'cross-site' })).toMatchObject({ status: 403 });
     expect(page({}, { method: 'POST' })).toMatchObject({ status: 405 });
   });
 
-  it('is all that is given without the token', () => {
+  it('requires the token for every other path', () => {
     expect(page({}, { path: '/live' })).toMatchObject({ status: 401 });
     expect(page({}, { path: '/x' })).toMatchObject({ status: 401 });
     expect(page({ authorization: 'Bearer wrong' }, { path: '/x' })).toMatchObject({ status: 401 });
     expect(page({ authorization: `Bearer ${TOKEN}` }, { path: '/x' })).toMatchObject({ status: 404 });
   });
 
-  it('gets files with the token only, and only reads them', () => {
+  it('serves files read-only and only with the token', () => {
     const path = '/file/report/mine/report.html';
     const authorization = `Bearer ${TOKEN}`;
     expect(page({}, { path })).toMatchObject({ status: 401 });
@@ -43,24 +43,24 @@ describe('the page', () => {
   });
 });
 
-describe('the socket', () => {
-  it('is given to the page with the token', () => {
+describe('WebSocket access', () => {
+  it('accepts a same-origin request with the token', () => {
     expect(socket({})).toBeUndefined();
     expect(socket({ host: 'localhost:8080', origin: 'http://localhost:8080' })).toBeUndefined();
   });
 
   it.each([undefined, 'http://evil.example', 'null', 'https://127.0.0.1:8080', 'http://localhost:8080'])(
-    'is refused to the origin %s',
+    'rejects origin %s',
     (origin) => expect(socket({ origin })).toMatchObject({ status: 403 }),
   );
 
-  it('is refused under another host', () =>
+  it('rejects another host', () =>
     expect(socket({ host: 'evil.example:8080', origin: 'http://evil.example:8080' })).toMatchObject({ status: 403 }));
 
   it.each([undefined, '', 'lvslab', TOKEN, `lvslab, ${TOKEN}x`, `lvslab, ${TOKEN.slice(1)}`, `lvslab, x, ${TOKEN}`])(
-    'is refused with the protocols %s',
+    'rejects subprotocols %s',
     (protocols) => expect(socket({ 'sec-websocket-protocol': protocols })).toMatchObject({ status: 401 }),
   );
 
-  it('is at its own path only', () => expect(socket({}, '/')).toMatchObject({ status: 404 }));
+  it('rejects other paths', () => expect(socket({}, '/')).toMatchObject({ status: 404 }));
 });

@@ -4,7 +4,7 @@ import type { PageMessage } from '../../src/live/data.ts';
 import { Hub, type HubOptions } from '../../src/live/hub.ts';
 import { LABEL } from '../../src/model/docker-labels.ts';
 
-it('a lab that another process starts is in the list as the engine tells of it, not at the next look', async () => {
+it('lists a lab started by another process on the engine event, without waiting for the next poll', async () => {
   const names: string[] = [];
   let event = (_: ContainerEvent) => {};
   const list = async () => names.map((name) => ({ name: `lvslab.${name}`, labels: { [LABEL.lab]: name } }));

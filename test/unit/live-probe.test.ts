@@ -49,7 +49,7 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-it('asks once a second, and often while it is hurried', async () => {
+it('probes once a second, and more often on demand', async () => {
   expect([paces(), probe.words]).toEqual([[['1000', '1']], 'client asks once a second']);
   probe.hurry(true);
   probe.hurry(true);
@@ -69,7 +69,7 @@ it('asks once a second, and often while it is hurried', async () => {
   expect([paces(), probe.words]).toEqual([[['1000', '1']], 'client asks once a second']);
 });
 
-it('asks from a client that reaches the VIP, as long as one runs', async () => {
+it('probes only from a running client that can reach the VIP', async () => {
   const lab = labOf(`lab: x
 segments: { office: 10.1.0.0/24, branch: 10.2.0.0/24 }
 nodes:
@@ -93,7 +93,7 @@ services:
   expect(other.words).toBe('no client of web runs');
 });
 
-it('tells that a connection is late before it is lost', async () => {
+it('reports a connection as late before it is lost', async () => {
   for (let second = 0; second < 3; second++) {
     answer();
     await passed(1000);
@@ -103,7 +103,7 @@ it('tells that a connection is late before it is lost', async () => {
   expect(late).toHaveBeenCalledOnce();
 });
 
-it('leaves no program behind, not even one that begins as it ends', async () => {
+it('stops all processes, including one that is still starting', async () => {
   probe.hurry(true);
   probe.stop('over');
   await passed(10);

@@ -37,17 +37,17 @@ const withReals = (...reals: ReturnType<typeof real>[]): LiveState => ({
 const changeTexts = (before: LiveState | undefined, after: LiveState) =>
   changesBetween(before, after).map((c) => c.text);
 
-describe('what changes in a lab', () => {
-  it('is nothing if nothing changes', () => expect(changeTexts(STATE, STATE)).toEqual([]));
+describe('live state changes', () => {
+  it('reports nothing for an unchanged state', () => expect(changeTexts(STATE, STATE)).toEqual([]));
 
-  it('is told at first as what is', () =>
+  it('reports the initial state', () =>
     expect(changeTexts(undefined, { ...STATE, active: ['cut:lb2'] })).toEqual([
       'the lab runs',
       'lb1 is master of VI_1',
       'cut:lb2 is active',
     ]));
 
-  it('is a master that goes, and one that comes', () => {
+  it('reports master changes', () => {
     const none = { ...STATE, masters: [{ instance: 'VI_1', nodes: [] }] };
     expect(changeTexts(STATE, none)).toEqual(['VI_1 has no master']);
     expect(changeTexts(none, { ...STATE, masters: [{ instance: 'VI_1', nodes: ['lb1', 'lb2'] }] })).toEqual([
@@ -55,7 +55,7 @@ describe('what changes in a lab', () => {
     ]);
   });
 
-  it('is a node that ends, and a fault', () =>
+  it('reports an exited node and a new fault', () =>
     expect(
       changesBetween(STATE, {
         ...STATE,
@@ -67,13 +67,13 @@ describe('what changes in a lab', () => {
       { kind: 'fault', text: 'kill:lb1 is active' },
     ]));
 
-  it('is a fault that is healed, with what it broke', () => {
+  it('reports a fault and its healing, with the effect on the lab', () => {
     const hurt: LiveState = { ...STATE, trouble: 'lb1 has ended', active: ['kill:lb1'] };
     expect(changeTexts(hurt, STATE)).toEqual(['the lab runs', 'kill:lb1 is healed']);
     expect(changeTexts(STATE, hurt)).toEqual(['lb1 has ended', 'kill:lb1 is active']);
   });
 
-  it('is a real server that goes, comes or gets another weight, by its address', () => {
+  it('reports removed, added and reweighted real servers', () => {
     expect(changeTexts(STATE, withReals(real('rs1', 100)))).toEqual(['lb1 takes rs2 out of web']);
     expect(changeTexts(withReals(real('rs1', 100)), STATE)).toEqual(['lb1 takes rs2 into web, weight 100']);
     expect(changeTexts(STATE, withReals(real('rs1', 0), real('rs2', 100)))).toEqual([
@@ -81,7 +81,7 @@ describe('what changes in a lab', () => {
     ]);
   });
 
-  it('is an engine that is lost, and found again', () => {
+  it('reports losing and regaining the engine connection', () => {
     const lost: LiveState = { ...STATE, up: 'unknown', trouble: 'no engine answers', masters: [], tables: [] };
     expect(changeTexts(STATE, lost)).toEqual(['no engine answers']);
     expect(changeTexts({ ...lost, active: ['kill:lb1'] }, STATE)).toEqual([
@@ -93,12 +93,12 @@ describe('what changes in a lab', () => {
   });
 });
 
-it('what passes is told of each director, and of each real server behind it', () => {
+it('shows traffic for each director and its real servers', () => {
   expect(flowsOf(STATE.tables)).toEqual({ web: ['→ lb1 (2 open, 6/s) → rs1 (1 open, 3/s), rs2 (1 open, 3/s)'] });
   expect(signsOf(STATE)['lb1']).toEqual({ tone: 'master', text: 'master', more: '2 open, 6/s' });
 });
 
-it('a node has room for its name and what it is now beside each other', () => {
+it('makes a node box wide enough for its name and status', () => {
   const real = pictureOf(fnatLab()).boxes.find((b) => b.name === 'rs1');
   expect(real?.width).toBeGreaterThan(14 + 'rs1'.length * 8.6 + 'weight 100'.length * 7.3 + 12);
 });
@@ -109,19 +109,19 @@ describe('gaps', () => {
     return [...text].flatMap((c, i) => gaps.next({ at: i * 50_000, ok: c === '.' })?.text ?? []);
   };
 
-  it('are told when they begin and end', () =>
+  it('are reported when they start and end', () =>
     expect(run('....xxxx....')).toEqual(['client gets no answer', 'client is answered again: 4 lost in 200 ms']));
 
-  it('begin with a second loss, and end only when answers stay', () => {
+  it('start at the second loss and end only after steady responses', () => {
     expect(run('..x.......')).toEqual([]);
     expect(run('..xx.x..xx...')).toEqual(['client gets no answer', 'client is answered again: 5 lost in 400 ms']);
   });
 
-  it('are told apart', () => expect(run('.xx...xx...')).toHaveLength(4));
+  it('are reported separately', () => expect(run('.xx...xx...')).toHaveLength(4));
 });
 
-describe('requests of a page', () => {
-  it('are of known kinds, with all that they need and nothing else', () => {
+describe('page requests', () => {
+  it('must have a known type and exactly the required fields', () => {
     expect(readAsked('{"type":"fault","id":1,"lab":"mine","fault":"kill:lb1"}')).toMatchObject({ ok: true });
     for (const text of [
       'x',
@@ -162,14 +162,14 @@ const TIMELINE: Timeline = {
   outages: [],
 };
 
-describe('the terminal', () => {
-  it('draws a strip of characters', () => {
+describe('the terminal view', () => {
+  it('draws the timeline as text', () => {
     const [, client = '', lb1 = ''] = stripText(TIMELINE);
     expect(client.slice(0, 17)).toBe('client       ▂×▂ ');
     expect(lb1.slice(0, 18)).toBe('lb1          ███··');
   });
 
-  it('shows all of a lab', () => {
+  it('shows status, masters, faults, tables and events', () => {
     const state = { ...STATE, active: ['cut:lb2'] };
     const text = screenText(state, undefined, TIMELINE, [{ at: 0, kind: 'told', text: 'hello' }]);
     for (const part of [
@@ -183,7 +183,7 @@ describe('the terminal', () => {
       expect(text).toContain(part);
   });
 
-  it('draws the topology with what each node is now', () => {
+  it('draws the topology with the status of each node', () => {
     const lab = fnatLab();
     const nodes = lab.nodes.map(({ name, kind }) => ({ name, kind, state: name === 'lb2' ? 'ended' : 'running' }));
     const text = screenText({ ...STATE, nodes }, graphOf(lab), undefined, []);

@@ -18,7 +18,7 @@ import { outageBudget } from '../../src/scenario/budget.ts';
 import { mistakesOf } from './lab.ts';
 
 const made = readLab('labs/dr-localnode/lab.yaml');
-if (!made.ok) throw new Error('the lab file is wrong');
+if (!made.ok) throw new Error('the lab file is invalid');
 const lab = made.value;
 const web = serviceOf(lab, 'web');
 const [client, lb1, lb2] = [clientOf(lab, serviceOf(lab, 'web')), nodeOf(lab, 'lb1'), nodeOf(lab, 'lb2')];
@@ -51,8 +51,8 @@ const pingPong = [packet(client, lb1, 3), packet(lb1, lb2, 3), packet(lb2, lb1, 
 
 const bed = { lab, nameOfMac: (mac: string) => nameOfMac(lab, mac) } as unknown as Bed;
 
-describe('a director that is a real server', () => {
-  it('has what it did not send on', () => {
+describe('a director that is also a real server', () => {
+  it('serves the connections that it does not forward', () => {
     const t = trafficOf(right);
     expect(kept(lab, web, t).map((k) => [k.node, k.opening.srcPort])).toEqual([['lb1', 1]]);
     expect([...reachedBy(lab, web, t)]).toEqual([
@@ -61,11 +61,11 @@ describe('a director that is a real server', () => {
     ]);
     expect(replies(lab, web, t)).toHaveLength(2);
   });
-  it('is not reached by what it forwards', () => {
+  it('does not count as reached by connections that it forwards', () => {
     const t = trafficOf([packet(client, lb1, 2), packet(lb1, lb2, 2), packet(lb2, client, 2, true)]);
     expect(web.reals.map((r) => isReached(lab, web, t, r))).toEqual([false, true]);
   });
-  it('may reply to the client itself, and not for another', async () => {
+  it('may reply for itself but not for another real server', async () => {
     const judge = (packets: readonly Packet[]) =>
       replyCheck(lab, web, async () => trafficOf(packets), 'others').look(bed);
     expect(await judge(right)).toMatchObject({ ok: true });
@@ -74,15 +74,15 @@ describe('a director that is a real server', () => {
   });
 });
 
-describe('directors that masquerade, and are real servers', () => {
+describe('masquerading directors that are also real servers', () => {
   const masked = { ...web, mode: 'nat', masquerades: true } as const;
   // lb2 sees lb1 as the source instead of the client.
   const given = { ...packet(lb1, lb2, 2), src: '10.20.0.11', srcPort: 61_000, dst: '10.20.0.12' } as Packet;
   const t = trafficOf([packet(client, lb1, 1), packet(client, lb1, 2), given]);
 
-  it('have kept what did not leave them from another port', () =>
+  it('serve only connections that were not forwarded from a translated port', () =>
     expect(kept(lab, masked, t).map((k) => [k.node, k.opening.srcPort])).toEqual([['lb1', 1]]));
-  it('have balanced each connection once', async () =>
+  it('balance each connection once', async () =>
     expect(await found(localChecks(lab, masked, async () => t)[0], 'check').look(bed)).toMatchObject({
       ok: true,
       seen: '1 forwarded once; 1 kept by lb1',
@@ -91,7 +91,7 @@ describe('directors that masquerade, and are real servers', () => {
     const routed = { ...given, srcMac: '02:00:00:00:00:99' } as Segment;
     expect([fromOneOf([lb2], routed), fromOneOf([lb1, lb2], routed)]).toEqual([true, false]);
   });
-  it('show themselves to others, and the client to their own programs', async () => {
+  it('translate the source for remote servers but not for local ones', async () => {
     const source = found(
       modeChecks(lab, masked, async () => t).find((c) => c.id === 'nat.source'),
       'check',
@@ -102,7 +102,7 @@ describe('directors that masquerade, and are real servers', () => {
 
 describe('the check that connections are balanced once', () => {
   const look = async (t: Traffic) => found(localChecks(lab, web, async () => t)[0], 'check').look(bed);
-  it('holds for what is kept, or forwarded once', async () =>
+  it('passes for connections served locally or forwarded once', async () =>
     expect(
       await look(
         trafficOf(right, [
@@ -114,26 +114,26 @@ describe('the check that connections are balanced once', () => {
       ok: true,
       seen: '1 forwarded once; 1 kept by lb1',
     }));
-  it('takes no health check for a client', async () => {
+  it('ignores health checks', async () => {
     const check = { ...packet(lb2, lb1, 9), src: '10.20.0.12', dst: '10.20.0.11' } as Packet;
     expect(await look(trafficOf([...right, check]))).toMatchObject({ ok: true });
   });
-  it('shows a ping-pong', async () =>
+  it('detects a forwarding loop', async () =>
     expect(await look(trafficOf([...right, ...pingPong]))).toMatchObject({
       ok: false,
       seen: expect.stringMatching(/1 forwarded again: 10\.20\.0\.48:3 lb1 to lb2, then lb2 to lb1, then lb1 to lb2/),
     }));
-  it('fails if a director answers what it has sent on', async () =>
+  it('fails if a director responds to a connection that it forwarded', async () =>
     expect(await look(trafficOf(right, [[2, 'lb1']]))).toMatchObject({ ok: false }));
-  it('is not asked where no director is a real server', () => {
+  it('is omitted if no director is a real server', () => {
     const other = readLab('labs/dr-one-arm/lab.yaml');
     if (!other.ok) throw new Error();
     expect(localChecks(other.value, serviceOf(other.value, 'web'), async () => trafficOf([]))).toEqual([]);
   });
 });
 
-describe('a lab with such directors', () => {
-  it('runs the program on them, hides the VIP, and tells keepalived when to balance', () => {
+describe('a lab whose directors are real servers', () => {
+  it('runs the server on them, suppresses ARP for the VIP and switches balancing from keepalived', () => {
     const part = partOf(lab, lb1);
     expect(Object.keys(part.programs).sort()).toEqual(['keepalived', 'nginx']);
     expect(part.ip).toContain('addr replace 10.20.0.100/32 dev lo');
@@ -142,11 +142,11 @@ describe('a lab with such directors', () => {
     expect(String(part.files['/etc/keepalived/keepalived.conf'])).toMatch(/lvs_sync_daemon eth0 id 1/);
     expect(balanceScript(lab, lb1)?.command).toMatch(/backup_only$/);
   });
-  it('does not ask a director to check itself on a wire', () => {
+  it('still checks health check traffic', () => {
     const [check] = healthTrafficChecks(lab, web);
     expect(check).toBeDefined();
   });
-  it('has budgets of both: a takeover, and a server that is gone', () => {
+  it('budgets for both failover and real server loss', () => {
     const budget = (text: string) => {
       const fault = parseFault(text, lab);
       if (!fault.ok) throw new Error(fault.error);
@@ -157,7 +157,7 @@ describe('a lab with such directors', () => {
     expect(budget('kill:lb1/keepalived')).toMatch(/^3 × 1\.00 s/);
     expect(budget('stop:lb1/nginx')).toMatch(/^every 1\.00 s \+ 1 retry/);
   });
-  it('is a mistake in Full-NAT, and with DPVS', () => {
+  it('is rejected with Full-NAT or DPVS', () => {
     const text = (mode: string, driver: string) => `lab: l
 driver: ${driver}
 segments: { lan: 10.20.0.0/24 }

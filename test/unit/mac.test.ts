@@ -66,7 +66,7 @@ function alike(seed: number): object {
 }
 
 describe('MAC addresses', () => {
-  it('of two IPv6 subnets with the same last four bytes differ', () => {
+  it('differ for IPv6 addresses with the same last four bytes', () => {
     const lab = labOf({
       lab: 'x',
       segments: { lan: ['fd01::/64', 'fd02::/64'] },
@@ -75,7 +75,7 @@ describe('MAC addresses', () => {
     expect(macs(lab)).toEqual(['02:06:00:00:00:01', expect.stringMatching(/^02:ff:(..:){3}..$/)]);
   });
 
-  it('are each one card’s, whatever the lab is', () => {
+  it('are unique in generated labs', () => {
     for (let seed = 1; seed <= 50; seed++) {
       const all = macs(labOf(alike(seed)));
       expect(all.length).toBeGreaterThan(100);
@@ -84,7 +84,7 @@ describe('MAC addresses', () => {
     }
   });
 
-  it('of the labs that come with it are, too, and tell every address of theirs that no other ends like', () => {
+  it('are unique in the bundled labs and encode the IPv4 address', () => {
     for (const name of labNames()) {
       const lab = readLab(`labs/${name}/lab.yaml`);
       if (!lab.ok) throw new Error(name);

@@ -13,16 +13,16 @@ function servicesOf(rules: string, conf = CONF): readonly string[] {
 
 const ENTRY = '{"kind":"mark","mark":7}';
 
-describe('a service by a firewall mark', () => {
+describe('importing a fwmark service', () => {
   it.each([
     '*mangle\n-A PREROUTING -d 10.0.0.100/32 -p tcp -m multiport --dports 80,443 -j MARK --set-xmark 0x7/0xffffffff\n',
     'iptables -t mangle -A PREROUTING -p tcp -d 10.0.0.100 --dport 80 -j MARK --set-mark 7\n' +
       'iptables -t mangle -A PREROUTING -p tcp -d 10.0.0.100 --dport 443 -j MARK --set-mark 7\n',
     'table ip mangle {\n chain in {\n  ip daddr 10.0.0.100 tcp dport { 80, 443 } meta mark set 0x00000007\n }\n}\n',
-  ])('is known by the rules %j', (rules) => {
+  ])('reads addresses and ports from the rules %j', (rules) => {
     expect(servicesOf(rules)).toEqual([`tcp 10.0.0.100:80 ${ENTRY}`, `tcp 10.0.0.100:443 ${ENTRY}`]);
   });
-  it('is known by a file that has the machine’s addresses, too, and a file without any use is told', () => {
+  it('reads rules and addresses from one file and reports a file with nothing usable', () => {
     const rule = '-A PREROUTING -d 10.0.0.100/32 -p tcp --dport 80 -j MARK --set-mark 7\n';
     const own = '2: eth0: <UP> mtu 1500\n    inet 10.0.0.77/24 scope global eth0\n';
     const { lab, lost } = made(
@@ -33,7 +33,7 @@ describe('a service by a firewall mark', () => {
     expect(lab.nodes.find((n) => n.kind === 'director')?.interfaces[0]?.addresses[0]?.address).toBe('10.0.0.77');
     expect(lost.join('\n')).toMatch(/lb2\.txt:1 .*no mark for packets to an address is/);
   });
-  it('of ipvsadm is known, too, and has a check of one port for all of its services', () => {
+  it('supports ipvsadm rules and a health check port shared by all services of the mark', () => {
     const rules = '-A PREROUTING -d 10.0.0.100/32 -p udp -m udp --dport 53:54 -j MARK --set-mark 7\n';
     expect(servicesOf(rules, '-A -f 7 -s rr -p 60\n-a -f 7 -r 10.0.0.2:0 -g -w 1\n')).toEqual([
       `udp 10.0.0.100:53 ${ENTRY}`,
@@ -57,7 +57,7 @@ describe('a service by a firewall mark', () => {
     '-A PREROUTING -d 10.0.0.100/32 -p tcp ! --dport 22 -j MARK --set-mark 7\n',
     '-A PREROUTING -d 10.0.0.100/32 -p tcp --dport 80 -j MARK --set-mark 8\n',
     '-A PREROUTING -s 10.1.0.0/16 -d 10.0.0.100/32 -p tcp --dport 80 -j MARK --set-mark 7\n',
-  ])('is left untested if %j says no address and port', (rules) => {
+  ])('leaves it untested if %j gives no usable address and port', (rules) => {
     const other = 'virtual_server 10.0.0.101 80 {\nprotocol TCP\nlb_kind DR\nreal_server 10.0.0.2 80 { }\n}\n';
     const { lab, lost } = made({ 'k.conf': CONF + other, 'facts/lb1.txt': rules }, { confs: ['k.conf'], facts: true });
     expect([lab.services.map((s) => s.vip), lab.untested]).toEqual([['10.0.0.101'], ['fwm 7']]);
@@ -65,7 +65,7 @@ describe('a service by a firewall mark', () => {
   });
 });
 
-describe('a firewall mark for every packet to an address', () => {
+describe('a firewall mark for all ports of an address', () => {
   const RULE = 'iptables -A PREROUTING -t mangle -d 10.0.0.100/32 -j MARK --set-mark 7\n';
   const lostOf = (conf: string, rules = RULE) =>
     made(
@@ -75,29 +75,29 @@ describe('a firewall mark for every packet to an address', () => {
   it.each([
     ['real server', CONF.replace('10.0.0.3 0', '10.0.0.3 443')],
     ['check', CONF.replace('10.0.0.2 { }', '10.0.0.2 {\nTCP_CHECK {\nconnect_port 443\n}\n}')],
-  ])('has the port that a %s names, and that is told', (_, conf) => {
+  ])('uses and reports the port of a %s', (_, conf) => {
     expect(servicesOf(RULE, conf)).toEqual([`tcp 10.0.0.100:443 ${ENTRY}`]);
     expect(lostOf(conf)).toMatch(
       /^k\.conf:1 fwmark 7 is for every port of 10\.0\.0\.100; the lab has port 443 of them$/m,
     );
   });
-  it('is left untested if nothing names a port', () =>
+  it('is left untested if no port is specified', () =>
     expect(lostOf(CONF)).toMatch(/^k\.conf:1 fwmark 7 is not carried over: the firewall marks packets to every port/m));
-  it('or for more ports than a lab has, is told at its rule', () =>
+  it('is reported at its rule if the port range is too large', () =>
     expect(lostOf(CONF, '-A PREROUTING -d 10.0.0.100/32 -p tcp --dport 10000:20000 -j MARK --set-mark 7\n')).toMatch(
       /^facts\/lb1\.txt:1 ports 10000:20000 of mark 7 are not carried over: more than 256 ports/m,
     ));
 });
 
 describe('a virtual_server without a protocol', () => {
-  it('is UDP, as keepalived takes it, and that is told', () => {
+  it('defaults to UDP like keepalived and is reported', () => {
     const { lab, lost } = made({ 'k.conf': `virtual_server 10.0.0.100 80 {\n${REALS}}\n` });
     expect(lab.services[0]?.protocol).toBe('udp');
     expect(lost).toEqual([expect.stringMatching(/^k\.conf:1 .* keepalived takes UDP; add protocol TCP/)]);
   });
 });
 
-describe('services that the lab leaves untested', () => {
+describe('untested services', () => {
   const text = (untested: string) => `lab: x
 segments: { lan: 10.0.0.0/24 }
 nodes:
@@ -108,12 +108,12 @@ services:
   web: { vip: 10.0.0.100, port: 80, mode: dr, reals: { rs: 1 } }
 untested: ${untested}
 `;
-  it('are those of a configuration that the import leaves out', () => {
+  it('lists the services that the import omits', () => {
     const smtp = 'virtual_server 10.0.0.100 25 {\nprotocol TCP\nreal_server 127.0.0.1 25 {\n}\n}\n';
     const web = `virtual_server 10.0.0.100 80 {\nprotocol TCP\n${REALS}}\n`;
     expect(made({ 'k.conf': smtp + web }).lab.untested).toEqual(['tcp 10.0.0.100:25']);
   });
-  it('are told as a table has them', () => {
+  it('normalizes entries to the IPVS table format', () => {
     expect(labOf(text('[tcp 10.0.0.100:25, "udp [fd00:0::1]:53", fwm 7]')).untested).toEqual([
       'tcp 10.0.0.100:25',
       'udp [fd00::1]:53',
@@ -124,5 +124,5 @@ untested: ${untested}
     ['[tcp 10.0.0.100:80]', /tcp 10\.0\.0\.100:80 is service "web", which the lab tests/],
     ['[10.0.0.100:25]', /expected a service as a table has it: tcp 10\.0\.0\.100:25/],
     ['[]', /expected at least one service/],
-  ])('cannot be %s', (untested, why) => expect(mistakesOf(text(untested)).join('\n')).toMatch(why));
+  ])('rejects %s', (untested, why) => expect(mistakesOf(text(untested)).join('\n')).toMatch(why));
 });

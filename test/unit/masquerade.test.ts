@@ -10,7 +10,7 @@ import { mistakesOf } from './lab.ts';
 
 function labNamed(name: string): Lab {
   const read = readLab(`labs/${name}/lab.yaml`);
-  if (!read.ok) throw new Error(`labs/${name} is wrong`);
+  if (!read.ok) throw new Error(`labs/${name} is invalid`);
   return read.value;
 }
 const LAB = labNamed('nat-masquerade');
@@ -56,24 +56,24 @@ async function judge(packets: readonly Segment[]) {
   return Object.fromEntries(checks.map((c, i) => [c.id, looks[i]?.ok]));
 }
 
-describe('a service whose directors masquerade', () => {
-  it('has an address of the director at its real servers, and replies to it', async () =>
+describe('checks of a masquerading service', () => {
+  it('pass if real servers see and reply to a director address', async () =>
     expect(await judge([...connection(0, '10.20.0.1'), ...connection(1, '10.20.0.1')])).toEqual({
       'nat.source': true,
       'nat.return': true,
     }));
-  it('fails with the client’s own address at a real server', async () =>
+  it('fail if a real server sees the client address', async () =>
     expect(await judge([...connection(0, '10.20.0.1'), ...connection(1, '10.21.0.48')])).toEqual({
       'nat.source': false,
       'nat.return': false,
     }));
-  it('is not reached by what the director sends by itself', async () =>
+  it('do not count connections that originate on the director', async () =>
     expect(
       await judge([...connection(0, '10.20.0.1'), ...connection(1, '10.20.0.1', { checked: true })]),
     ).toMatchObject({ 'nat.source': false }));
 });
 
-describe('the word masquerade', () => {
+describe('the masquerade key', () => {
   const text = (service: string) => `lab: x
 segments: { lan: 10.0.0.0/24 }
 nodes:
@@ -87,5 +87,5 @@ services:
     ['mode: dr, masquerade: true', /in dr replies pass no director/],
     ['mode: fnat, masquerade: true', /in fnat real servers see a LIP of the director already/],
     ['mode: nat, masquerade: maybe', /expected true or false/],
-  ])('with %s is a mistake', (service, expected) => expect(mistakesOf(text(service)).join('\n')).toMatch(expected));
+  ])('rejects %s', (service, expected) => expect(mistakesOf(text(service)).join('\n')).toMatch(expected));
 });

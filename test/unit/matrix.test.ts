@@ -15,14 +15,14 @@ it.each([
   [{ qemu: '6.1' }, 'qemu'],
   [{ qemu: '6.1', kernel: 'uml' }, 'uml'],
   [{}, 'auto'],
-] as const)('a lab with %j has a director on %s', (options, kernel) => {
+] as const)('options %j run the director on kernel %s', (options, kernel) => {
   vi.stubEnv('LAB_QEMU', '');
   expect(loadLab('dr-one-arm', options).nodes.find((n) => n.kind === 'director')?.kernel).toBe(kernel);
   vi.unstubAllEnvs();
 });
 
-describe('a matrix', () => {
-  it('is every combination, the last axis changing fastest; versions for QEMU mean that nodes run it', () => {
+describe('a test matrix', () => {
+  it('lists every combination with the last axis varying fastest; a qemu axis implies the QEMU kernel', () => {
     const cells = cellsOf(axes('qemu=5.10,6.1', 'keepalived=image,./mine'), {});
     expect(cells.map((c) => c.words)).toEqual([
       'qemu=5.10 keepalived=image',
@@ -33,12 +33,12 @@ describe('a matrix', () => {
     expect(cells[2]).toMatchObject({ number: 3, options: { kernel: 'qemu', qemu: '6.1', keepalived: '' } });
   });
 
-  it('has the kernel that is said, as an axis or for all', () => {
+  it('respects an explicit kernel axis or option', () => {
     expect(cellsOf(axes('kernel=uml,qemu', 'qemu=6.1'), {}).map((c) => c.options.kernel)).toEqual(['uml', 'qemu']);
     expect(cellsOf(axes('qemu=6.1'), { kernel: 'auto' })[0]?.options.kernel).toBeUndefined();
   });
 
-  it('takes a version as a kernel, which nodes then run under QEMU', () => {
+  it('runs a kernel version under QEMU', () => {
     const cells = cellsOf(axes('kernel=uml,5.10'), {});
     expect(cells.map((c) => [c.words, c.options])).toEqual([
       ['kernel=uml', { kernel: 'uml' }],
@@ -56,9 +56,9 @@ describe('a matrix', () => {
       'keepalived=image,',
       /^each value of keepalived is `image` for the image’s own, a version that Debian carries, such as 2.2.7, or a program/,
     ],
-  ])('refuses %s, and says what is expected', (written, expected) => expect(parseAxis(written)).toMatch(expected));
+  ])('rejects %s and lists the valid values', (written, expected) => expect(parseAxis(written)).toMatch(expected));
 
-  it('ends with a line for each combination: verdict, counts, and the outages of faults', () => {
+  it('prints the verdict, counts and outages of each combination', () => {
     const report = (cell: string, outage: number, failed: number) =>
       ({
         ...{ lab: `pair-${cell.length}`, cell, ms: 1000, interrupted: false },

@@ -17,7 +17,7 @@ services:
 /** Replaces a substring of the valid lab. Returns the new text and the edited line number. */
 export function change(from: string, to: string): { text: string; line: number } {
   const at = LAB.indexOf(from);
-  if (at < 0) throw new Error(`the lab does not hold ${from}`);
+  if (at < 0) throw new Error(`the lab does not contain ${from}`);
   return { text: LAB.replace(from, to), line: LAB.slice(0, at).split('\n').length };
 }
 

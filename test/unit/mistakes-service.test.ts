@@ -16,7 +16,7 @@ const fine = (more: string) => mistakesOf(change(SERVICE, `mode: nat, reals: { r
 function read(text: string): Lab {
   const source = readSource('lab.yaml', Buffer.from(text));
   const lab = source.ok ? checkLab(source.value, NO_FILES) : source;
-  if (!lab.ok) throw new Error('the lab is wrong');
+  if (!lab.ok) throw new Error('the lab is invalid');
   return lab.value;
 }
 
@@ -41,12 +41,12 @@ const ABOVE = TIMES.flatMap(([where, text, , most]) =>
   })),
 );
 
-describe('a time', () => {
-  it.each([...BELOW, ...ABOVE])('of $where is not $time', ({ text, time }) =>
+describe('durations', () => {
+  it.each([...BELOW, ...ABOVE])('rejects $time for $where', ({ text, time }) =>
     expect(service(text.replace('T', `"${time}"`))).toMatch(/expected a time such as .*, from \d+\w+ to \d+m/),
   );
   it.each(TIMES.flatMap(([where, text, ...ends]) => ends.map((time) => ({ where, text, time }))))(
-    'of $where may be $time',
+    'accepts $time for $where',
     ({ text, time }) => expect(fine(text.replace('T', time))).toEqual([]),
   );
   it.each([
@@ -58,7 +58,7 @@ describe('a time', () => {
   ])('%s', (text, what) => expect(service(text)).toMatch(what));
 });
 
-describe('a real server that takes no more', () => {
+describe('real server connection limits', () => {
   const limited = (limit: string) =>
     mistakesOf(change(SERVICE, `mode: nat, reals: { rs: { weight: 1, limit: ${limit} } } }`).text).join('\n');
   it.each([
@@ -66,28 +66,29 @@ describe('a real server that takes no more', () => {
     ['0', /expected a whole number from 1 to 2147483647, not 0/],
     ['{ upper: 9 }', /"services\.old\.reals\.rs\.limit" has no "lower"/],
     ['{ upper: 9, lower: 10 }', /it cannot be more than the upper limit, 9/],
-  ])('has no limit of %s', (limit, what) => expect(limited(limit)).toMatch(what));
-  it('may have equal limits', () => expect(limited('{ upper: 9, lower: 9 }')).toBe(''));
-  it('falls back under a hash only', () => {
+  ])('rejects a limit of %s', (limit, what) => expect(limited(limit)).toMatch(what));
+  it('accepts equal upper and lower limits', () => expect(limited('{ upper: 9, lower: 9 }')).toBe(''));
+  it('allows fallback only with a hashing scheduler', () => {
     expect(service('fallback: true')).toMatch(/only sh and mh keep clients at a real server that takes no more; rr/);
     expect(fine('fallback: true, scheduler: mh')).toEqual([]);
   });
 });
 
-describe('the address of a director that is alone', () => {
+describe('a director address used as the VIP', () => {
   const old = 'old: { vip: 10.0.0.99,';
-  it('may be a VIP in nat', () => expect(mistakesOf(change(old, 'old: { vip: 10.0.0.1,').text)).toEqual([]));
-  it('may be none where real servers have the VIP, too', () =>
+  it('is accepted in NAT with a single director', () =>
+    expect(mistakesOf(change(old, 'old: { vip: 10.0.0.1,').text)).toEqual([]));
+  it('is rejected if the real servers also have the VIP', () =>
     expect(mistakesAfter(`${old} port: 81, mode: nat`, 'old: { vip: 10.0.0.1, port: 81, mode: dr')).toMatch(
       /10\.0\.0\.1 is the address of "lb" itself: in dr real servers have the VIP, too/,
     ));
-  it('may be none where there are two', () => {
+  it('is rejected with two directors', () => {
     const two = LAB.replace('  rs: {', '  lb2: { kind: director, lan: 10.0.0.3 }\n  rs: {');
     expect(mistakesOf(two.replace(old, 'old: { vip: 10.0.0.1,')).join()).toContain('10.0.0.1 is taken already');
   });
 });
 
-describe('a sorry server that is each director itself', () => {
+describe('the director as sorry server', () => {
   const web = (more: string, serve = '') =>
     mistakesOf(
       LAB.replace('lips: [10.0.0.200]', `lips: [10.0.0.200]${serve}`).replace(
@@ -95,15 +96,16 @@ describe('a sorry server that is each director itself', () => {
         `old: { vip: 10.0.0.99, port: 81, reals: { rs: 1 }, health: { tcp: 1s, interval: 1s }, ${more} }`,
       ),
     ).join('\n');
-  it('serves the port', () => expect(web('mode: dr, sorry: 127.0.0.1', ', serve: [81/tcp]')).toBe(''));
+  it('accepts a director that serves the port', () =>
+    expect(web('mode: dr, sorry: 127.0.0.1', ', serve: [81/tcp]')).toBe(''));
   it.each([
     ['mode: dr, sorry: 127.0.0.1', '', /"lb" does not serve port 81; add serve: \[81\/tcp\] to it/],
     ['mode: nat, sorry: 127.0.0.1', ', serve: [81/tcp]', /in nat a director sends nothing to 127\.0\.0\.1; use dr/],
     ['mode: dr, sorry: "::1"', ', serve: [81/tcp]', /::1 is not of the VIP’s family/],
-  ])('%s%s is a mistake', (more, serve, what) => expect(web(more, serve)).toMatch(what));
+  ])('rejects %s%s', (more, serve, what) => expect(web(more, serve)).toMatch(what));
 });
 
-describe('what keepalived reads', () => {
+describe('values written to keepalived.conf', () => {
   const http = (path: string) => service(`health: { http: ${JSON.stringify(path)}, interval: 1s }`);
   it.each([
     '/a b',
@@ -120,31 +122,33 @@ describe('what keepalived reads', () => {
     '/$x',
     'a',
     '',
-  ])('is no path %j', (path) => expect(http(path)).toMatch(/expected a path such as/));
-  it.each(['/a b', '/}'])('nor one of SSL_GET, %j', (path) =>
+  ])('rejects the path %j', (path) => expect(http(path)).toMatch(/expected a path such as/));
+  it.each(['/a b', '/}'])('rejects the SSL_GET path %j', (path) =>
     expect(service(`health: { ssl: { path: "${path}", status: 200 }, interval: 1s }`)).toMatch(
       /expected a path such as/,
     ),
   );
-  it.each(['/', '/health?deep=1&x=%20', '/a/b-c_d.e~f:g@h(i)*j+k,l;m=n'])('is a path %s', (path) =>
+  it.each(['/', '/health?deep=1&x=%20', '/a/b-c_d.e~f:g@h(i)*j+k,l;m=n'])('accepts the path %s', (path) =>
     expect(fine(`health: { http: "${path}", interval: 1s }`)).toEqual([]),
   );
-  it.each(['a b', 'a}', 'a"', 'a\n', '', 'a..b', `${'x'.repeat(64)}.lab`, 'x.'.repeat(128)])('is no name %j', (name) =>
-    expect(service(`health: { dns: { name: ${JSON.stringify(name)} }, interval: 1s }`)).toMatch(
-      /expected a name such as/,
-    ),
+  it.each(['a b', 'a}', 'a"', 'a\n', '', 'a..b', `${'x'.repeat(64)}.lab`, 'x.'.repeat(128)])(
+    'rejects the DNS name %j',
+    (name) =>
+      expect(service(`health: { dns: { name: ${JSON.stringify(name)} }, interval: 1s }`)).toMatch(
+        /expected a name such as/,
+      ),
   );
-  it.each(['.', 'www.lab', 'www.lab.', '_sip._udp.lab', '99.lab', 'x'])('is a name %s', (name) =>
+  it.each(['.', 'www.lab', 'www.lab.', '_sip._udp.lab', '99.lab', 'x'])('accepts the DNS name %s', (name) =>
     expect(fine(`health: { dns: { name: "${name}" }, interval: 1s }`)).toEqual([]),
   );
-  it.each(['', ' ', '\n', 'a\u0000b'])('is no command %j', (command) => {
+  it.each(['', ' ', '\n', 'a\u0000b'])('rejects the command %j', (command) => {
     const text = JSON.stringify(command);
     expect(service(`health: { misc: ${text}, interval: 1s }`)).toMatch(/expected a command/);
     expect(service(`health: { tcp: 1s, interval: 1s }, quorum: { weight: 1, up: ${text} }`)).toMatch(
       /expected a command/,
     );
   });
-  it('holds no command, whatever is in it: each is a file', () => {
+  it('writes every command to a script file instead of inlining it', () => {
     const nasty = 'echo "a\'}" {address}:{port} # !\n} $(x) \\" @ $HOME\n';
     const text = JSON.stringify(nasty);
     const lab = read(
@@ -166,17 +170,17 @@ describe('what keepalived reads', () => {
   });
 });
 
-describe('a service', () => {
+describe('service validation', () => {
   it.each([
     [
-      'the same VIP in other words',
+      'a duplicate VIP in another notation',
       'services:\n',
       'services:\n  b: { vip: "FD00:0::100", port: 80, mode: dr, reals: { rs: 1 } }\n',
       /service "b" already has fd00::100 port 80/,
     ],
-    ['a VIP that a node has', 'vip: 10.0.0.100', 'vip: 10.0.0.2', /10\.0\.0\.2 is taken already/],
+    ['a VIP already used by a node', 'vip: 10.0.0.100', 'vip: 10.0.0.2', /10\.0\.0\.2 is taken already/],
     ['a VIP that is a LIP', 'vip: 10.0.0.100', 'vip: 10.0.0.200', /10\.0\.0\.200 is taken already/],
-    ['a VIP that a node has in other words', '"fd00::100"', '"fd00:0:0::2"', /fd00::2 is taken already/],
+    ['a VIP used by a node in another notation', '"fd00::100"', '"fd00:0:0::2"', /fd00::2 is taken already/],
     [
       'a mask wider than an address',
       SERVICE,
@@ -184,13 +188,13 @@ describe('a service', () => {
       /an IPv4 address has 32 bits/,
     ],
     [
-      'a real server by the other family',
+      'a real server of the other address family',
       SERVICE,
       'mode: nat, reals: { rs: { weight: 1, address: "fd00::2" } } }',
       /of different families/,
     ],
     [
-      'a quorum that is never reached',
+      'an unreachable quorum',
       SERVICE,
       'mode: nat, reals: { rs: 1 }, health: { tcp: 1s, interval: 1s }, quorum: { weight: 2 } }',
       /can never be reached/,
@@ -201,19 +205,19 @@ describe('a service', () => {
       'lips: [10.0.0.200, "fd00::200"]',
       /no service is fnat over IPv6/,
     ],
-  ])('with %s', (_what, from, to, what) => expect(mistakesOf(change(from, to).text).join('\n')).toMatch(what));
-  it('is what times of connections are for', () =>
+  ])('rejects %s', (_what, from, to, what) => expect(mistakesOf(change(from, to).text).join('\n')).toMatch(what));
+  it('rejects connection timeouts without a service', () =>
     expect(
       mistakesOf(
         'lab: x\nsegments: { lan: 10.0.0.0/24 }\nnodes: { a: { kind: host, lan: 10.0.0.1 } }\ntimeouts: { tcp: 1s, fin: 1s, udp: 1s }\n',
       ).join(),
     ).toMatch(/^lab\.yaml:4:1 the lab has no service/));
-  it.each(['900ms', '44641m', '0s'])('keeps no connection for %s', (time) =>
+  it.each(['900ms', '44641m', '0s'])('rejects a connection timeout of %s', (time) =>
     expect(mistakesOf(`${LAB}timeouts: { tcp: 1s, fin: ${time}, udp: 1s }\n`).join()).toMatch(
       /^lab\.yaml:11:\d+ expected a time/,
     ),
   );
-  it('lets out a network, not a host of one', () =>
+  it('rejects an SNAT source with host bits set', () =>
     expect(
       mistakesOf(`${LAB}snat: { o: { from: 10.0.0.9/24, to: 172.16.0.1, out: wan, outside: rs } }\n`).join(),
     ).toMatch(/^lab\.yaml:11:\d+ 10\.0\.0\.9\/24 has host bits set/));
@@ -227,60 +231,65 @@ describe('VRRP', () => {
     ).join('\n');
   it.each([
     ['a correct configuration', '', '', /^$/],
-    ['adverts of nothing', ', version: 3, advert: 0s', '', /expected a time .* from 10ms to 255s/],
-    ['adverts of 5 ms', ', version: 3, advert: 5ms', '', /from 10ms to 255s, in steps of 10ms/],
-    ['adverts of 255 ms', ', version: 3, advert: 255ms', '', /in steps of 10ms/],
+    ['a zero advert interval', ', version: 3, advert: 0s', '', /expected a time .* from 10ms to 255s/],
+    ['a 5 ms advert interval', ', version: 3, advert: 5ms', '', /from 10ms to 255s, in steps of 10ms/],
+    ['a 255 ms advert interval', ', version: 3, advert: 255ms', '', /in steps of 10ms/],
     [
-      'adverts of a minute in version 3',
+      'a one-minute advert interval in version 3',
       ', version: 3, advert: 60s',
       '',
       /advert interval of VRRP version 3 is at most 40\.95s/,
     ],
-    ['adverts of a day', ', advert: 1440m', '', /from 10ms to 255s/],
-    ['preemption after a day', ', preempt: 1440m', '', /from 0s to 1000s/],
-    ['a refresh of half seconds', ', refresh: 1.5s', '', /in steps of 1s/],
-    ['a script run all the time', ', track: [{ script: "true", interval: 0s }]', '', /from 10ms to 60m/],
-    ['a segment that falls slowly', ', track: [{ segment: lan, fall: 2 }]', '', /`fall` is for scripts only/],
-    ['a time to look at a segment', ', track: [{ segment: lan, interval: 1s }]', '', /`interval` is for scripts only/],
+    ['a one-day advert interval', ', advert: 1440m', '', /from 10ms to 255s/],
+    ['a one-day preempt delay', ', preempt: 1440m', '', /from 0s to 1000s/],
+    ['a fractional refresh interval', ', refresh: 1.5s', '', /in steps of 1s/],
+    ['a zero script interval', ', track: [{ script: "true", interval: 0s }]', '', /from 10ms to 60m/],
+    ['a fall count on a tracked segment', ', track: [{ segment: lan, fall: 2 }]', '', /`fall` is for scripts only/],
     [
-      'a VIP that moves twice',
+      'an interval on a tracked segment',
+      ', track: [{ segment: lan, interval: 1s }]',
+      '',
+      /`interval` is for scripts only/,
+    ],
+    [
+      'a VIP in two instances',
       '',
       '  Y: { on: lan, id: 4, priorities: { lb: 9, lb2: 8 }, addresses: [web] }\n',
       /instance "V" already moves 10\.0\.0\.100/,
     ],
     [
-      'a VIP that moves twice as an address',
+      'a VIP in two instances, once as an address',
       ', unicast: true',
       '  Y: { on: lan, id: 4, priorities: { lb: 9, lb2: 8 }, addresses: [10.0.0.100/32] }\n',
       /instance "V" already moves 10\.0\.0\.100/,
     ],
-    ['a group for one alone', ', group: 224.0.0.99', '', /instance "W" has another group/],
+    ['a multicast group set on only one instance', ', group: 224.0.0.99', '', /instance "W" has another group/],
     [
-      'an address that makes every other one a neighbour',
+      'an address with a zero prefix length',
       '',
       '  Y: { on: lan, id: 4, priorities: { lb: 9, lb2: 8 }, addresses: [10.0.0.77/0] }\n',
       /a prefix of 0 means that all addresses are on this wire/,
     ],
     [
-      'a director of another segment',
+      'a director that is not on the segment',
       '',
       '  Y: { on: wan, id: 4, priorities: { lb: 9, lb2: 8 }, addresses: [172.16.0.77] }\n',
       /"lb2" is not on segment "wan", and VRRP moves addresses within one segment; .* announce VIPs by ospf or bgp/,
     ],
     [
-      'a service that it names twice',
+      'a service listed twice',
       '',
       '  Y: { on: lan, id: 4, priorities: { lb: 9, lb2: 8 }, addresses: [web, web] }\n',
       /"web" is listed twice/,
     ],
-  ])('with %s', (_what, more, second, what) => expect(vrrp(more, second)).toMatch(what));
-  it('speaks the family that it moves', () =>
+  ])('validates %s', (_what, more, second, what) => expect(vrrp(more, second)).toMatch(what));
+  it('requires unicast members to have an address of the VIP family', () =>
     expect(
       mistakesOf(
         `${MORE.replace('lan: [10.0.0.3, "fd00::3"]', 'lan: 10.0.0.3')}vrrp: { W: { on: lan, id: 2, unicast: true, priorities: { lb: 9, lb2: 8 }, addresses: [six] } }\n`,
       ).join('\n'),
     ).toMatch(/"lb2" has no IPv6 address on this segment/));
-  it('has sync daemons on one segment', () =>
+  it('requires all sync daemons to use the same segment', () =>
     expect(
       mistakesOf(
         `${LAB}vrrp:\n  V: { on: lan, id: 1, priorities: { lb: 9 }, addresses: [web], syncdaemon: true }\n  W: { on: wan, id: 2, priorities: { lb: 9 }, addresses: [old], syncdaemon: true }\n`,
@@ -303,7 +312,7 @@ describe('sync daemons', () => {
       (n) => /lvs_sync_daemon.*/.exec(String(keepalivedPart(lab, nodeOf(lab, n), DIALECT).files[KEEPALIVED_CONF]))?.[0],
     );
   };
-  it('are both there all the time, and follow no instance', () => {
+  it('always run on both directors, independent of any instance', () => {
     expect(daemon(['A', 'lb: 9, lb2: 8', true], ['B', 'lb: 8, lb2: 9', false])).toEqual(
       Array(2).fill('lvs_sync_daemon eth0 id 7'),
     );
@@ -311,12 +320,12 @@ describe('sync daemons', () => {
       Array(2).fill('lvs_sync_daemon eth0 id 7'),
     );
   });
-  it('have one id in the lab', () =>
+  it('share one ID across the lab', () =>
     expect(daemon(['A', 'lb: 9', true], ['B', 'lb: 8, lb2: 9', true])).toEqual([
       'lvs_sync_daemon eth0 id 7',
       'lvs_sync_daemon eth0 id 7',
     ]));
-  it('are nowhere when nobody asks', () =>
+  it('are off unless requested', () =>
     expect(daemon(['A', 'lb: 9, lb2: 8', false], ['B', 'lb: 8, lb2: 9', false])).toEqual([undefined, undefined]));
 });
 
@@ -348,7 +357,7 @@ describe('OSPF', () => {
   ])('%s', (domains, what) => expect(ospf(domains)).toMatch(what));
 });
 
-describe('a step', () => {
+describe('step validation', () => {
   const step = (text: string) => mistakesOf(`${LAB}scenario: [${text}]\n`).join('\n');
   it.each([
     ['{ check: { responds: web, instance: V } }', /"instance" belongs to master/],
@@ -363,7 +372,7 @@ describe('a step', () => {
   ])('%s', (text, what) => expect(step(text)).toMatch(what));
 });
 
-describe('direct routing on a wire with two subnets', () => {
+describe('direct routing on a segment with two subnets', () => {
   const lab = (more: string) => `lab: two
 segments: { lan: [10.0.0.0/24, 10.0.1.0/24] }
 nodes:
@@ -372,25 +381,25 @@ nodes:
   rs: { kind: realserver, lan: 10.0.1.2 }
 services: { web: { vip: 10.0.0.100, port: 80, mode: dr, reals: { rs: 1 } } }
 `;
-  it('needs a director that reaches the other one without a router', () =>
+  it('requires the director to reach the real server directly', () =>
     expect(mistakesOf(lab('')).join()).toMatch(
       /"lb" is in no subnet of rs \(10\.0\.1\.2\), .* or a route: \{ 10\.0\.1\.2\/32: lan \}/,
     ));
-  it.each([', routes: { 10.0.1.2/32: lan }', ', routes: { 10.0.1.0/24: lan }'])('is possible with %s', (route) =>
+  it.each([', routes: { 10.0.1.2/32: lan }', ', routes: { 10.0.1.0/24: lan }'])('accepts %s', (route) =>
     expect(mistakesOf(lab(route))).toEqual([]),
   );
-  it('is not with a route onto another wire', () => {
+  it('rejects a route to another segment', () => {
     const apart = lab(', wan: 10.0.2.1, routes: { 10.0.1.2/32: wan }').replace(
       'segments: {',
       'segments: { wan: 10.0.2.0/24,',
     );
     expect(mistakesOf(apart).join()).toMatch(/"lb" is in no subnet of rs/);
   });
-  it('is not with a route over a router', () =>
+  it('rejects a route through a router', () =>
     expect(mistakesOf(lab(', routes: { 10.0.1.0/24: 10.0.0.48 }')).join()).toMatch(/to a router/));
 });
 
-describe('a sysctl', () => {
+describe('sysctl validation', () => {
   const NODE = 'bare: none }';
   it.each([
     ['net.ipv4.ip_forward: "1\\nkernel.panic = 1"', /or text on one line/],

@@ -11,9 +11,9 @@ const NODE = '  rs: { kind: realserver, lan: [10.0.0.2, "fd00::2"], bare: none }
 /** Returns the YAML of the real server with extra keys. */
 const rs = (more: string) => NODE.replace(', bare: none }', `, bare: none, ${more} }`);
 
-it('is right without a change', () => expect(mistakesOf(LAB)).toEqual([]));
+it('accepts the unmodified lab', () => expect(mistakesOf(LAB)).toEqual([]));
 
-describe('an address that no node can have', () => {
+describe('unassignable addresses', () => {
   const kinds: readonly (readonly [address: string, what: RegExp])[] = [
     ['224.0.0.18', /a multicast address/],
     ['239.255.0.1', /a multicast address/],
@@ -38,8 +38,8 @@ describe('an address that no node can have', () => {
     to: (address: string) => string,
   ])[] = [
     ['a node', () => 'lan: [10.0.0.2, "fd00::2"]', (a) => `lan: [10.0.0.2, "fd00::2", "${a}"]`],
-    ['a bare wire', () => 'bare: none }', (a) => `bare: "${a}/25" }`],
-    ['a list of cards', () => 'bare: none }', (a) => `interfaces: [{ on: lan, address: "${a}" }] }`],
+    ['a segment without a subnet', () => 'bare: none }', (a) => `bare: "${a}/25" }`],
+    ['an interface list', () => 'bare: none }', (a) => `interfaces: [{ on: lan, address: "${a}" }] }`],
     ['a device', () => 'bare: none }', (a) => `devices: { br0: { bridge: true, address: "${a}/24" } } }`],
     ['a LIP', () => 'lips: [10.0.0.200]', (a) => `lips: [10.0.0.200, "${a}"]`],
     ['a VIP', (a) => `vip: ${a.includes(':') ? '"fd00::100"' : '10.0.0.100'}`, (a) => `vip: "${a}"`],
@@ -47,10 +47,10 @@ describe('an address that no node can have', () => {
   const rows = places.flatMap(([where, from, to]) =>
     [...kinds, ...reserved].map(([address, what]) => ({ where, address, from: from(address), to: to(address), what })),
   );
-  it.each(rows)('$address on $where', ({ from, to, what }) => {
+  it.each(rows)('rejects $address on $where', ({ from, to, what }) => {
     expect(mistakesAfter(from, to)).toMatch(what);
   });
-  it.each([...kinds, ...reserved])('%s moved by VRRP', (address, what) => {
+  it.each([...kinds, ...reserved])('rejects %s as a VRRP address', (address, what) => {
     const vrrp = `vrrp: { V: { on: lan, id: 1, priorities: { lb: 9 }, addresses: ["${address}"] } }\n`;
     expect(mistakesOf(LAB + vrrp).join('\n')).toMatch(what);
   });
@@ -60,19 +60,19 @@ describe('an address that no node can have', () => {
     ['fd07::/64', /the routers’ anycast address of its own subnet/],
     ['10.0.7.1/0', /a prefix of 0/],
     ['fd07::1/0', /a prefix of 0/],
-  ])('%s by its own prefix', (address, what) =>
+  ])('rejects %s because of its prefix', (address, what) =>
     expect(mistakesAfter('bare: none }', `bare: "${address}" }`)).toMatch(what),
   );
-  it.each(['10.0.7.0/31', '10.0.7.1/32', 'fd07::/127', 'fd07::1/128', '240.0.0.1/24'])('but %s is one', (address) =>
+  it.each(['10.0.7.0/31', '10.0.7.1/32', 'fd07::/127', 'fd07::1/128', '240.0.0.1/24'])('accepts %s', (address) =>
     expect(mistakesOf(change('bare: none }', `bare: "${address}" }`).text)).toEqual([]),
   );
-  it.each(['224.0.0.0/24', '127.0.0.0/8', '0.0.0.0/0', '"::/0"', '"ff00::/16"'])('%s as a segment', (subnet) =>
+  it.each(['224.0.0.0/24', '127.0.0.0/8', '0.0.0.0/0', '"::/0"', '"ff00::/16"'])('rejects %s as a segment', (subnet) =>
     expect(mistakesAfter('bare: none,', `bare: ${subnet},`)).toMatch(/cannot be a subnet|overlaps/),
   );
-  it('a VIP that is link-local', () => expect(mistakesAfter('"fd00::100"', '"fe80::1"')).toMatch(/is link-local/));
+  it('rejects a link-local VIP', () => expect(mistakesAfter('"fd00::100"', '"fe80::1"')).toMatch(/is link-local/));
 });
 
-describe('a route', () => {
+describe('routes', () => {
   const by = (to: string, gateway: string) => mistakesAfter(NODE, rs(`routes: { "${to}": "${gateway}" }`));
   it.each([
     ['10.9.0.0/16', 'fd00::9', /gateway fd00::9 is IPv6, but the route is IPv4/],
@@ -97,24 +97,26 @@ describe('a route', () => {
     ['fd00::/64', 'blackhole', /"rs" is itself on fd00::\/64/],
     ['127.0.0.0/8', '10.0.0.9', /never routed/],
     ['::1', 'fd00::9', /never routed/],
-  ])('to %s by %s', (to, gateway, what) => expect(by(to, gateway)).toMatch(what));
+  ])('rejects %s via %s', (to, gateway, what) => expect(by(to, gateway)).toMatch(what));
   it.each([
     ['default: 10.0.0.9, 0.0.0.0/0: blackhole', /0\.0\.0\.0\/0 has a route already: "default"/],
     ['10.9.9.9: 10.0.0.9, 10.9.9.9/32: 10.0.0.1', /10\.9\.9\.9\/32 has a route already/],
     ['"fd09::/64": "fd00::9", "FD09:0::/64": "fd00::1"', /FD09:0::\/64 has a route already: "fd09::\/64"/],
     ['default: "fd00::9", "::/0": "fd00::1"', /::\/0 has a route already: "default"/],
-  ])('twice: %s', (routes, what) => expect(mistakesAfter(NODE, rs(`routes: { ${routes} }`))).toMatch(what));
+  ])('rejects duplicates: %s', (routes, what) =>
+    expect(mistakesAfter(NODE, rs(`routes: { ${routes} }`))).toMatch(what),
+  );
   it.each([
     ['fd00::9', { to: '::/0', via: 'fd00::9' }],
     ['fe80::1', { to: '::/0', via: 'fe80::1', dev: 'eth1' }],
-  ])('of IPv6 may be the default one, by %s', (gateway, route) => {
+  ])('accepts an IPv6 default route via %s', (gateway, route) => {
     const vrrp = 'vrrp: { G: { on: lan, id: 1, version: 3, priorities: { lb: 9 }, addresses: ["fe80::1"] } }\n';
     const text = change(NODE, rs(`routes: { default: "${gateway}" }`)).text + vrrp;
     const source = readSource('lab.yaml', Buffer.from(text));
     const lab = source.ok ? checkLab(source.value, NO_FILES) : source;
     expect(lab.ok && lab.value.nodes.find((n) => n.name === 'rs')?.routes).toEqual([route]);
   });
-  it('to a link-local address leads to one instance: a second one on the segment cannot move it', () => {
+  it('rejects the same link-local gateway in two VRRP instances on one segment', () => {
     const move = (name: string, id: number, on: string) =>
       `  ${name}: { on: ${on}, id: ${id}, version: 3, priorities: { lb: 9 }, addresses: ["fe80::1"] }\n`;
     const mistakes = (on: string) =>
@@ -122,50 +124,54 @@ describe('a route', () => {
     expect(mistakes('lan').join()).toMatch(/fe80::1%lan is taken already/);
     expect(mistakes('wan').join()).not.toMatch(/taken/);
   });
-  it('by a link-local gateway needs a subnet if it may be on several links', () =>
+  it('requires a subnet if a link-local gateway is ambiguous', () =>
     expect(
       mistakesAfter('wan: [172.16.0.1, "fd01::1"]', 'wan: [172.16.0.1, "fd01::1"], routes: { default: "fe80::1" }'),
     ).toMatch(/write fe80::\/64 as a subnet/));
   it.each(['224.0.0.0/4: lan', '"ff00::/8": lan', '10.9.0.0/16: blackhole', '10.0.0.77: 10.0.0.9'])(
-    'may be %s',
+    'accepts %s',
     (route) => expect(mistakesOf(change(NODE, rs(`routes: { ${route} }`)).text)).toEqual([]),
   );
 });
 
-describe('an empty list', () => {
+describe('empty lists', () => {
   it.each([
     ['bare: none }', 'bare: [] }', /expected at least one address, or none/],
     ['bare: none,', 'bare: [],', /expected at least one subnet, or none/],
     ['bare: none }', 'bare: none, devices: { b: { bridge: true, over: [] } } }', /expected at least one of them/],
-  ])('%s as %s', (from, to, what) => expect(mistakesAfter(from, to)).toMatch(what));
+  ])('rejects replacing %s with %s', (from, to, what) => expect(mistakesAfter(from, to)).toMatch(what));
 });
 
-describe('a device', () => {
+describe('device validation', () => {
   const named = (name: string) => mistakesAfter(NODE, rs(`devices: { ${name}: { bridge: true } }`));
-  it.each(['eth0', 'eth17', 'plug1', 'vec1', 'tap1', 'wire1', 'mgmt0'])('called %s', (name) =>
+  it.each(['eth0', 'eth17', 'plug1', 'vec1', 'tap1', 'wire1', 'mgmt0'])('rejects the reserved name %s', (name) =>
     expect(named(name)).toMatch(/reserved for lab’s own devices/),
   );
-  it.each(['lo', 'tunl0', 'gre0', 'gretap0', 'erspan0', 'sit0', 'ip6tnl0', 'ip6gre0'])('called %s', (name) =>
-    expect(named(name)).toMatch(/the kernel has a device of this name/),
+  it.each(['lo', 'tunl0', 'gre0', 'gretap0', 'erspan0', 'sit0', 'ip6tnl0', 'ip6gre0'])(
+    'rejects the kernel device name %s',
+    (name) => expect(named(name)).toMatch(/the kernel has a device of this name/),
   );
-  it.each(['all', 'default'])('called %s', (name) => expect(named(name)).toMatch(/means all devices/));
-  it.each(['all', 'lo', 'tunl0', 'wire1'])('segment called %s', (name) =>
+  it.each(['all', 'default'])('rejects the sysctl wildcard name %s', (name) =>
+    expect(named(name)).toMatch(/means all devices/),
+  );
+  it.each(['all', 'lo', 'tunl0', 'wire1'])('rejects a segment named %s', (name) =>
     expect(mistakesAfter('{ bare: none,', `{ bare: none, ${name}: none,`)).toMatch(/a segment cannot be called/),
   );
-  it.each(['ip_vti0', 'bonding_masters'])('or a card called %s', (name) =>
+  it.each(['ip_vti0', 'bonding_masters'])('rejects an interface named %s', (name) =>
     expect(mistakesAfter('bare: none }', `bare: none, interface_names: { bare: ${name} } }`)).toMatch(
       /the kernel has a device of this name/,
     ),
   );
-  it('called like a segment of its node', () => expect(named('bare')).toMatch(/already the name of a segment/));
-  it('of a guest is never taken by a lab’s', () => {
+  it('rejects a device named like a segment of its node', () =>
+    expect(named('bare')).toMatch(/already the name of a segment/));
+  it('reserves every device name that a guest kernel uses', () => {
     const source = readSource(
       'lab.yaml',
       Buffer.from(change(NODE, rs('devices: { br0: { bridge: true, over: bare } }')).text),
     );
     const lab = source.ok ? checkLab(source.value, NO_FILES) : source;
     const node = lab.ok ? lab.value.nodes.find((n) => n.name === 'rs') : undefined;
-    if (!node) throw new Error('the lab is wrong');
+    if (!node) throw new Error('the lab is invalid');
     // The boot script creates numbered devices for each interface.
     const boot = readFileSync('images/node/lib/boot.sh', 'utf8')
       .split('\n')
@@ -182,29 +188,29 @@ describe('a device', () => {
 
   it.each([
     [
-      'a VLAN id twice on one card',
+      'a duplicate VLAN ID on one interface',
       'a: { vlan: 5, over: bare }, b: { vlan: 5, over: bare }',
       /"a" is already VLAN 5 on eth0/,
     ],
     [
-      'a card in two bonds',
+      'an interface in two bonds',
       'a: { bond: 1, over: bare }, b: { bond: 1, over: bare }',
       /the card on segment "bare" is already part of bond "a"/,
     ],
     [
-      'a card in a bond and a bridge',
+      'an interface in a bond and a bridge',
       'a: { bond: 1, over: bare }, b: { bridge: true, over: bare }',
       /is already part of bond "a"/,
     ],
     ['a VLAN on a slave', 'a: { bond: 1, over: bare }, b: { vlan: 5, over: bare }', /is already part of bond "a"/],
-    ['a card twice in a bond', 'a: { bond: 1, over: [bare, bare] }', /is listed twice/],
+    ['an interface listed twice in a bond', 'a: { bond: 1, over: [bare, bare] }', /is listed twice/],
     [
       'a bridge in a bridge',
       'a: { bridge: true }, b: { bridge: true, over: a }',
       /a bridge cannot be part of another bridge/,
     ],
     [
-      'a card with an address in a bridge',
+      'a bridge port with an address',
       'a: { bridge: true, over: lan }',
       /has the address 10\.0\.0\.2, which does not work/,
     ],
@@ -219,12 +225,20 @@ describe('a device', () => {
       'a: { ipip: { local: 10.0.0.2, remote: 10.0.0.9 } }, b: { vlan: 5, over: a }',
       /"a" is a tunnel/,
     ],
-    ['a tunnel of IPv6', 'a: { gre: { local: "fd00::2", remote: 10.0.0.9 } }', /need IPv4 addresses at both ends/],
-    ['a tunnel to nobody', 'a: { gre: { local: 10.0.0.2, remote: 0.0.0.0 } }', /the unspecified address/],
-    ['a tunnel to a group', 'a: { ipip: { local: 10.0.0.2, remote: 224.0.0.9 } }', /a multicast address/],
+    [
+      'a tunnel with an IPv6 endpoint',
+      'a: { gre: { local: "fd00::2", remote: 10.0.0.9 } }',
+      /need IPv4 addresses at both ends/,
+    ],
+    [
+      'a tunnel to the unspecified address',
+      'a: { gre: { local: 10.0.0.2, remote: 0.0.0.0 } }',
+      /the unspecified address/,
+    ],
+    ['a tunnel to a multicast address', 'a: { ipip: { local: 10.0.0.2, remote: 224.0.0.9 } }', /a multicast address/],
     ['a tunnel to itself', 'a: { ipip: { local: 10.0.0.2, remote: 10.0.0.2 } }', /is the local end/],
     [
-      'two tunnels between two addresses',
+      'two tunnels with the same endpoints',
       'a: { gre: { local: 10.0.0.2, remote: 10.0.0.9 } }, b: { gre: { local: 10.0.0.2, remote: 10.0.0.9 } }',
       /tunnel "a" \(gre\) already connects the same addresses/,
     ],
@@ -235,7 +249,7 @@ describe('interfaces', () => {
   const SIDE = 'wan: [172.16.0.1, "fd01::1"]';
   const names = (cards: string) => mistakesAfter(SIDE, `${SIDE}, interface_names: { ${cards} }`);
   it.each(['ens192', 'enP4p65s0', 'bond0.100', 'eth7', 'wan', 'a_b-c.15-letters'.slice(0, 15)])(
-    'may be called %s',
+    'accepts the name %s',
     (name) => expect(mistakesOf(change(SIDE, `${SIDE}, interface_names: { wan: ${name} }`).text)).toEqual([]),
   );
   it.each([
@@ -248,18 +262,18 @@ describe('interfaces', () => {
     ['wan: abcdefghijklmnop', /expected a name of at most 15 letters/],
     ['wann: ens1', /there is no segment "wann"; did you mean "wan"\?/],
     ['bare: ens1', /"lb" has no address on segment "bare", so no card there; add bare: ADDRESS to it/],
-  ])('cannot be named %s', (cards, what) => expect(names(cards)).toMatch(what));
-  it('and devices have different names', () =>
+  ])('rejects the names %s', (cards, what) => expect(names(cards)).toMatch(what));
+  it('rejects a name shared with a device', () =>
     expect(mistakesAfter(SIDE, `${SIDE}, interface_names: { wan: br0 }, devices: { br0: { bridge: true } }`)).toMatch(
       /"br0" is already the name of a card of "lb"/,
     ));
-  it('are named one by one', () =>
+  it('rejects duplicate names in an interface list', () =>
     expect(mistakesAfter(SIDE, `${SIDE}, interfaces: [{ on: wan, name: a }, { on: wan, name: a }]`)).toMatch(
       /"lb" has a card "a" already, on segment "wan"/,
     ));
   const cards = (n: number) => `interfaces: [${Array(n).fill('{ on: bare }').join(', ')}]`;
   const long = (n: number) => change('  c: {', `  twelve-chars: { kind: host, ${cards(n)} }\n  c: {`).text;
-  it('are as many as the node’s name leaves room for', () => {
+  it('limits their number by the length of the node name', () => {
     expect(mistakesOf(long(100))).toEqual([]);
     expect(mistakesOf(long(101)).join()).toMatch(
       /lab\.yaml:4:3 node "twelve-chars" has 101 cards, and a name of this length allows only 100/,
@@ -267,7 +281,7 @@ describe('interfaces', () => {
   });
 });
 
-describe('a file’s place in the node', () => {
+describe('file destination paths', () => {
   const at = (place: string) => mistakesAfter(NODE, rs(`files: { ${JSON.stringify(place)}: ./x }`));
   it.each([
     ['/etc', /a directory/],
@@ -293,7 +307,7 @@ describe('a file’s place in the node', () => {
     [`/root/${'é'.repeat(128)}`, /a name in it 255/],
     [`/${'x/'.repeat(2050)}y`, /at most 4000 bytes/],
   ])('%j', (place, what) => expect(at(place)).toMatch(what));
-  it('below another file', () =>
+  it('rejects a path below another file', () =>
     expect(mistakesAfter(NODE, rs('files: { /root/a: ./x, /root/a/b: ./x }'))).toMatch(
       /"\/root\/a" is a file, not a directory/,
     ));
@@ -305,14 +319,14 @@ describe('a file’s place in the node', () => {
     '/root/.hidden',
     '/etc/keepalived/conf.d/a.conf',
     '/root/it’s $(x).sh',
-  ])('may be %s', (place) =>
+  ])('accepts %s', (place) =>
     expect(mistakesOf(change(NODE, rs(`files: { ${JSON.stringify(place)}: ./x }`)).text).join()).not.toMatch(
       /no file can be/,
     ),
   );
 });
 
-describe('ports of a node', () => {
+describe('served ports', () => {
   const serve = (ports: string) => mistakesAfter(NODE, rs(`serve: [${ports}]`));
   it.each([
     ['99999/tcp', /expected a port such as/],
@@ -327,10 +341,10 @@ describe('ports of a node', () => {
     [Array.from({ length: 65 }, (_, i) => `${1000 + i}/udp`).join(), /serves 65 UDP ports; at most 64/],
     [Array.from({ length: 400 }, (_, i) => `${1000 + i}/tls`).join(), /serves 402 TCP ports; at most 400/],
   ])('%s', (ports, what) => expect(serve(ports)).toMatch(what));
-  it.each(['80/tcp', '80/tls', '53/tcp, 53/udp', '65535/tcp', '80/udp'])('may be %s', (ports) =>
+  it.each(['80/tcp', '80/tls', '53/tcp, 53/udp', '65535/tcp', '80/udp'])('accepts %s', (ports) =>
     expect(mistakesOf(change(NODE, rs(`serve: [${ports}]`)).text)).toEqual([]),
   );
-  it('of two databases', () => {
+  it('rejects two databases on one node', () => {
     const database = (name: string, port: number) =>
       `  ${name}: { vip: 10.0.0.101, port: ${port}, app: mysql, mode: nat, reals: { rs: 1 } }\n`;
     expect(mistakesOf(LAB + database('d1', 3306) + database('d2', 3307)).join('\n')).toMatch(
@@ -339,7 +353,7 @@ describe('ports of a node', () => {
   });
 });
 
-describe('an MTU', () => {
+describe('MTU', () => {
   it.each([
     ['lan: [10.0.0.0/24, "fd00::/64"]', 'lan: { subnet: 10.0.0.0/24, mtu: 90 }', /a whole number from 576 to 9216/],
     [
@@ -367,9 +381,11 @@ describe('an MTU', () => {
       'lips: [10.0.0.200], driver: dpvs, devices: { t: { vlan: 3, over: wan, mtu: 1400 } }',
       /no MTU here/,
     ],
-  ])('%s as %s', (from, to, what) => expect(mistakesOf(LAB.replace(from, to)).join('\n')).toMatch(what));
+  ])('rejects replacing %s with %s', (from, to, what) =>
+    expect(mistakesOf(LAB.replace(from, to)).join('\n')).toMatch(what),
+  );
 
-  it('is that of the segment on each card, and of what is built on it', () => {
+  it('is inherited from the segment by interfaces and the devices on them', () => {
     const source = readSource(
       'lab.yaml',
       Buffer.from(
@@ -386,7 +402,7 @@ describe('an MTU', () => {
   });
 });
 
-describe('a reload', () => {
+describe('reload fault validation', () => {
   const step = (inject: string, more = '') =>
     mistakesOf(`${LAB}scenario: [{ fault: { inject: ${inject}${more} } }]\n`).join();
   it.each([

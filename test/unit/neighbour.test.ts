@@ -4,7 +4,7 @@ import { askNeighbours } from '../../src/checks/neighbour.ts';
 import { linksOf, nodeOf } from '../../src/model/lookup.ts';
 import { labOf } from './lab.ts';
 
-it('a client that asks through a bond is answered at the bond’s MAC address', async () => {
+it('recognizes an ARP reply sent to the bond MAC address of a client', async () => {
   const lab = labOf(`lab: x
 segments: { left: none, right: none }
 nodes:

@@ -17,18 +17,18 @@ describe('addresses', () => {
     ['::192.0.2.1', '::c000:201'],
     ['1:0:0:2:0:0:0:3', '1:0:0:2::3'],
     ['::ffff:1.2.3.4', '::ffff:102:304'],
-  ])('%s is written %s', (text, canonical) => expect(address(text).text).toBe(canonical));
-  it.each(['1.2.3', '1.2.3.256', 'x', '', 'fe80::1%eth0', '1:2', '10.0.0.1/8'])('%s is none', (text) =>
+  ])('normalizes %s to %s', (text, canonical) => expect(address(text).text).toBe(canonical));
+  it.each(['1.2.3', '1.2.3.256', 'x', '', 'fe80::1%eth0', '1:2', '10.0.0.1/8'])('rejects %s', (text) =>
     expect(parseAddress(text)).toBeUndefined(),
   );
-  it('lie in subnets', () => {
+  it('computes subnet membership, overlap and network address', () => {
     expect(contains(subnet('192.168.229.0/23'), address('192.168.228.1'))).toBe(true);
     expect(contains(subnet('10.0.0.0/8'), address('11.0.0.1'))).toBe(false);
     expect(overlaps(subnet('10.0.0.0/8'), subnet('10.9.0.0/16'))).toBe(true);
     expect(overlaps(subnet('10.0.0.0/9'), subnet('10.128.0.0/9'))).toBe(false);
     expect(formatAddress(networkOf(subnet('10.140.18.33/20')).address.value, 4)).toBe('10.140.16.0');
   });
-  it('that follow each other make a range', () => {
+  it('merges consecutive addresses into ranges', () => {
     expect(ranges(['10.0.0.3', '10.0.0.1', '10.0.0.2', '10.0.0.9'])).toEqual([
       { first: '10.0.0.1', last: '10.0.0.3' },
       { first: '10.0.0.9', last: '10.0.0.9' },
@@ -46,10 +46,10 @@ describe('durations', () => {
     ['-1s', undefined],
     ['3 s', undefined],
   ])('%s', (text, ms) => expect(parseDuration(text)).toBe(ms));
-  it('are written in the unit that fits', () => expect([formatMs(3.2), formatMs(3687.5)]).toEqual(['3 ms', '3.69 s']));
+  it('formats with a suitable unit', () => expect([formatMs(3.2), formatMs(3687.5)]).toEqual(['3 ms', '3.69 s']));
 });
 
-describe('a capture', () => {
+describe('packet parsing', () => {
   const hex = (text: string) => Buffer.from(text.replaceAll(/\s/g, ''), 'hex');
   const head = hex('d4c3b2a1 0200 0400 00000000 00000000 00000400 01000000');
   const record = (bytes: Buffer) => {
@@ -69,7 +69,7 @@ describe('a capture', () => {
     `0200c0a864fe 0200c0a86492 0800 450000280001000040060000 c0a86492 c0a864fe a5b60050 00000001 00000000 50020000 00000000`,
   );
 
-  it('comes in pieces of any size', () => {
+  it('reads pcap data in chunks of any size', () => {
     const bytes = Buffer.concat([head, record(arp), record(syn)]);
     for (const size of [1, 7, 40, bytes.length]) {
       const reader = new PcapReader();
@@ -81,8 +81,9 @@ describe('a capture', () => {
       ]);
     }
   });
-  it('that is none is refused', () => expect(() => new PcapReader().push(Buffer.alloc(24, 1))).toThrow('no pcap'));
-  it('shows a gratuitous ARP', () => {
+  it('rejects data that is not pcap', () =>
+    expect(() => new PcapReader().push(Buffer.alloc(24, 1))).toThrow('no pcap'));
+  it('parses a gratuitous ARP', () => {
     expect(parsePacket({ at: 1, bytes: arp }, 'lan')).toMatchObject({
       kind: 'arp',
       op: 'request',
@@ -91,7 +92,7 @@ describe('a capture', () => {
       senderMac: '02:00:c0:a8:64:0c',
     });
   });
-  it('shows a VRRP advert', () => {
+  it('parses a VRRP advert', () => {
     expect(parsePacket({ at: 1, bytes: vrrp }, 'lan')).toMatchObject({
       kind: 'vrrp',
       version: 2,
@@ -107,7 +108,7 @@ describe('a capture', () => {
     third.writeUInt16BE(0x0032, 38);
     expect(parsePacket({ at: 1, bytes: third }, 'lan')).toMatchObject({ version: 3, interval: 500 });
   });
-  it('shows a TCP SYN', () => {
+  it('parses a TCP SYN', () => {
     expect(parsePacket({ at: 1, bytes: syn }, 'lan')).toMatchObject({
       kind: 'tcp',
       src: '192.168.100.146',
@@ -121,7 +122,7 @@ describe('a capture', () => {
   const ip4 = (protocol: string, length: string, rest: string, src = 'c0a86401', dst = 'c0a86402') =>
     `45 00 ${length} 0001 4000 40 ${protocol} 0000 ${src} ${dst} ${rest}`;
   const inner = ip4('06', '0028', 'a5b60050 00000001 00000000 50020000 00000000', 'c0a86492', 'c0a864fe');
-  it('shows what is inside IPIP, and the outside too', () => {
+  it('parses the inner and outer headers of IPIP', () => {
     const frame = hex(`${eth} 0800 ${ip4('04', '003c', inner)}`);
     expect(parsePacket({ at: 1, bytes: frame }, 'lan')).toMatchObject({
       kind: 'tcp',
@@ -135,21 +136,21 @@ describe('a capture', () => {
     ['01', 'init'],
     ['06', 'abort'],
     ['03', 'other'],
-  ])('shows a packet of SCTP that begins with chunk %s', (type, chunk) => {
+  ])('parses an SCTP packet starting with chunk type %s', (type, chunk) => {
     const bytes = hex(`${eth} 0800 ${ip4('84', '0024', `27100f1c 00000001 deadbeef ${type}000004`)}`);
     expect(parsePacket({ at: 1, bytes }, 'lan')).toMatchObject({ kind: 'sctp', srcPort: 10000, dstPort: 3868, chunk });
   });
-  it('shows what is inside GRE, with a key or without', () => {
+  it('parses GRE with and without a key', () => {
     const plain = hex(`${eth} 0800 ${ip4('2f', '0040', `0000 0800 ${inner}`)}`);
     const keyed = hex(`${eth} 0800 ${ip4('2f', '0044', `2000 0800 00000007 ${inner}`)}`);
     for (const bytes of [plain, keyed])
       expect(parsePacket({ at: 1, bytes }, 'lan')).toMatchObject({ kind: 'tcp', outer: { kind: 'gre' } });
   });
-  it('shows the VLAN of a tagged frame', () => {
+  it('parses a VLAN tag', () => {
     const frame = hex(`${eth} 8100 6064 0800 ${inner}`);
     expect(parsePacket({ at: 1, bytes: frame }, 'lan')).toMatchObject({ kind: 'tcp', vlan: 100 });
   });
-  it('shows datagrams', () => {
+  it('parses UDP', () => {
     const frame = hex(`${eth} 0800 ${ip4('11', '001f', 'a5b60035 000b0000 61736b')}`);
     expect(parsePacket({ at: 1, bytes: frame }, 'lan')).toMatchObject({
       kind: 'udp',
@@ -158,11 +159,11 @@ describe('a capture', () => {
       ttl: 64,
     });
   });
-  it('shows what fits, where a router tells it', () => {
+  it('parses the MTU in ICMP fragmentation needed', () => {
     const frame = hex(`${eth} 0800 ${ip4('01', '001c', '0304 0000 0000 05c8')}`);
     expect(parsePacket({ at: 1, bytes: frame }, 'lan')).toMatchObject({ kind: 'icmp', type: 3, code: 4, mtu: 1480 });
   });
-  it('shows which packet an ICMP error is about, if enough of it is quoted', () => {
+  it('parses the packet quoted in an ICMP error if enough of it is present', () => {
     const quote = '4500 05dc 0000 4000 40 06 0000 0a000064 0a150030 0050 a5b6 00000001';
     const error = (data: string) => {
       const bytes = hex(`${eth} 0800 ${ip4('01', '00ff', `0304 0000 0000 0514 ${data}`)}`);
@@ -176,7 +177,7 @@ describe('a capture', () => {
       expect(seen).not.toHaveProperty('about');
     }
   });
-  it('shows neighbour discovery, and packets behind extension headers', () => {
+  it('parses neighbour discovery and skips IPv6 extension headers', () => {
     const six = (next: string, length: string, rest: string) =>
       hex(
         `${eth} 86dd 60000000 ${length} ${next} ff 24070000000000000000000000000001 24070000000000000000000000000002 ${rest}`,
@@ -190,7 +191,7 @@ describe('a capture', () => {
     const behind = six('3c', '0013', '11 00 04 01 04 01 01 00 a5b60035 000b0000 61736b');
     expect(parsePacket({ at: 1, bytes: behind }, 'lan')).toMatchObject({ kind: 'udp', dstPort: 53, src: '2407::1' });
   });
-  describe('of a director that tells real servers the client’s address', () => {
+  describe('client address options', () => {
     // Captured from DPVS: the handshake ACK and the start of the first data segment.
     const plain = hex(
       '2247c58a1a1f a2376e29ab1a 0800 4500 0030 308d 4000 4006 c01f c0a864c8 c0a86402 0401 0050 f4d1fb66 cc3359be 7010 003f 8fc8 0000 fe08 92f4 0a000030',
@@ -222,58 +223,58 @@ describe('a capture', () => {
       return p.kind === 'udp' ? [p.uoa, p.payload.toString()] : p.kind;
     };
 
-    it('shows it in TOA, on the handshake’s ACK and on the first data', () => {
+    it('parses TOA in the handshake ACK and the first data segment', () => {
       expect(toa(plain)).toEqual([{ address: '10.0.0.48', port: 37_620 }, '']);
       expect(toa(data)).toEqual([{ address: '10.0.0.48', port: 37_620 }, 'GET / H']);
     });
-    it('shows an IPv6 client of an IPv4 server, and of an IPv6 server', () => {
+    it('parses an IPv6 client address in IPv4 and IPv6 packets', () => {
       const client = [{ address: '2408::1', port: 37_620 }, 'GET'];
       expect(toa(tcp4(`fe14 92f4 ${six}`))).toEqual(client);
       const segment = `04010050 f4d1fb66 cc3359be a010 003f 0000 0000 fe14 92f4 ${six} 474554`;
       const ip6 = `86dd 60000000 002b 06 40 24070000000000000000000000000201 24070000000000000000000000000002`;
       expect(toa(hex(`${eth} ${ip6} ${segment}`))).toEqual(client);
     });
-    it('shows it in UOA', () => {
+    it('parses UOA', () => {
       expect(uoa(udp4('1f08 92f4 0a000030'))).toEqual([{ address: '10.0.0.48', port: 37_620 }, 'ask']);
       expect(uoa(udp4(`1f14 92f4 ${six}`))).toEqual([{ address: '2408::1', port: 37_620 }, 'ask']);
       expect(uoa(udp4('07 04 04 00 1f08 92f4 0a000030'))).toEqual([{ address: '10.0.0.48', port: 37_620 }, 'ask']);
     });
-    it('shows it behind other options', () => {
+    it('finds TOA after other options', () => {
       const client = [{ address: '10.0.0.48', port: 37_620 }, 'GET'];
       expect(toa(tcp4('0101 080a 00000001 00000002 fe08 92f4 0a000030'))).toEqual(client);
       // An unrelated option that uses the same experimental kind.
       expect(toa(tcp4('0101 fe06 e2d4 c3d9 fe08 92f4 0a000030'))).toEqual(client);
     });
     it.each([
-      ['is no longer than its own head', 'fe02 0101'],
+      ['has no payload', 'fe02 0101'],
       ['has a length of 0', 'fe00 92f4 0a000030'],
       ['has a length of 1', 'fe01 92f4 0a000030'],
-      ['has a length that no address has', 'fe06 92f4 0a00 0101'],
-      ['ends behind the header', 'fe14 92f4 0a000030'],
+      ['has a length that fits no address family', 'fe06 92f4 0a00 0101'],
+      ['extends past the header', 'fe14 92f4 0a000030'],
       ['begins at the end of the header', '010101fe'],
-      ['stands behind the end of the list', '0000 0000 fe08 92f4 0a000030'],
-      ['stands behind an option without a length', '0800 0101 fe08 92f4 0a000030'],
-    ])('bears an option that %s', (_what, options) => {
+      ['follows the end of the option list', '0000 0000 fe08 92f4 0a000030'],
+      ['follows a zero-length option', '0800 0101 fe08 92f4 0a000030'],
+    ])('ignores an option that %s', (_what, options) => {
       expect(toa(tcp4(options))).toEqual([undefined, 'GET']);
       expect(uoa(udp4(options.replaceAll('fe', '1f')))).toEqual([undefined, 'ask']);
     });
-    it('bears packets that are cut short anywhere', () => {
+    it('tolerates packets truncated at any offset', () => {
       for (const whole of [data, udp4('1f08 92f4 0a000030')])
         for (let n = 0; n < whole.length; n++)
           expect(parsePacket({ at: 1, bytes: whole.subarray(0, n) }, 'lan').kind).toMatch(/other|tcp|udp/);
     });
   });
-  it('shows our own marks', () => {
+  it('parses lvslab marker frames', () => {
     const frame = hex(`01 80 c2 00 00 0f 02 6c 76 73 6c 62 88b5 0000002a`);
     expect(parsePacket({ at: 1, bytes: frame }, 'lan')).toMatchObject({ kind: 'mark', number: 42 });
   });
-  it('bears frames that are cut short', () => {
+  it('tolerates truncated frames', () => {
     for (let n = 0; n < vrrp.length; n++)
       expect(parsePacket({ at: 1, bytes: vrrp.subarray(0, n) }, 'lan').kind).toMatch(/other|vrrp/);
   });
 });
 
-describe('a misspelling', () => {
+describe('spelling suggestions', () => {
   it.each([
     ['fnat-keepalivd', 'fnat-keepalived'],
     ['lb3', 'lb1'],
@@ -281,7 +282,7 @@ describe('a misspelling', () => {
     ['fnat', undefined],
     ['fnat-keep', 'fnat-keepalived'],
     ['zzz', undefined],
-  ])('%s means %s', (word, expected) => {
+  ])('corrects %s to %s', (word, expected) => {
     expect(nearest(word, ['fnat-keepalived', 'fnat-ospf', 'lb1', 'client'])).toBe(expected);
   });
 });

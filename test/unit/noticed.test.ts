@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { noticed } from '../../src/scenario/noticed.ts';
 import { endsIn, type Sample } from '../../src/scenario/outage.ts';
 
-it('does not count what is lost while held connections are waited for', async () => {
+it('ignores losses that occur while waiting for long-lived connections to report', async () => {
   const samples: Sample[] = [{ kind: 'held', n: 0, at: 1, end: 2, lag: 0, ok: true }];
   const connect = (ok: boolean) => {
     const n = samples.length;

@@ -100,7 +100,7 @@ async function followed(cluster: Cluster, name: string, onNote: (text: string) =
 }
 
 describe('a task on Kubernetes', () => {
-  it('has its verdict from what its pod prints', async () => {
+  it('gets its verdict from the pod log', async () => {
     const { given, said, settled } = await followed(
       clusterWhere((_, task) => ({ says: verdict(task) })),
       'plain',
@@ -108,7 +108,7 @@ describe('a task on Kubernetes', () => {
     expect([given, said, settled]).toEqual([[], [], ['one on a: ', 'two on a: ']]);
   });
 
-  it('goes to another machine if one cannot run it, and is skipped with all reasons where none can', async () => {
+  it('moves to another machine, or is skipped with every reason if none can run it', async () => {
     const cluster = clusterWhere((machine, task) => ({
       says: verdict(task, task === 1 || machine === 'a' ? `${machine} has no ip_vs` : undefined),
     }));
@@ -118,7 +118,7 @@ describe('a task on Kubernetes', () => {
     expect(said).toEqual(['one', 'two'].map((name) => `${name} goes to another machine: a: a has no ip_vs`));
   });
 
-  it('is not moved again by a caller who takes the job up', async () => {
+  it('is not moved again by a caller that attaches to the job', async () => {
     const cluster = clusterWhere((machine, task) => ({
       says: verdict(task, machine === 'a' ? 'no ip_vs' : undefined),
     }));
@@ -140,12 +140,12 @@ describe('a task on Kubernetes', () => {
     expect([[...collector.settled.values()].map((s) => s.machine), create.mock.calls]).toEqual([['b', 'b'], []]);
   });
 
-  it('is skipped at once if nobody may see which machines there are', async () => {
+  it('is skipped immediately without permission to list machines', async () => {
     const cluster = clusterWhere((_, task) => ({ says: verdict(task, 'no ip_vs') }), false);
     expect((await followed(cluster, 'unseen')).settled).toEqual(['one on a: a: no ip_vs', 'two on a: a: no ip_vs']);
   });
 
-  it('is tried again if its pod fails, and has no verdict if all do', async () => {
+  it('is retried if its pod fails, and has no verdict if every attempt fails', async () => {
     const cluster = clusterWhere((_, task, tried) =>
       task === 0 && tried === 2 ? { says: verdict(0) } : { status: { phase: 'Failed', reason: 'Evicted' } },
     );
@@ -154,7 +154,7 @@ describe('a task on Kubernetes', () => {
     expect(said).toContain('two has no verdict: a: Evicted');
   });
 
-  it('has no verdict if its image does not come, and the reason is said once', async () => {
+  it('has no verdict if the image cannot be pulled, and reports the reason once', async () => {
     const state = { waiting: { message: 'no such image' } };
     const cluster = clusterWhere((_, task) =>
       task === 0
@@ -166,7 +166,7 @@ describe('a task on Kubernetes', () => {
     expect(said).toEqual(['a: no such image', 'two has no verdict: a: no such image']);
   });
 
-  it('has no verdict, either, if the cluster counts its last failure late', async () => {
+  it('has no verdict even if the cluster reports its last failure late', async () => {
     const cluster = clusterWhere((_, task) => (task === 0 ? { says: verdict(0) } : { status: { phase: 'Failed' } }));
     let counts = false;
     const list = async (kind: 'jobs' | 'pods') => {
@@ -182,7 +182,7 @@ describe('a task on Kubernetes', () => {
     ]);
   });
 
-  it('has its verdict although the output broke off while its pod ran', async () => {
+  it('gets its verdict even if the log stream was interrupted', async () => {
     const cluster = clusterWhere((_, task) => ({ says: verdict(task) }));
     const read = new Set<string>();
     const follow: Cluster['follow'] = async (pod, ...rest) => {
@@ -198,7 +198,7 @@ describe('a task on Kubernetes', () => {
     expect([given, settled]).toEqual([[], ['one on a: ', 'two on a: ']]);
   });
 
-  it('has the verdict that comes after all, while another one is waited for', async () => {
+  it('accepts a late verdict while another task is still running', async () => {
     const cluster = clusterWhere((_, task) => ({ says: verdict(task) }));
     const [one, two] = ['lvslab-abc23-0-1', 'lvslab-abc23-1-1'];
     const passed = new Set<string>();
@@ -222,13 +222,13 @@ describe('a task on Kubernetes', () => {
     expect([given, settled]).toEqual([[], ['one on a: ', 'two on a: ']]);
   });
 
-  it('is not waited for if the job is gone', async () => {
+  it('fails instead of waiting if the job was deleted', async () => {
     const cluster = { ...clusterWhere(() => ({})), list: async () => [] } as unknown as Cluster;
     await expect(followed(cluster, 'gone')).rejects.toThrow('job abc23 was removed');
   });
 });
 
-describe('a job that the cluster refuses', () => {
+describe('a job that the cluster rejects', () => {
   it('is not started', async () => {
     const create = async () => Promise.reject(new Refused(403, 'violates PodSecurity'));
     const cluster = { ...clusterWhere(() => ({})), create } as unknown as Cluster;
@@ -236,10 +236,10 @@ describe('a job that the cluster refuses', () => {
   });
 });
 
-it('indexes are listed one by one and from one to another', () =>
+it('parses single indexes and index ranges', () =>
   expect([...indexesIn('1,3-5'), ...indexesIn('')]).toEqual([1, 3, 4, 5]));
 
-it('a pod is stranded when it should be gone, and its machine has not said so', () => {
+it('a pod is stranded if it is still running after its deletion time', () => {
   const pod = (deletionTimestamp?: string) =>
     ({ metadata: { name: 'p', labels: {}, deletionTimestamp }, spec: {}, status: { phase: 'Running' } }) as Pod;
   expect(
@@ -247,7 +247,7 @@ it('a pod is stranded when it should be gone, and its machine has not said so', 
   ).toEqual([false, true, false]);
 });
 
-it('a pod is stranded at once when the cluster has given its machine up', () => {
+it('a pod is stranded immediately when the taint manager evicts it', () => {
   const conditions = [{ type: 'DisruptionTarget', status: 'True', reason: 'DeletionByTaintManager' }];
   const pod = (deletionTimestamp?: string) =>
     ({

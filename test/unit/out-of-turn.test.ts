@@ -14,13 +14,13 @@ it.each([
   ['abcdabdabcd', 4, 1],
   ['aaabbbccc', 3, 3],
   ['aaaaaaaabc', 3, 4],
-])('servers that answer as %s, %i of them, are out of turn %i times', (order, n, times) =>
+])('sequence %s over %i servers has %i round-robin violations', (order, n, times) =>
   expect(outOfTurn([...order], n)).toBe(times),
 );
 
-it('servers of a director with several workers get equally many, but for the unfinished turn of each worker', async () => {
+it('expects an even distribution with multiple workers, allowing one incomplete round per worker', async () => {
   const file = readLab('labs/fnat-two-arm/lab.yaml', { driver: 'dpvs' });
-  if (!file.ok) throw new Error('the lab file is wrong');
+  if (!file.ok) throw new Error('the lab file is invalid');
   const [service] = file.value.services;
   if (!service) throw new Error('no service');
   /** Returns whether a response sequence passes with the given number of workers. */

@@ -14,8 +14,8 @@ function samples(...lost: readonly [number, number][]): Sample[] {
   });
 }
 
-describe('an outage', () => {
-  it('lasts from the first connection lost to the first after the last lost one', () => {
+describe('outage measurement', () => {
+  it('spans from the first loss to the first success after the last loss', () => {
     expect(measure(samples([1000, 4250]), 990_000)).toMatchObject({
       outage: 3250,
       lost: 130,
@@ -25,20 +25,20 @@ describe('an outage', () => {
       over: true,
     });
   });
-  it('is none when nothing was lost', () =>
+  it('is zero without losses', () =>
     expect(measure(samples(), 0)).toMatchObject({ outage: 0, lost: 0, over: true, worstLag: 4 }));
-  it('before the fault is not the fault’s', () =>
-    expect(measure(samples([0, 500]), 600_000)).toMatchObject({ lost: 0 }));
-  it('that comes again is a flap', () =>
+  it('ignores losses before the fault', () => expect(measure(samples([0, 500]), 600_000)).toMatchObject({ lost: 0 }));
+  it('counts a recurrence as a flap', () =>
     expect(measure(samples([1000, 2000], [3000, 3500]), 0)).toMatchObject({ flaps: 1, outage: 2500 }));
-  it('that does not end is not over', () => expect(measure(samples([1000, 99_999]), 0)).toMatchObject({ over: false }));
-  it('is not over with the last connections answered, unless they are ten in a row', () => {
+  it('reports an ongoing outage as not over', () =>
+    expect(measure(samples([1000, 99_999]), 0)).toMatchObject({ over: false }));
+  it('requires ten consecutive successes for recovery', () => {
     const every = samples().map((s) => ({ ...s, ok: s.at < 1_000_000 || s.n % 2 === 0 }));
     expect(measure(every, 0)).toMatchObject({ over: false, recoveredAt: 9_975_000 });
     expect(measure(samples([1000, 9750]), 0)).toMatchObject({ over: true, outage: 8750 });
     expect(measure(samples([1000, 9775]), 0)).toMatchObject({ over: false });
   });
-  it('is not over while lost connections are not reported yet', () => {
+  it('does not mistake unreported losses for recovery', () => {
     const every = samples().map((s) => (s.n % 2 === 0 ? { ...s, ok: false, end: s.at + 800_000 } : s));
     const reported = every.filter((s) => s.end <= 9_000_000);
     expect(measure(reported, 0)).toMatchObject({ over: false, lost: 164 });
@@ -54,7 +54,7 @@ describe('an outage', () => {
     const soon = back.filter((s) => s.end <= 4_600_000);
     expect(measure(soon, 990_000)).toMatchObject({ over: true, outage: 3250 });
   });
-  it('goes on while every second connection is lost, which is told after the next ones are answered', () => {
+  it('sees no recovery while every other connection is lost and reported late', () => {
     const every = samples().map((s) => (s.n % 2 === 0 ? { ...s, ok: false, end: s.at + 800_000 } : s));
     for (let now = 0; now < 10_000_000; now += 10_000)
       expect(
@@ -67,7 +67,7 @@ describe('an outage', () => {
     expect(endsIn(samples([0, 9000]), 0, (s) => s.ok)).toBe(true);
     expect(endsIn(samples([0, 9775]), 0, (s) => s.ok)).toBe(false);
   });
-  it('tells when the held connection broke', () => {
+  it('records when a long-lived connection broke', () => {
     const held: Sample = { kind: 'held', n: 0, at: 1_000_000, end: 4_000_000, lag: 0, ok: false, why: 'reset' };
     const { flows } = measure([...samples(), held], 990_000);
     expect(flows).toEqual({ open: 1, survived: 0, broken: 1, first: { after: 3010, why: 'reset' } });
@@ -75,7 +75,7 @@ describe('an outage', () => {
     const answered = { ...held, ok: true, end: 5_000_000 };
     expect(measure([...samples([1000, 4250]), answered], 990_000).flows).toMatchObject({ open: 1, survived: 1 });
   });
-  it('counts held connections that survive, that break, and that are silent to the end', () => {
+  it('counts surviving, broken and silent long-lived connections', () => {
     const held = (n: number, end: number, ok: boolean): Sample => ({ kind: 'held', n, at: end, end, lag: 0, ok });
     const flows = [
       ...[0, 1, 2, 3].map((n) => held(n, 900_000, true)),
@@ -90,7 +90,7 @@ describe('an outage', () => {
       broken: 1,
     });
   });
-  it('counts the datagrams of a stream that were lost, and answered twice', () => {
+  it('counts lost and duplicated datagrams of a stream', () => {
     const stream = Array.from({ length: 40 }, (_, i): Sample => {
       const at = i * 25_000;
       return { kind: 'stream', n: i + 1, at, end: at + 500, lag: 0, ok: i < 10 || i >= 14 };
@@ -100,18 +100,18 @@ describe('an outage', () => {
     // A stream that ends during the gap still reports it.
     expect(measure(stream.slice(0, 14), 0).stream).toMatchObject({ sent: 14, lost: 4, gap: 100 });
   });
-  it('is read from whole lines only', () => expect(parseSample('{"kind":"new","at":1')).toBeUndefined());
+  it('ignores an incomplete sample line', () => expect(parseSample('{"kind":"new","at":1')).toBeUndefined());
 });
 
 describe('the VRRP budget', () => {
-  it('is three adverts and the skew', () => {
+  it('is three advert intervals plus skew', () => {
     const [vrrp] = fnatLab().vrrp;
     expect(masterDownInterval(vrrp as never, 80)).toBe(3687.5);
     expect(masterDownInterval(vrrp as never, 100)).toBe(3609.375);
   });
 });
 
-describe('a report', () => {
+describe('a JUnit report', () => {
   const base = {
     subject: 'web',
     step: 'a <step>',
@@ -139,7 +139,7 @@ describe('a report', () => {
       verdict,
     })),
   };
-  it('as JUnit is escaped, counts each verdict, and says that it was interrupted', () => {
+  it('escapes text, counts each verdict and records an interruption', () => {
     const xml = junit([report]);
     expect(xml).toContain('tests="5" failures="1" errors="2" skipped="1"');
     expect(xml).toContain('message="x &lt; y &amp; &quot;z&quot;\ufffd"');

@@ -8,8 +8,8 @@ it.each([
   ['a check failed', 1, { ...none, passed: 19, failed: 1 }, 'failed'],
   ['the machine cannot run it', 3, { ...none, skipped: 50 }, 'skipped'],
   ['a check is inconclusive', 3, { ...none, passed: 18, inconclusive: 1, skipped: 1 }, 'failed'],
-  ['it ended before its first check', 3, none, 'failed'],
-  ['it left no report', 2, undefined, 'failed'],
-] as const)('a lab of `npm run test:host` of which %s', (_, status, counts, outcome) => {
+  ['it exited before its first check', 3, none, 'failed'],
+  ['it wrote no report', 2, undefined, 'failed'],
+] as const)('`npm run test:host` classifies a lab when %s', (_, status, counts, outcome) => {
   expect(outcomeOf(status, counts)).toBe(outcome);
 });

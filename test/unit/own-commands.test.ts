@@ -48,7 +48,7 @@ describe('a lab that runs commands in its nodes', () => {
   const services = (of: Lab) =>
     of.scenario.flatMap((step) => promisesOf(of, step).flatMap((p) => (p.id === 'table.services' ? [p.expected] : [])));
 
-  it('expects a service that a command sets up from its own contract on', () => {
+  it('expects a service added by a command only from its contract step onwards', () => {
     expect(services(reload)).toEqual([
       'services on lb: tcp 10.0.0.10:80',
       'services on lb: tcp 10.0.0.10:80, tcp 10.0.0.10:81',
@@ -57,11 +57,11 @@ describe('a lab that runs commands in its nodes', () => {
     expect(services(lab('{ on: client, command: reload }'))).toEqual([all, all]);
   });
 
-  it('has what root expects in these nodes, and elsewhere only the right to write every file', () => {
+  it('grants the usual root capabilities to those nodes, and only DAC_OVERRIDE to others', () => {
     expect(partOf(reload, nodeOf(reload, 'lb')).capabilities).toContain('KILL');
     expect(partOf(reload, nodeOf(reload, 'client')).capabilities).toEqual(['DAC_OVERRIDE']);
   });
-  it('of health checks run only where keepalived may take on a user', () => {
+  it('grants SETUID and SETGID only where keepalived runs health check scripts', () => {
     const [checked, plain] = [catalogued('sctp'), catalogued('dr-one-arm')];
     expect(partOf(checked, nodeOf(checked, 'lb')).capabilities).toEqual(['SETGID', 'SETUID', 'DAC_OVERRIDE']);
     expect(partOf(plain, nodeOf(plain, 'lb')).capabilities).toEqual(['DAC_OVERRIDE']);

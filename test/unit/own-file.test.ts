@@ -8,7 +8,7 @@ import { Evidence } from '../../src/report/evidence.ts';
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-own-file-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-it('a report is written into its folder, whatever links, FIFOs and files are there before', () => {
+it('writes only inside the report folder despite existing symlinks, FIFOs and files', () => {
   const report = join(folder, 'report');
   const victims = ['a', 'b'].map((name) => join(folder, name));
   mkdirSync(report);

@@ -27,8 +27,8 @@ function build(name: string, files: Readonly<Record<string, string>>): string {
 }
 const WHOLE = { 'sbin/mgmtd': ELF, 'sbin/zebra': ELF, 'sbin/ospfd': ELF, 'lib/libfrr.so.0': ELF };
 
-describe('an FRR of the user', () => {
-  it('is in the image of nodes by its programs and libraries, wherever they are, and scripts of their names are not', () => {
+describe('a custom FRR', () => {
+  it('adds binaries and libraries from any subfolder to the image, but not wrapper scripts', () => {
     expect(withOwnFrr(NODE)).toBe(NODE);
     const at = build('tree', {
       'zebra/zebra': '#!/bin/sh\n',
@@ -55,15 +55,15 @@ describe('an FRR of the user', () => {
     expect(imageTag(withOwnFrr(NODE))).not.toBe(tag);
   });
 
-  it('is checked for its libraries, as far as it has the program', () => {
+  it('checks the libraries of only the daemons that it provides', () => {
     expect(ownFrrChecks(['mgmtd', 'zebra', 'bgpd'])).toEqual([]);
     build('whole', WHOLE);
     expect(ownFrrChecks(['mgmtd', 'zebra', 'bgpd']).map((c) => c.file)).toEqual(['/opt/frr/mgmtd', '/opt/frr/zebra']);
   });
 
-  it('is one of Debian’s, if a version is named; before 9.0 it runs without mgmtd', () => {
+  it('uses the Debian package for a version number, without mgmtd before 9.0', () => {
     const read = readLab('labs/fnat-ospf/lab.yaml');
-    if (!read.ok) throw new Error('the lab file is wrong');
+    if (!read.ok) throw new Error('the lab file is invalid');
     const programs = (version: string) => {
       process.env['LAB_FRR'] = version;
       expect(whyNoFrr()).toBeUndefined();
@@ -74,9 +74,9 @@ describe('an FRR of the user', () => {
     expect(programs('8.4.4')).toEqual([['zebra'], ['ospfd', 'zebra']]);
   });
 
-  it('is only in nodes that run FRR', () => {
+  it('is installed only on nodes that run FRR', () => {
     const read = readLab('labs/fnat-ospf/lab.yaml');
-    if (!read.ok) throw new Error('the lab file is wrong');
+    if (!read.ok) throw new Error('the lab file is invalid');
     const lab = read.value;
     build('whole', WHOLE);
     const own = lab.nodes.filter((n) => imageOfNode(lab, n, 'host').name === 'frr').map((n) => n.kind);
@@ -88,7 +88,7 @@ describe('an FRR of the user', () => {
     ['nothing-there', 'which is no folder'],
     ['whole/sbin/zebra', 'which is no folder'],
     ['whole/lib', 'in which there is no program mgmtd and no zebra'],
-  ])('that is at %s is a reason why its labs cannot run', (name, why) => {
+  ])('reports why the path %s is unusable', (name, why) => {
     build('whole', WHOLE);
     process.env['LAB_FRR'] = join(folder, name);
     expect(whyNoFrr()).toContain(`LAB_FRR or --frr names ${join(folder, name)}, ${why}`);

@@ -14,8 +14,8 @@ const { ipvs } = drivers;
 /** The magic number of an executable; see elf(5). */
 const ELF = '\x7fELF';
 
-describe('a keepalived of the user', () => {
-  it('is in the image of directors, by its content, and otherwise the image is the one of every node', () => {
+describe('a custom keepalived', () => {
+  it('replaces the default director image with one tagged by content', () => {
     expect(ipvs.image()).toBe(NODE);
     const tags = ['one', 'other'].map((content) => {
       const file = join(folder, content);
@@ -27,14 +27,14 @@ describe('a keepalived of the user', () => {
     });
     expect(new Set([...tags, imageTag(NODE)]).size).toBe(3);
   });
-  it('is one of Debian’s, if a version is named in place of a file', () => {
+  it('uses the Debian package for a version number', () => {
     process.env['LAB_KEEPALIVED'] = '2.2.7';
     expect(ipvs.missing()).toBeUndefined();
     const older = { name: 'debian', on: NODE, arguments: { PROGRAM: 'keepalived', VERSION: '2.2.7' } };
     expect(ipvs.image()).toEqual(older);
     expect(inOrder([ipvs.image(), { ...older, arguments: { PROGRAM: 'frr', VERSION: '8.4.4' } }])).toHaveLength(3);
   });
-  it('is found in the folder in which it was built, with libraries', () => {
+  it('is found in a build folder, along with its libraries', () => {
     mkdirSync(join(folder, 'tree/usr/sbin'), { recursive: true });
     const [program, library] = [join(folder, 'tree/usr/sbin/keepalived'), join(folder, 'tree/libmagic.so.1')];
     for (const file of [program, library, join(folder, 'tree/other')]) writeFileSync(file, ELF);
@@ -47,7 +47,7 @@ describe('a keepalived of the user', () => {
     ['nothing-there', 'which does not exist'],
     ['empty', 'in which there is no program keepalived'],
     ['script', 'which is a script, or something else that is no program'],
-  ])('that is %s is a reason why its labs cannot run', (name, why) => {
+  ])('reports why the path %s is unusable', (name, why) => {
     mkdirSync(join(folder, 'empty'), { recursive: true });
     writeFileSync(join(folder, 'script'), '#!/bin/sh\nexec keepalived "$@"\n');
     process.env['LAB_KEEPALIVED'] = join(folder, name);

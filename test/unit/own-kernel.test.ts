@@ -14,15 +14,15 @@ afterEach(() => {
 const { qemu } = kernels;
 const STOCK = { name: 'qemu', on: NODE };
 
-describe('the kernel of nodes under QEMU', () => {
-  it('is of Debian’s version that is named', () => {
+describe('the QEMU guest kernel', () => {
+  it('uses the requested Debian kernel version', () => {
     expect(qemu.image?.(NODE)).toEqual(STOCK);
     process.env['LAB_QEMU'] = '6.1';
     expect(qemu.missing?.()).toBeUndefined();
     expect(qemu.image?.(NODE)).toEqual({ ...STOCK, arguments: { KERNEL: '6.1' } });
   });
 
-  it('is the user’s own, by its content; links that lead nowhere are left out', () => {
+  it('tags a custom kernel by content, ignoring dangling symlinks', () => {
     mkdirSync(join(folder, 'lib/modules/7.0-mine'), { recursive: true });
     writeFileSync(join(folder, 'bzImage'), 'kernel');
     process.env['LAB_QEMU'] = folder;
@@ -35,19 +35,19 @@ describe('the kernel of nodes under QEMU', () => {
     expect(tag()).not.toBe(before);
   });
 
-  it('has the versions that the image can fetch', () => {
+  it('lists exactly the versions that the image can download', () => {
     const cases = readFileSync('images/qemu/kernel/debian.sh', 'utf8').matchAll(/^ *([\d.]+)\) release=/gm);
     expect([...cases].map(([, version]) => version)).toEqual(STOCK_KERNELS);
   });
 
-  it('that no Debian release carries is a reason why it is not usable', () => {
+  it('rejects a version that no Debian release ships', () => {
     process.env['LAB_QEMU'] = '5.9';
     expect(qemu.missing?.()).toMatch(
       /^LAB_QEMU or --qemu names kernel 5\.9, which no Debian release is known to carry/,
     );
   });
 
-  it.each(['nothing-there', '.'])('that is %s is a reason why it is not usable, and no image is asked for', (name) => {
+  it.each(['nothing-there', '.'])('reports why the path %s is unusable and requests no custom image', (name) => {
     process.env['LAB_QEMU'] = join(mkdtempSync(join(folder, 'empty-')), name);
     expect(qemu.missing?.()).toMatch(
       /^LAB_QEMU or --qemu names \S+, which has not both bzImage and lib\/modules; name /,

@@ -10,7 +10,7 @@ nodes:
 vrrp: { V: { on: lan, id: 1, addresses: [10.0.0.100], ${vrrp} } }
 `;
 
-it('a director may own the addresses, with priority 255', () =>
+it('accepts an address owner with priority 255', () =>
   expect(labOf(text('priorities: { lb1: 100, lb2: 255 }')).vrrp[0]?.members).toMatchObject([
     { node: 'lb2', priority: 255 },
     { node: 'lb1', priority: 100 },
@@ -21,11 +21,11 @@ it.each([
   ['priorities: { lb1: 255, lb2: 9 }, preempt: false', /"lb1" takes the addresses back at once/],
   ['priorities: { lb1: 255, lb2: 9 }, preempt: 5s', /"lb1" takes the addresses back at once/],
   ['priorities: { lb1: 255, lb2: 9 }, track: [{ script: "true", weight: -50 }]', /a weight changes nothing/],
-])('what cannot hold back an owner is a mistake: %s', (vrrp, what) =>
+])('rejects settings that conflict with an address owner: %s', (vrrp, what) =>
   expect(mistakesOf(text(vrrp)).join('\n')).toMatch(what),
 );
 
-it('an imported owner preempts, whatever nopreempt says', () => {
+it('an imported address owner preempts despite nopreempt', () => {
   const conf = (priority: number) =>
     `vrrp_instance V {\n  interface eth0\n  nopreempt\n  virtual_router_id 1\n  priority ${priority}\n  virtual_ipaddress { 10.0.0.37/24 }\n}\n`;
   const { lab } = made({ 'a.conf': conf(255), 'b.conf': conf(90) });

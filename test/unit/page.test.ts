@@ -46,10 +46,10 @@ const checkOf = (data: PageData, lab: string, id: string) =>
     id,
   );
 
-describe('the page of a report', () => {
+describe('report page data', () => {
   const data = read();
 
-  it('has every lab of the folder, with links into its own', () => {
+  it('lists every lab in the folder and links to its files', () => {
     expect(data.labs.map((l) => [l.name, l.folder, l.counts.failed])).toEqual([
       ['dr-one-arm', 'dr-one-arm', 5],
       ['fnat-keepalived', 'fnat-keepalived', 0],
@@ -59,13 +59,13 @@ describe('the page of a report', () => {
     ]);
   });
 
-  it('has one lab where the folder is that of one', () => {
+  it('lists one lab when given the folder of a single lab', () => {
     const [lab, ...others] = read(join(RECORDED, 'dr-one-arm')).labs;
     expect([lab?.folder, others]).toEqual(['', []]);
     expect(lab?.files.find((f) => f.name === 'lan.pcap')?.href).toBe('./lan.pcap');
   });
 
-  it('tells runs of one lab apart by their folders', () => {
+  it('distinguishes runs of the same lab by folder', () => {
     const folder = copied();
     cpSync(join(folder, 'dr-one-arm'), join(folder, 'again', 'dr-one-arm'), { recursive: true });
     expect(read(folder).labs.map((l) => l.name)).toEqual([
@@ -75,7 +75,7 @@ describe('the page of a report', () => {
     ]);
   });
 
-  it('calls a lab flaky that passed in one run and failed in another', () => {
+  it('marks a lab as flaky if it passed in one run and failed in another', () => {
     const folder = copied();
     const file = join(folder, 'fnat-keepalived', 'results.json');
     const unsteady = [{ check: 'vip.arp web', step: 'web', verdicts: ['failed', 'passed'] }];
@@ -96,7 +96,7 @@ describe('the page of a report', () => {
     ]);
   });
 
-  it('shows a merged report, also the labs of which only results are left', () => {
+  it('shows a merged report, including labs that have only results left', () => {
     const folder = copied();
     const kept = ['dr-one-arm', 'fnat-keepalived'].map(
       (name) => JSON.parse(readFileSync(join(folder, name, 'results.json'), 'utf8')) as object,
@@ -110,7 +110,7 @@ describe('the page of a report', () => {
     ]);
   });
 
-  it('reads no folder outside, whatever a merged report names', () => {
+  it('rejects a merged report that points outside its folder', () => {
     const folder = copied();
     const path = join(folder, 'dr-one-arm', 'results.json');
     const report = JSON.parse(readFileSync(path, 'utf8')) as object;
@@ -118,12 +118,12 @@ describe('the page of a report', () => {
     expect(() => read(folder)).toThrow(Failure);
   });
 
-  it('gives each check of a step its own key', () => {
+  it('gives each check in a step a unique key', () => {
     for (const { steps } of data.labs)
       for (const { checks } of steps) expect(new Set(checks.map((c) => c.key)).size).toBe(checks.length);
   });
 
-  it('shows the frames that decided a check, and marks the wrong ones', () => {
+  it('shows the frames behind a verdict and marks the offending ones', () => {
     const { frames } = checkOf(data, 'dr-one-arm', 'dr.bypass');
     expect(frames.filter((f) => f.wrong).map((f) => [f.from, f.to, f.src, f.protocol])).toEqual(
       Array(3).fill(['rs1', 'lb', '192.168.100.254:80', 'TCP']),
@@ -133,7 +133,7 @@ describe('the page of a report', () => {
     expect(frames.map((f) => f.at)).toEqual(frames.map((f) => f.at).sort((a, b) => a - b));
   });
 
-  it('tells what VRRP and ARP frames say', () => {
+  it('summarizes VRRP and ARP frames', () => {
     expect(checkOf(data, 'fnat-keepalived', 'failover.master').frames.at(-1)).toMatchObject({
       from: 'lb2',
       to: 'all',
@@ -164,14 +164,14 @@ describe('the page of a report', () => {
     expect(files.find((f) => f.name === 'lan.pcap')?.text).toBeUndefined();
   });
 
-  it('has neither drawing nor frames where the lab is not in the folder', () => {
+  it('omits the diagram and frames when lab.json is missing', () => {
     const folder = copied();
     rmSync(join(folder, 'dr-one-arm', 'lab.json'));
     const lab = labOf(read(folder), 'dr-one-arm');
     expect([lab.picture, lab.steps[0]?.checks.flatMap((c) => c.frames)]).toEqual([undefined, []]);
   });
 
-  it('reads a damaged capture up to the damage', () => {
+  it('reads a corrupt capture up to the point of corruption', () => {
     const folder = copied();
     truncateSync(join(folder, 'dr-one-arm', 'lan.pcap'), 600);
     const few = checkOf(read(folder), 'dr-one-arm', 'dr.bypass').frames.length;
@@ -180,14 +180,14 @@ describe('the page of a report', () => {
     expect(checkOf(read(folder), 'dr-one-arm', 'dr.bypass').frames).toEqual([]);
   });
 
-  it('shows nothing hidden', () => {
+  it('escapes invisible characters', () => {
     const folder = copied();
     const file = join(folder, 'dr-one-arm', 'results.json');
     writeFileSync(file, readFileSync(file, 'utf8').replace('DPVS tutorial', 'DPVS \\u202etutorial\\u001b[2J'));
     expect(labOf(read(folder), 'dr-one-arm').source).toContain('DPVS \\u202etutorial\\x1b[2J');
   });
 
-  it('is refused where there is no report, or another file', () => {
+  it('rejects a missing or malformed report', () => {
     const folder = copied();
     expect(() => read(join(folder, 'none'))).toThrow(Failure);
     writeFileSync(join(folder, 'dr-one-arm', 'results.json'), '{"lab": 1}');
@@ -195,18 +195,18 @@ describe('the page of a report', () => {
   });
 });
 
-describe('the timeline of a fault', () => {
+describe('fault timeline', () => {
   const [timeline, ...others] = labOf(read(), 'fnat-keepalived').steps.flatMap((s) => s.timelines);
 
-  it('is there once for each fault', () => expect([timeline?.title, others]).toEqual(['lb1 killed', []]));
+  it('appears once per fault', () => expect([timeline?.title, others]).toEqual(['lb1 killed', []]));
 
-  it('has the fault at zero, and its end', () =>
+  it('marks the injection at time zero and the heal after it', () =>
     expect(timeline?.marks.filter((m) => m.kind !== 'wait').map((m) => [m.kind, m.text, m.at > 0])).toEqual([
       ['fault', 'lb1 killed', false],
       ['heal', 'lb1 started again', true],
     ]));
 
-  it('has every lost connection, and the outage where it was', () => {
+  it('shows every lost connection and when the outage occurred', () => {
     const { figures } = checkOf(read(), 'fnat-keepalived', 'failover.outage');
     const [outage] = timeline?.outages ?? [];
     expect(timeline?.probes[0]?.fresh.lost.length).toBe(figures['lost']);
@@ -220,7 +220,7 @@ describe('the timeline of a fault', () => {
     expect(outage?.from).toBeCloseTo(found(figures['firstLossMs'], 'first loss'), 0);
   });
 
-  it('shows who was master: one, then the other', () => {
+  it('shows the change of master', () => {
     const lanes = Object.fromEntries((timeline?.lanes ?? []).map((l) => [l.node, l]));
     const [before, taken] = [lanes['lb1']?.reigns[0], lanes['lb2']?.reigns[0]];
     expect(before?.to).toBeLessThan(100);
@@ -231,7 +231,7 @@ describe('the timeline of a fault', () => {
     expect(lanes['lb2']?.announced[0]?.address).toBe('192.168.100.254');
   });
 
-  it('keeps the edges of an outage when samples are left out', () => {
+  it('preserves the start and end of an outage when downsampling', () => {
     const few = pageOf(RECORDED, '', { fileBytes: 0, samples: 20 });
     const [thin] = labOf(few, 'fnat-keepalived').steps.flatMap((s) => s.timelines);
     const [all, kept] = [timeline?.probes[0]?.fresh, thin?.probes[0]?.fresh];
@@ -240,14 +240,14 @@ describe('the timeline of a fault', () => {
   });
 });
 
-describe('the drawing of a lab', () => {
+describe('lab diagram', () => {
   const pictures = labNames().map((name): [string, Picture] => {
     const made = readLab(join('labs', name, 'lab.yaml'));
     if (!made.ok) throw new Error(name);
     return [name, pictureOf(made.value)];
   });
 
-  it.each(pictures)('%s: no node covers another, no stem runs through one, all is inside', (_, picture) => {
+  it.each(pictures)('%s: nodes stay in bounds and do not overlap other nodes or connectors', (_, picture) => {
     const { boxes, stems, wires, ways } = picture;
     for (const [i, a] of boxes.entries())
       for (const b of boxes.slice(i + 1))
@@ -269,7 +269,7 @@ describe('the drawing of a lab', () => {
 });
 
 describe('report.html', () => {
-  it('holds the data of the page', () => {
+  it('embeds the page data', () => {
     const folder = copied();
     const path = writeHtml(folder, SHELL);
     const html = readFileSync(path, 'utf8');
@@ -279,14 +279,14 @@ describe('report.html', () => {
     expect(readdirSync(folder)).toContain('report.html');
   });
 
-  it('is made anew from the same folder, and does not name itself', () => {
+  it('does not list itself when regenerated in the same folder', () => {
     const folder = copied();
     writeHtml(join(folder, 'dr-one-arm'), SHELL);
     writeHtml(join(folder, 'dr-one-arm'), SHELL);
     expect(read(join(folder, 'dr-one-arm')).labs[0]?.files.map((f) => f.name)).not.toContain('report.html');
   });
 
-  it('stays below 5 MB: it leaves out the text of files first, and says so', () => {
+  it('stays below 5 MB by omitting file contents first, with a notice', () => {
     const folder = copied();
     for (let i = 0; i < 200; i++)
       writeFileSync(join(folder, 'dr-one-arm', `log-${i}.txt`), randomBytes(45_000).toString('base64'));
@@ -297,13 +297,13 @@ describe('report.html', () => {
     expect(held.shortened).toContain('Only files below 8 KiB');
   });
 
-  it('links a file by its name alone, whatever it is', () => {
+  it('encodes any file name as a relative link', () => {
     expect(hrefOf('', 'javascript:alert(1)')).toBe('./javascript%3Aalert(1)');
     expect(hrefOf('a b/ü', '"><img src=x>.txt')).toBe('./a%20b/%C3%BC/%22%3E%3Cimg%20src%3Dx%3E.txt');
   });
 });
 
-describe('the way of packets', () => {
+describe('packet path', () => {
   const waysIn = (name: string) => {
     const made = readLab(join('labs', name, 'lab.yaml'));
     if (!made.ok) throw new Error(name);
@@ -313,18 +313,18 @@ describe('the way of packets', () => {
     return { requests: words(first?.requests), replies: words(first?.replies) };
   };
 
-  it('goes to the director and on, and the same way back in Full-NAT', () =>
+  it('passes through the director in both directions in Full-NAT', () =>
     expect(waysIn('fnat-two-arm')).toEqual({
       requests: ['client wan lb', 'lb lan rs1', 'lb lan rs2'],
       replies: ['rs1 lan lb', 'lb wan client', 'rs2 lan lb'],
     }));
 
-  it('passes the director by on the way back in direct routing', () =>
+  it('bypasses the director on the return path in direct routing', () =>
     expect(waysIn('dr-two-arm').replies).toEqual(['rs1 lan gw', 'gw wan client', 'rs2 lan gw']));
 
-  it('goes back through the director that is the gateway', () =>
+  it('returns through the director when it is the gateway', () =>
     expect(waysIn('dr-gateway').replies.filter((hop) => hop.includes('client'))).toEqual(['lb dmz client']));
 
-  it('takes the wires below the bond that has the address', () =>
+  it('follows the member links of the bond that has the address', () =>
     expect(waysIn('fnat-bond').requests.slice(0, 2)).toEqual(['client wan switch', 'switch dpdk2 lb']));
 });

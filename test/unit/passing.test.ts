@@ -6,7 +6,7 @@ import { caseOf } from '../../src/scenario/fault-run.ts';
 import { repliesPass } from '../../src/scenario/passing.ts';
 
 const read = readLab('labs/nat-keepalived/lab.yaml');
-if (!read.ok) throw new Error('the lab file is wrong');
+if (!read.ok) throw new Error('the lab file is invalid');
 const lab = read.value;
 const step = lab.scenario.find((s) => s.kind === 'fault');
 if (step?.kind !== 'fault') throw new Error('no fault');
@@ -29,15 +29,15 @@ const replied = (dstPort: number) => ({
 });
 const look = (...packets: readonly object[]) => check.look({ wire: { since: () => packets } } as unknown as Bed);
 
-describe('after a failover under NAT', () => {
+describe('replies after a NAT failover', () => {
   const [rs1, rs2] = [['rs1', '172.16.0.12'] as const, ['rs2', '172.16.0.13'] as const];
-  it('each real server that is asked must reply through the new master', async () => {
+  it('requires every real server that gets a request to reply through the new master', async () => {
     expect(await look(given('lb2', rs1, 1000), replied(1000))).toMatchObject({ ok: true, seen: 'rs1 replied' });
     expect(await look(given('lb2', rs1, 1000), replied(1000), given('lb2', rs2, 1001))).toMatchObject({
       ok: false,
       seen: 'rs1 replied, rs2 was asked, and no reply came',
     });
   });
-  it('what the former master gave to one does not count', async () =>
+  it('ignores requests that the previous master forwarded', async () =>
     expect(await look(given('lb1', rs2, 1001))).toMatchObject({ ok: true }));
 });

@@ -38,8 +38,8 @@ function running(
 
 const ALL = lab.nodes.map((n) => n.name);
 
-describe('the plan', () => {
-  it('for a lab that is not there makes the fabric first, then nodes, then wires', () => {
+describe('deployment plan', () => {
+  it('creates the fabric, then the nodes, then the links for a new lab', () => {
     expect(
       formatPlan(reconcile(lab, kernels, running([], { fabric: false }))),
     ).toBe(`1 create-fabric lvslab.fnat-keepalived  (new)
@@ -57,14 +57,14 @@ describe('the plan', () => {
 4 wire lvslab.fnat-keepalived client,lb1,lb2,rs1,rs2  (new)`);
   });
 
-  it('for a lab that runs is empty', () => expect(reconcile(lab, kernels, running(ALL))).toEqual([]));
+  it('is empty for a running lab', () => expect(reconcile(lab, kernels, running(ALL))).toEqual([]));
 
-  it('for a node that ended starts and wires that node alone', () => {
+  it('starts and reconnects only the node that exited', () => {
     expect(formatPlan(reconcile(lab, kernels, running(ALL, { ended: ['lb1'] })))).toBe(`1 start lb1  (it had ended)
 2 wire lvslab.fnat-keepalived lb1  (their wires are gone with their network namespaces)`);
   });
 
-  it('for a node whose container is gone makes it again', () => {
+  it('recreates a node whose container was removed', () => {
     expect(
       formatPlan(reconcile(lab, kernels, running(ALL.filter((n) => n !== 'rs1')))),
     ).toBe(`1 create rs1 kernel=host  (its container is gone)
@@ -72,13 +72,13 @@ describe('the plan', () => {
 3 wire lvslab.fnat-keepalived rs1  (their wires are gone with their network namespaces)`);
   });
 
-  it('starts over when the fabric has ended, because the wires are gone with it', () => {
+  it('recreates the lab when the fabric has exited, because its links are lost', () => {
     const plan = formatPlan(reconcile(lab, kernels, running(ALL, { fabricEnded: true })));
     expect(plan).toContain('1 remove lvslab.fnat-keepalived.lb1  (its fabric had ended, and the wires with it)');
     expect(plan).toContain('3 create-fabric');
   });
 
-  it('makes nodes anew whose start somebody left unfinished', () => {
+  it('recreates nodes whose startup was interrupted', () => {
     expect(
       formatPlan(reconcile(lab, kernels, running(ALL), { unfinished: ['rs1'] })),
     ).toBe(`1 remove lvslab.fnat-keepalived.rs1  (its start was interrupted)
@@ -87,13 +87,13 @@ describe('the plan', () => {
 4 wire lvslab.fnat-keepalived rs1  (their wires are gone with their network namespaces)`);
   });
 
-  it('starts over when whoever made the lab left it unfinished', () => {
+  it('recreates the lab when its deployment was interrupted', () => {
     expect(formatPlan(reconcile(lab, kernels, running(ALL), { unfinished: 'all' }))).toContain(
       '1 remove lvslab.fnat-keepalived.rs1  (it was never finished)',
     );
   });
 
-  it('removes what was made for another fabric of that name', () => {
+  it('removes containers left over from another fabric with the same name', () => {
     const left = { ...container('rs1'), id: 'id-left', labels: { [LABEL.fabric]: 'id-other' } };
     const stands = running(ALL.filter((n) => n !== 'rs1'));
     const plan = reconcile(lab, kernels, { ...stands, containers: [...stands.containers, left] });
@@ -101,20 +101,20 @@ describe('the plan', () => {
     expect(plan[1]).toEqual([expect.objectContaining({ op: 'create', target: 'rs1' })]);
   });
 
-  it('starts over when asked to', () => {
+  it('recreates the lab with --recreate', () => {
     expect(formatPlan(reconcile(lab, kernels, running(ALL), { recreate: true }))).toContain(
       '2 remove lvslab.fnat-keepalived  (--recreate)',
     );
   });
 
-  it('removes nodes before the fabric that tells of them', () => {
+  it('removes nodes before their fabric', () => {
     expect(removal(running(['rs1']).containers).map((stage) => stage.map((op) => op.target))).toEqual([
       ['lvslab.fnat-keepalived.rs1'],
       ['lvslab.fnat-keepalived'],
     ]);
   });
 
-  it('names what differs from the lab that runs', () => {
+  it('lists the differences from the running lab', () => {
     const other = {
       ...lab,
       services: lab.services.map((s) => ({ ...s, scheduler: 'wrr' as const })),
@@ -130,12 +130,12 @@ describe('the plan', () => {
   });
 });
 
-describe('the wiring', () => {
+describe('link setup', () => {
   const [client] = lab.nodes;
   const link = (over: object) =>
     JSON.stringify([{ ifname: 'client.0', master: 'lan', flags: ['UP', 'LOWER_UP'], ...over }]);
 
-  it('makes bridges and pairs with their far ends in place', () => {
+  it('creates bridges and veth pairs with each peer in its node', () => {
     expect(linkBatch(lab, [{ node: client as never, token: '', files: {} }], { bridges: true })).toBe(`link set lo up
 link add name lan type bridge stp_state 0 forward_delay 0 mcast_snooping 0
 link set dev lan up promisc on
@@ -145,13 +145,9 @@ link set client.0 master lan up
   });
 
   it.each([
-    ['is as it should be', link({}), []],
-    ['lacks a wire', '[]', ['client:eth0 has no wire']],
-    ['has a wire in the wrong segment', link({ master: 'wan' }), ['client:eth0 is connected to wan, not to lan']],
-    [
-      'has a wire whose far end is down',
-      link({ flags: ['UP'] }),
-      ['client:eth0 is on lan, but its end in the node is down'],
-    ],
-  ])('that %s is told', (_what, json, expected) => expect(verifyWiring([client as never], json)).toEqual(expected));
+    ['nothing for a correct link', link({}), []],
+    ['a missing link', '[]', ['client:eth0 has no wire']],
+    ['a link on the wrong segment', link({ master: 'wan' }), ['client:eth0 is connected to wan, not to lan']],
+    ['a link whose peer is down', link({ flags: ['UP'] }), ['client:eth0 is on lan, but its end in the node is down']],
+  ])('reports %s', (_what, json, expected) => expect(verifyWiring([client as never], json)).toEqual(expected));
 });

@@ -4,20 +4,20 @@ import { lowerBound, makespan } from '../../src/fleet/policy.ts';
 
 const fleet = (machines: number, slots = 1, overheadMs = 0) => ({ machines, slots, overheadMs });
 
-describe('the time of a job', () => {
-  it('is that of the place that ends last', () => {
+describe('job duration', () => {
+  it('is determined by the slot that finishes last', () => {
     expect(makespan([5, 4, 3, 3, 3], fleet(2))).toBe(10);
     expect(makespan([5, 4, 3, 3, 3], fleet(1, 2))).toBe(10);
     expect(makespan([4, 4], fleet(1, 1, 1))).toBe(10);
     expect(makespan([], fleet(3))).toBe(0);
   });
 
-  it('has the longest task and the work of all as its lower bound', () => {
+  it('is bounded below by the longest task and the average work per slot', () => {
     expect(lowerBound([10, 1, 1], fleet(3))).toBe(10);
     expect(lowerBound([4, 4, 4], fleet(2))).toBe(6);
   });
 
-  it('is never below the bound, and above it by less than the longest task', () => {
+  it('lies between the lower bound and the lower bound plus the longest task', () => {
     const tasks = fc.array(fc.integer({ min: 1, max: 1000 }), { minLength: 1, maxLength: 60 });
     fc.assert(
       fc.property(tasks, fc.integer({ min: 1, max: 8 }), (durations, machines) => {

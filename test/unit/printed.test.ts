@@ -18,43 +18,43 @@ TCP  10.0.96.204:80 rr
 `;
 const differ = (document: string, here: string) => differenceOf(printedLines(document), printedLines(here));
 
-describe('what a document shows', () => {
-  it('is what the lab prints, in another order, with other spacing, counters and version', () =>
+describe('comparing documented and actual output', () => {
+  it('ignores order, spacing, counters and version', () =>
     expect(differ(DOCUMENT, HERE)).toMatchObject({ same: true, words: '6 lines, all as in the document' }));
 
   it.each([
     [
-      'a real server is missing',
+      'a missing real server',
       / {2}-> 192.168.229.2.*\n/,
       '',
       'missing: "TCP 10.0.96.204:80 rr | -> 192.168.229.2:80 FullNat 1"',
     ],
     [
-      'another weight',
+      'a different weight',
       /FullNat 1 {6}2/,
       'FullNat 5      2',
       'missing: "TCP 10.0.96.204:80 rr | -> 192.168.229.1:80 FullNat 1"; not in the document: "TCP 10.0.96.204:80 rr | -> 192.168.229.1:80 FullNat 5"',
     ],
-    ['another forwarding method', /FullNat 1 {6}2/, 'Masq    1      2', / \| -> 192.168.229.1:80 Masq 1"$/],
+    ['a different forwarding method', /FullNat 1 {6}2/, 'Masq    1      2', / \| -> 192.168.229.1:80 Masq 1"$/],
     [
-      'a flag of the service',
+      'an extra service flag',
       /:80 rr/,
       ':80 rr synproxy',
       /^missing: "TCP 10\.0\.96\.204:80 rr"; not in the document: "TCP 10\.0\.96\.204:80 rr synproxy"$/,
     ],
     [
-      'a real server twice',
+      'a duplicate real server',
       / {2}-> 192.168.229.2.*\n/,
       '$&$&',
       'not in the document: "TCP 10.0.96.204:80 rr | -> 192.168.229.2:80 FullNat 1"',
     ],
     [
-      'a real server of another service',
+      'a real server under a different service',
       /TCP .*\n/,
       '$&TCP  10.0.96.204:81 rr\n',
       /^missing: .*80 rr \| -> 192.168.229.1.*; not in the document: "TCP 10\.0\.96\.204:81 rr"$/,
     ],
-  ] as const)('is not what the lab prints: %s', (_what, where, instead, expected) => {
+  ] as const)('detects %s', (_what, where, instead, expected) => {
     const here = HERE.replace(where, instead);
     expect(here).not.toBe(HERE);
     const { same, words } = differ(DOCUMENT, here);
@@ -63,13 +63,13 @@ describe('what a document shows', () => {
     else expect(words).toMatch(expected);
   });
 
-  it('is told in a few words', () =>
+  it('summarizes a long list of differences', () =>
     expect(differ('a\nb\nc\nd\ne\n', 'a\n').words).toBe('missing: "b", "c", "d" and 1 line more'));
 
-  it('is told as a list of all lines, with those that differ', () =>
+  it('produces a diff that includes unchanged lines', () =>
     expect(differ('a\nb\n  c 1\n', 'b\na\nd\n').diff).toBe('  a\n  b\n- b | c 1\n+ d\n'));
 
-  it('has LIPs without their connections, and their number', () => {
+  it('ignores LIP counters but compares the number of LIPs', () => {
     const document =
       'VIP:VPORT   TOTAL    SNAT_IP  CONFLICTS  CONNS\n10.0.0.100:80   1\n        192.168.100.200      0          0\n';
     const here = document.replace('0          0', '3          17  ');
@@ -81,7 +81,7 @@ describe('what a document shows', () => {
     expect(differ(document, here.replace(':80   1', ':80   2')).same).toBe(false);
   });
 
-  it('has addresses without the ports of a LIP and without link-local addresses', () =>
+  it('ignores LIP port usage and link-local addresses', () =>
     expect(
       printedLines(`inet6 fe80::a037:6eff:fe29:ab1a/64 scope link dpdk0
      valid_lft forever preferred_lft forever
@@ -97,25 +97,27 @@ inet6 fe80::/64 src fe80::a037:6eff:fe29:ab1a dev dpdk0 mtu 1500 scope link
       'inet6 2407::201/128 scope global dpdk0',
     ]));
 
-  it('keeps numbers that are no counters', () =>
+  it('keeps numbers that are not counters', () =>
     expect(printedLines('10 20 30\nRX packets 5 6\nfd 1 2')).toEqual(['10 20 30', 'RX packets 5 6', 'fd 1 2']));
 
-  it('may be indented as a whole, and by tabs', () =>
+  it('accepts common indentation and tabs', () =>
     expect(printedLines('\n\n    a\n    \tb\n    c\n')).toEqual(['a', 'a | b', 'c']));
 
-  it('is read in a time that grows with its length', () => {
+  it('handles long output in linear time', () => {
     const many = Array.from({ length: 20_000 }, (_, i) => `${' '.repeat(i % 50)}line ${i}`).join('\n');
     expect(differ(many, many).same).toBe(true);
   });
 });
 
 describe('names', () => {
-  it('are exchanged at once', () =>
+  it('can be swapped with each other', () =>
     expect(renamed('dev dpdk0 via dpdk1', { dpdk0: 'dpdk1', dpdk1: 'dpdk0' })).toBe('dev dpdk1 via dpdk0'));
-  it('are whole', () =>
+  it('match whole words only', () =>
     expect(renamed('dpdk1.kni xdpdk1 dpdk1: dpdk10 dpdk1', { dpdk1: 'eth0' })).toBe(
       'dpdk1.kni xdpdk1 eth0: dpdk10 eth0',
     ));
-  it('are texts, not expressions', () => expect(renamed('1.2.3.4 1x2.3.4', { '1.2.3.4': 'a' })).toBe('a 1x2.3.4'));
-  it('may be inherited ones of an object', () => expect(renamed('constructor', { dpdk0: 'x' })).toBe('constructor'));
+  it('match literally, not as regular expressions', () =>
+    expect(renamed('1.2.3.4 1x2.3.4', { '1.2.3.4': 'a' })).toBe('a 1x2.3.4'));
+  it('are not confused with inherited object properties', () =>
+    expect(renamed('constructor', { dpdk0: 'x' })).toBe('constructor'));
 });

@@ -12,14 +12,14 @@ import { labOf } from './lab.ts';
 
 function labNamed(name: string): Lab {
   const read = readLab(`labs/${name}/lab.yaml`);
-  if (!read.ok) throw new Error(`labs/${name} is wrong`);
+  if (!read.ok) throw new Error(`labs/${name} is invalid`);
   return read.value;
 }
 
 const names = (promises: readonly Promised[]) => promises.map((p) => `${p.id} ${p.subject}`);
 
-describe('what a lab will tell of', () => {
-  it.each(readdirSync('labs'))('is known for every step of %s before it runs', (name) => {
+describe('step expectations', () => {
+  it.each(readdirSync('labs'))('are known for every step of %s before it runs', (name) => {
     const lab = labNamed(name);
     for (const step of lab.scenario) {
       const promises = promisesOf(lab, step);
@@ -28,7 +28,7 @@ describe('what a lab will tell of', () => {
     }
   });
 
-  it('has an instance that nobody preempts fail over with its director, as the others do', () => {
+  it('include failover for all VRRP instances, but failback only for those that preempt', () => {
     const lab = labNamed('vrrp');
     const kills = lab.scenario.filter((s) => s.kind === 'fault' && s.fault.text === 'kill:lb1');
     expect(kills).toHaveLength(2);
@@ -43,7 +43,7 @@ describe('what a lab will tell of', () => {
   });
 });
 
-describe('what clients may notice', () => {
+describe('expected client impact', () => {
   const nodes = `
   client: { kind: client, wan: 10.21.0.48 }
   lb1: { kind: director, wan: 10.21.0.11, lan: 10.20.0.11 }
@@ -63,18 +63,18 @@ scenario: [${step}]
     return lab.scenario.flatMap((s) => promisesOf(lab, s)).map((p) => `${p.id}: ${p.expected}`);
   };
 
-  it('of the end of a fault that took the service away is the time in which real servers are added again', () => {
+  it('allows time to re-add real servers after healing a fault that took the service down', () => {
     const health = ', health: { http: /, interval: 2s, retry: 1, retry_delay: 500ms, timeout: 1s }';
     expect(promised('{ fault: { inject: kill:rs1, outage: until-healed } }', health)).toContain(
       'heal.outage: outage at most 5.50 s (real servers are added again: 5.50 s), margin 1.00 s',
     );
     expect(promised('{ fault: { inject: kill:rs1, outage: until-healed } }').at(-1)).toContain('takes nothing away');
   });
-  it('of cut wires lasts until a backup has taken over', () => {
+  it('allows time for a backup to take over after links are cut', () => {
     const [cut] = promised('{ cut: { service: web, node: lb1, links: [lan], expect: responds } }');
     expect(cut).toContain('are answered within 6.65 s');
   });
-  it('of a muted director is nothing that moves, if its backups hear another instance of its sync group', () => {
+  it('expects no failover from a muted director if backups still hear another instance of its sync group', () => {
     const muted = (where: string) =>
       promised(`{ fault: { inject: 'mute:lb1${where}', outage: until-healed } }`).filter((p) =>
         p.startsWith('failover.'),
@@ -84,7 +84,7 @@ scenario: [${step}]
   });
 });
 
-describe('a part of a step', () => {
+describe('part of a step', () => {
   const promise = (id: string): Promised => ({ id, subject: 'web', expected: `${id} holds` });
   const both = [promise('first'), promise('second')];
 
@@ -108,10 +108,10 @@ describe('a part of a step', () => {
 
   const verdicts = (results: readonly CheckResult[]) => results.map((r) => `${r.id} ${r.verdict}: ${r.actual}`);
 
-  it('tells of all that it has announced', async () => {
+  it('reports a result for every declared expectation', async () => {
     expect(verdicts(await part(['first', 'second']))).toEqual(['first passed: so it is', 'second passed: so it is']);
   });
-  it('that cannot go on leaves the rest inconclusive, and says why', async () => {
+  it('marks the remaining checks inconclusive, with the reason, if it cannot continue', async () => {
     const stopped = await part(['first'], () => {
       throw new CannotObserve('the node is gone');
     });
@@ -122,15 +122,15 @@ describe('a part of a step', () => {
     });
     expect(late[1]).toMatchObject({ verdict: 'inconclusive', stalled: true });
   });
-  it('that tells of something else, or keeps silent, is a bug', async () => {
+  it('throws on an undeclared, duplicate or missing result', async () => {
     await expect(part(['first', 'third'])).rejects.toThrow('third of web was not announced by "a step"');
     await expect(part(['first', 'first'])).rejects.toThrow('first of web was not announced');
     await expect(part(['first'])).rejects.toThrow('second of web was announced by "a step" and has no result');
   });
 });
 
-describe('a step and its repetitions', () => {
-  it('forget the packets of which no check asks: those before the slowest election, and at least ten seconds', () => {
+describe('packet retention across steps and repetitions', () => {
+  it('discards packets older than the slowest election, but keeps at least ten seconds', () => {
     const forgot: number[] = [];
     const wire = { newest: 100e6, forget: (before: number) => void forgot.push(before / 1e6) };
     const options = { title: 'a step', slug: 'slug', bootDeadline: 0, timed: false };

@@ -11,8 +11,8 @@ const folder = join(RECORDED, 'nat-the-director-sends-redirects');
 
 it.each([
   ['count', 0, false],
-  ['do not count if nobody says since when', undefined, true],
-])('redirects that earlier requests drew %s', async (_, from, ok) => {
+  ['do not count without a start time', undefined, true],
+])('redirects caused by earlier requests %s', async (_, from, ok) => {
   const made = readLab(join(folder, 'lab.yaml'));
   if (!made.ok) throw new Error('the lab file is invalid');
   const all = packetsOf(folder, 'lan');

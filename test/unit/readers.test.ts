@@ -85,21 +85,21 @@ function isSound(p: Packet): void {
   expect(numbers.every((n) => Number.isSafeInteger(n) && n >= 0)).toBe(true);
 }
 
-describe('a frame', () => {
+describe('frame parser', () => {
   const frame = fc.oneof(bytes(120), ...FRAMES.map(altered));
-  it('of any bytes is a packet whose fields are what they say, or other', () => {
+  it('returns a well-formed packet or "other" for any bytes', () => {
     fc.assert(fc.property(frame, (b) => isSound(parsePacket({ at: 1, bytes: b }, 'lan'))));
   });
-  it('that is whole is none that is other', () => {
+  it('recognizes every intact frame', () => {
     for (const b of FRAMES) expect(parsePacket({ at: 1, bytes: b }, 'lan').kind, b.toString('hex')).not.toBe('other');
   });
-  it('in tunnels without end, or behind tags without end, is other', () => {
+  it('classifies excessively nested headers as "other"', () => {
     const deep = Buffer.concat([hex(ETH), ...Array<Buffer>(60_000).fill(hex('81000001'))]);
     expect(parsePacket({ at: 1, bytes: deep }, 'lan').kind).toBe('other');
   });
 });
 
-describe('a capture', () => {
+describe('pcap parser', () => {
   const head = hex('d4c3b2a1 0200 0400 00000000 00000000 00000400 01000000');
   const record = (size: number) => {
     const h = Buffer.alloc(16 + size);
@@ -109,7 +109,7 @@ describe('a capture', () => {
     return h;
   };
   const stream = fc.oneof(bytes(200), altered(Buffer.concat([head, record(60), record(0), record(20)])));
-  it('of any bytes, in any pieces, gives frames or refuses', () => {
+  it('returns frames or rejects the stream, for any bytes and chunk size', () => {
     fc.assert(
       fc.property(stream, fc.integer({ min: 1, max: 80 }), (b, piece) => {
         const reader = new PcapReader();
@@ -126,17 +126,17 @@ describe('a capture', () => {
       }),
     );
   });
-  it('that announces a frame of gigabytes is refused at once, not waited for', () => {
+  it('immediately rejects a frame that claims to be gigabytes long', () => {
     const long = record(0);
     long.writeUInt32LE(0xf0000000, 8);
     expect(() => new PcapReader().push(Buffer.concat([head, long]))).toThrow(/no pcap stream/);
   });
 });
 
-describe('an address', () => {
+describe('address parser', () => {
   const parts = ['1', '255', '256', '0', '.', ':', '::', 'ffff', '/', '24', '128', '%', 'x', ' ', '10.0.0.1', 'fd00::'];
   const text = fc.oneof(hostile, mixed(parts, ''), fc.ipV4(), fc.ipV6());
-  it('is what the system takes for one, less zones, and is written one way', () => {
+  it('accepts what isIP accepts, except zone IDs, and normalizes it', () => {
     fc.assert(
       fc.property(text, (t) => {
         const a = parseAddress(t);
@@ -145,7 +145,7 @@ describe('an address', () => {
       }),
     );
   });
-  it('and a prefix are a subnet, which contains it', () => {
+  it('parses an address and prefix into a subnet that contains the address', () => {
     fc.assert(
       fc.property(text, fc.oneof(fc.nat(200).map(String), hostile), (t, prefix) => {
         const subnet = parseSubnet(`${t}/${prefix}`);
@@ -157,7 +157,7 @@ describe('an address', () => {
   });
 });
 
-it('a duration is a finite number of milliseconds', () => {
+it('a parsed duration is a non-negative integer number of milliseconds', () => {
   const text = fc.oneof(hostile, mixed(['1', '9'.repeat(400), '.', 'ms', 's', 'm', '-', 'e', '0'], ''));
   fc.assert(
     fc.property(text, (t) => {
@@ -167,7 +167,7 @@ it('a duration is a finite number of milliseconds', () => {
   );
 });
 
-describe('what ipvsadm is said to print', () => {
+describe('ipvsadm output parser', () => {
   const words = [
     'TCP',
     'UDP',
@@ -193,7 +193,7 @@ describe('what ipvsadm is said to print', () => {
     'Timeout (tcp tcpfin udp): 1 2 3',
   ];
   const output = mixed([...words, ...more], ' ');
-  it('is a table whose numbers are numbers, or cannot be observed', () => {
+  it('returns a table with valid integers or throws an observation error', () => {
     fc.assert(
       fc.property(output, output, (t, lists) => {
         try {
@@ -214,13 +214,13 @@ describe('what ipvsadm is said to print', () => {
       }),
     );
   });
-  it('on one line without end is read in time', () => {
+  it('handles a very long line quickly', () => {
     const table = parseTable(`TCP 10.0.0.1:80 rr ${'x '.repeat(200_000)}\n`);
     expect(table.services[0]?.flags).toHaveLength(200_000);
   });
 });
 
-describe('what a client is said to tell', () => {
+describe('client output parser', () => {
   const sample = { kind: 'new', n: 1, at: 5, end: 6, lag: 0, ok: true, server: 'rs1' };
   const request = {
     status: 200,
@@ -244,7 +244,7 @@ describe('what a client is said to tell', () => {
       fc.constant(JSON.stringify(right)),
     );
 
-  it('is a sample of the probe, or none', () => {
+  it('returns a valid probe sample or nothing', () => {
     expect(parseSample(JSON.stringify(sample))).toEqual(sample);
     fc.assert(
       fc.property(line(sample), (t) => {
@@ -256,7 +256,7 @@ describe('what a client is said to tell', () => {
       }),
     );
   });
-  it('is an answered request, or none', () => {
+  it('returns only valid request results', () => {
     const reported = { status: 200, port: 1, source: '10.0.0.1', ms: 1.5, bytes: 3, unsent: 0, lost: false };
     expect(parseRequests(JSON.stringify(request))).toEqual([
       { ...reported, server: 'rs1', seenClient: '', asked: '', namedClient: '' },
@@ -273,7 +273,7 @@ describe('what a client is said to tell', () => {
   });
 });
 
-it('a fault is one, or is refused in words', () => {
+it('the fault parser returns a valid fault or an error message', () => {
   const words = [
     'kill',
     'loss',
@@ -302,7 +302,7 @@ it('a fault is one, or is refused in words', () => {
   );
 });
 
-it('a lab file’s bytes are a source, or mistakes with words, and places within the file', () => {
+it('the lab file parser returns a source, or diagnostics located within the file', () => {
   const words = [
     'lab:',
     'nodes:',
@@ -351,9 +351,9 @@ it('a lab file’s bytes are a source, or mistakes with words, and places within
   );
 });
 
-describe('a lab in a label', () => {
-  it('is the lab that was packed', () => expect(unpackLab(packLab(fnatLab()))).toEqual(fnatLab()));
-  it('is refused when it is none', () => {
+describe('lab stored in a container label', () => {
+  it('survives a round trip', () => expect(unpackLab(packLab(fnatLab()))).toEqual(fnatLab()));
+  it('is rejected if malformed', () => {
     const packed = fc.oneof(
       hostile,
       bytes(50).map((b) => b.toString('base64')),
@@ -368,13 +368,13 @@ describe('a lab in a label', () => {
       }),
     );
   });
-  it('is refused when it unpacks without end', () => {
+  it('is rejected if it is a decompression bomb', () => {
     const bomb = gzipSync(Buffer.alloc(100_000_000), { level: 1 }).toString('base64');
     expect(() => unpackLab(bomb)).toThrow(/larger/);
   });
 });
 
-it('an engine’s log is payloads, none of them longer than what there is', () => {
+it('the engine log parser never returns more bytes than it was given', () => {
   const log = fc.oneof(
     bytes(100),
     altered(Buffer.concat([hex('0100000000000003'), Buffer.from('abc'), hex('02000000000000ff')])),

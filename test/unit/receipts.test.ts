@@ -38,8 +38,8 @@ function read(packets: readonly Packet[], halfway: number) {
   });
 }
 
-describe('datagrams that nobody answers', () => {
-  it('are received by a real server, each once', () =>
+describe('receipts for one-way datagrams', () => {
+  it('reports each received datagram once', () =>
     expect(
       read(
         [
@@ -49,7 +49,7 @@ describe('datagrams that nobody answers', () => {
         110,
       ),
     ).toEqual([[['new', 1, 2]], [['stream', 1, 1]]]));
-  it('are lost after their time, and not before, also if they arrived where nobody listens', () =>
+  it('reports an unacknowledged datagram as lost only after the timeout, even if it was forwarded', () =>
     expect(
       read(
         [line(100, 'client', 'lb', 'new 1'), line(101, 'lb', 'rs1', 'new 1'), line(800, 'client', 'lb', 'new 2')],
@@ -62,7 +62,7 @@ describe('datagrams that nobody answers', () => {
         ['new', 2, 'timeout'],
       ],
     ]));
-  it('count also if their own segment is captured late, and a receipt that comes too late does not', () => {
+  it('counts a datagram that is captured late, but not a receipt after the timeout', () => {
     const behind = line(100, 'client', 'lb', 'new 1');
     const packets = [line(400, 'client', 'lb', 'new 2'), receipt(401, 'rs1', 'new 2'), receipt(1300, 'rs1', 'new 3')];
     const early = { newest: 0, since: (at: number) => packets.filter((p) => p.at >= at && p.at <= early.newest) };
@@ -76,6 +76,6 @@ describe('datagrams that nobody answers', () => {
       [3, false],
     ]);
   });
-  it('of others do not count', () =>
+  it('ignores datagrams that the probe did not send', () =>
     expect(read([line(100, 'client', 'lb', 'ask 1'), line(101, 'rs1', 'lb', 'new 1')], 500)).toEqual([[], []]));
 });

@@ -10,7 +10,7 @@ const ID = 'abcdef0123456789';
 const rs1 = { lab: 'mine', node: 'rs1' };
 const fabric = { lab: 'mine', node: undefined };
 
-describe('what the engine refuses', () => {
+describe('engine error messages', () => {
   it.each([
     [
       404,
@@ -106,7 +106,7 @@ describe('what the engine refuses', () => {
 });
 
 /** Uses a fake engine that lists one node and rejects every other request. */
-describe('an engine that refuses', () => {
+describe('failed engine calls', () => {
   let answer: readonly [number, string] = [404, ''];
   let engine: Engine;
   const server = createServer((request, response) => {
@@ -145,7 +145,7 @@ describe('an engine that refuses', () => {
     ['exec', (e) => e.exec(ID, ['true'])],
     ['execStream', (e) => e.execStream(ID, ['true'])],
     ['logs', (e) => e.logs(ID, { follow: false, timestamps: false })],
-    ['logs, followed', (e) => e.logs(ID, { follow: true, timestamps: false })],
+    ['logs with follow', (e) => e.logs(ID, { follow: true, timestamps: false })],
   ];
   it.each(calls)('%s names the node, not its container', async (_what, call) => {
     for (const [status, text, expected] of [

@@ -73,26 +73,26 @@ const BUILT = [`build ${TAG}`, `build ${TAG} 7.2um1 (proven)`];
 const PULLED = [`pull ${BY_DIGEST}`, `tag ${TAG}`, `remove ${BY_DIGEST}`];
 
 describe('a missing image', () => {
-  it('is built without a registry, and its label says which User-Mode Linux it has', async () => {
+  it('is built when there is no registry, and labeled with its User-Mode Linux version', async () => {
     records(DIGEST);
     expect((await ensured({ held: DIGEST, label: TAG })).done).toEqual(BUILT);
   });
 
-  it('is made once for labs that need it at the same time', async () => {
+  it('is built once for labs that need it concurrently', async () => {
     const { engine, done } = engineWith();
     const ensure = () => ensureImages(engine, [NODE], () => undefined);
     await Promise.all([ensure(), ensure(), ensure()]);
     expect(done).toEqual(BUILT);
   });
 
-  it('is pulled by the digest that was recorded', async () => {
+  it('is pulled by its recorded digest', async () => {
     records(DIGEST);
     expect((await ensured({ held: DIGEST, label: TAG }, REGISTRY)).done).toEqual(PULLED);
     process.env['LAB_REGISTRY'] = REGISTRY;
     expect((await ensured({ held: DIGEST, label: TAG })).done).toEqual(PULLED);
   });
 
-  it('is not asked for without a record', async () => {
+  it('is not pulled without a recorded digest', async () => {
     const { done, said } = await ensured({ held: DIGEST, label: TAG }, REGISTRY);
     expect([done, said]).toEqual([BUILT, expect.stringContaining(`has no digest of ${TAG}-amd64`)]);
   });
@@ -103,24 +103,24 @@ describe('a missing image', () => {
     expect([done, said]).toEqual([BUILT, expect.stringContaining('the registry does not have it')]);
   });
 
-  it('is refused and built if somebody else filled its tag', async () => {
+  it('is built if its tag in the registry points to a different digest', async () => {
     records(DIGEST);
     const { done, said } = await ensured({ held: OTHER, label: TAG }, REGISTRY);
     expect([done, said]).toEqual([BUILT, expect.stringContaining(`is refused: its digest is ${OTHER}`)]);
   });
 
   it.each([
-    ['another label', { label: 'lvslab/node:000000000000' }, 'is refused: its label'],
+    ['the wrong label', { label: 'lvslab/node:000000000000' }, 'is refused: its label'],
     ['no label', {}, 'is missing'],
-    ['another processor', { label: TAG, arch: 'arm64' }, 'it is for arm64'],
-  ])('is removed and built if it has %s', async (_, given, words) => {
+    ['the wrong architecture', { label: TAG, arch: 'arm64' }, 'it is for arm64'],
+  ])('is built if the pulled image has %s', async (_, given, words) => {
     records(DIGEST);
     const { done, said } = await ensured({ held: DIGEST, ...given }, REGISTRY);
     expect(done).toEqual([`pull ${BY_DIGEST}`, `remove ${BY_DIGEST}`, ...BUILT]);
     expect(said).toContain(words);
   });
 
-  it('is never asked for if programs of the user are part of it', async () => {
+  it('is never pulled if it contains custom binaries', async () => {
     const mine: Image = { name: 'keepalived', on: NODE, brings: join(folder, 'pushed.json') };
     records(DIGEST);
     const { done } = await ensured({ held: DIGEST, label: TAG }, REGISTRY, [mine]);
@@ -129,7 +129,7 @@ describe('a missing image', () => {
 });
 
 describe('the record of pushed images', () => {
-  it.each(['[', '{"lvslab/node:1": "latest"}', 'null'])('%s is told by its file', async (text) => {
+  it.each(['[', '{"lvslab/node:1": "latest"}', 'null'])('rejects %s and names the file', async (text) => {
     writeFileSync(join(folder, 'pushed.json'), text);
     const { engine } = engineWith();
     await expect(pullImage(engine, TAG, REGISTRY, () => undefined)).rejects.toMatchObject({
@@ -139,18 +139,18 @@ describe('the record of pushed images', () => {
   });
 });
 
-describe('the name of a registry', () => {
+describe('registry names', () => {
   it.each(['127.0.0.1:5000', 'localhost', 'localhost:5000/a', 'registry.example.org', 'ghcr.io/me/my_lab', 'box:5000'])(
     '%s',
     (name) => expect(registryNamed(name)).toBe(name),
   );
   it.each(['https://registry.example.org', 'me', 'registry.example.org/', 'Registry.example.org', 'a.b/c:5', '-x.y'])(
-    '%s is none',
+    'rejects %s',
     (name) => expect(() => registryNamed(name)).toThrow('is no name of a registry'),
   );
 });
 
-it('the password of a registry is the one of `docker login`', () => {
+it('reads registry credentials saved by `docker login`', () => {
   const auth = Buffer.from('me:pass:word').toString('base64');
   writeFileSync(join(folder, 'config.json'), JSON.stringify({ auths: { 'registry.example.org': { auth } } }));
   expect(credentialsFor(`${REGISTRY}/${TAG}`)).toEqual({
@@ -159,24 +159,28 @@ it('the password of a registry is the one of `docker login`', () => {
   expect(credentialsFor(`other.example.org/${TAG}`)).toEqual({});
 });
 
-describe('an image is current', () => {
+describe('detecting outdated images', () => {
   const image = (tag: string, labels: Record<string, string> = {}) =>
     ({ id: tag, tags: [tag], bytes: 0, created: 0, labels }) as const;
   const all = [image('dpvs:1', { [LABEL.own]: 'yes', [LABEL.on]: 'runtime:1' }), image('runtime:1')];
   it.each([
-    ['by its tag', image('runtime:1'), true],
-    ['not by another', image('runtime:2'), false],
-    ['not by what it is built on', image('qemu:2', { [LABEL.on]: 'runtime:1' }), false],
+    ['an image with a current tag is current', image('runtime:1'), true],
+    ['an image with any other tag is outdated', image('runtime:2'), false],
+    ['a current base does not make a project image current', image('qemu:2', { [LABEL.on]: 'runtime:1' }), false],
     [
-      'if it is the user’s own, on a current one',
+      'a custom image on a current base is current',
       image('dpvs:2', { [LABEL.own]: 'yes', [LABEL.on]: 'runtime:1' }),
       true,
     ],
     [
-      'not if it is the user’s own, on another',
+      'a custom image on an outdated base is outdated',
       image('dpvs:3', { [LABEL.own]: 'yes', [LABEL.on]: 'runtime:0' }),
       false,
     ],
-    ['if it is the user’s own, on one that is', image('qemu:3', { [LABEL.own]: 'yes', [LABEL.on]: 'dpvs:1' }), true],
+    [
+      'a custom image on a current custom image is current',
+      image('qemu:3', { [LABEL.own]: 'yes', [LABEL.on]: 'dpvs:1' }),
+      true,
+    ],
   ] as const)('%s', (_, of, current) => expect(isCurrent(of, new Set(['runtime:1']), all)).toBe(current));
 });

@@ -26,7 +26,7 @@ function report(results: readonly CheckResult[], more: Partial<Report> = {}): Re
 describe('shards', () => {
   const labs = ['a', 'b', 'c', 'd', 'e'];
 
-  it('without durations have the same number of labs, give or take one', () => {
+  it('are balanced by lab count when durations are unknown', () => {
     expect(divide(labs, 2, new Map())).toEqual([
       ['a', 'c', 'e'],
       ['b', 'd'],
@@ -34,7 +34,7 @@ describe('shards', () => {
     expect(divide([...labs].reverse(), 2, new Map())).toEqual(divide(labs, 2, new Map()));
   });
 
-  it('with durations take about as long; a lab without one counts as the median', () => {
+  it('are balanced by duration, using the median for labs without one', () => {
     const durations = new Map([
       ['a', 9],
       ['b', 4],
@@ -48,7 +48,7 @@ describe('shards', () => {
     ]);
   });
 
-  it('have each lab once, also if there are more shards than labs', () => {
+  it('include each lab once, even with more shards than labs', () => {
     for (const of of [1, 2, 3, 7, 100])
       expect(
         divide(labs, of, new Map([['b', 7]]))
@@ -58,7 +58,7 @@ describe('shards', () => {
     expect(divide(labs, 7, new Map())).toHaveLength(7);
   });
 
-  it.each(['0/2', '3/2', '1', '1/', 'a/b', '1/2/3', '-1/2', '1/0'])('%s is none', (text) => {
+  it.each(['0/2', '3/2', '1', '1/', 'a/b', '1/2/3', '-1/2', '1/0'])('rejects the invalid shard %s', (text) => {
     expect(parseShard(text)).toBeUndefined();
   });
 });
@@ -74,7 +74,7 @@ describe('--grep', () => {
     expect(titles[0]).toMatch(/fulfils/);
   });
 
-  it('leaves out a lab in which nothing matches', () => {
+  it('excludes a lab with no matches', () => {
     expect(grepLab(lab, /no such step/i)).toBeUndefined();
   });
 });
@@ -97,20 +97,20 @@ describe('a lab that is tested several times', () => {
   });
 
   it.each([
-    ['passes always', ['passed', 'passed'], false],
-    ['fails always', ['failed', 'failed'], false],
-    ['fails or is not judged', ['failed', 'inconclusive'], false],
-    ['passes or is not judged', ['passed', 'inconclusive'], false],
+    ['always passes', ['passed', 'passed'], false],
+    ['always fails', ['failed', 'failed'], false],
+    ['fails or is inconclusive', ['failed', 'inconclusive'], false],
+    ['passes or is inconclusive', ['passed', 'inconclusive'], false],
   ] as const)('is not flaky if it %s', (_what, verdicts, flaky) => {
     expect(historyOf(verdicts.map((v) => report([result(v)]))).flaky).toBe(flaky);
   });
 
-  it('is flaky if its nodes came up in one run only, and not if the user interrupted a run', () => {
+  it('is flaky if one run failed to deploy, but not if one was interrupted', () => {
     expect(historyOf([report([result('passed')]), report([], { error: 'no' })]).flaky).toBe(true);
     expect(historyOf([report([result('passed')]), report([], { interrupted: true })]).flaky).toBe(false);
   });
 
-  it('is told with its history', () => {
+  it('is reported with its history', () => {
     expect(historyText(runs)).toBe(
       'x is flaky: it passed in 2 of 3 runs (passed, failed, passed)\n' +
         '  x: dr.source web (web fulfils the contract): passed, failed, passed',
@@ -121,7 +121,7 @@ describe('a lab that is tested several times', () => {
     expect(text).toContain('1 of 2 labs passed');
   });
 
-  it('has a suite for each run in JUnit, and a check that is flaky says so', () => {
+  it('gets one JUnit suite per run, with flaky checks marked', () => {
     const xml = junit(runs);
     expect([...xml.matchAll(/<testsuite name="([^"]*)"/g)].map((m) => m[1])).toEqual([
       'x (run 1)',
@@ -134,7 +134,7 @@ describe('a lab that is tested several times', () => {
     expect(junit([report([result('failed')])])).toContain('<failure message="it failed"');
   });
 
-  it('counts as failed for --last-failed, and its longest run for durations', () => {
+  it('counts as failed for --last-failed and records the duration of its longest run', () => {
     expect(runsIn([runs])).toEqual([{ lab: 'x', argument: 'labs/x', passed: false }]);
     const durations = durationsOf([...runs, report([], { ms: 23_456 }), report([], { lab: 'a', ms: 10 })]);
     expect(formatDurations(durations)).toBe('{\n  "a": 0,\n  "x": 23.5\n}\n');

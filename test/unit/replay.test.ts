@@ -5,13 +5,13 @@ import { RECORDED, recorded } from '../recorded.ts';
 
 const names = readdirSync(RECORDED).sort();
 
-describe('a contract that was recorded', () => {
-  it.each(names)('%s is judged as it was, from its packets alone', async (name) => {
+describe('recorded contracts', () => {
+  it.each(names)('%s yields the same verdicts when replayed from its packets', async (name) => {
     const { verdicts, judge } = recorded(name);
     expect(await judge()).toEqual(verdicts);
   });
 
-  it('is there for every mode, whole and broken', () => {
+  it('include a passing and a failing run for every mode', () => {
     const kept = names.map((name) => ({ name, broken: recorded(name).verdicts.some((v) => v.verdict === 'failed') }));
     for (const mode of Object.keys(modes))
       expect([mode, kept.filter((k) => k.name.startsWith(`${mode}-`)).map((k) => k.broken)]).toEqual([

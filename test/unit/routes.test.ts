@@ -8,7 +8,7 @@ import { labOf } from './lab.ts';
 
 const file = readLab('labs/dr-ospf6/lab.yaml');
 const lab = file.ok ? file.value : expect.unreachable('dr-ospf6 is not valid');
-const domain = domainsIn(lab).find((d) => d.family === 6) ?? expect.unreachable('no domain of IPv6');
+const domain = domainsIn(lab).find((d) => d.family === 6) ?? expect.unreachable('no IPv6 routing domain');
 
 const TIMERS = { 'receive-interval': 300, 'remote-transmit-interval': 300, 'remote-detect-multiplier': 3 };
 
@@ -30,12 +30,12 @@ function linkLocal(director: string, segment: string): string {
 it.each([
   ['both over IPv6', [linkLocal('lb1', 'link1'), linkLocal('lb2', 'link2')], true],
   ['one over IPv4 only', ['172.20.0.2', '172.20.0.6', linkLocal('lb2', 'link2')], false],
-])('a domain of IPv6 is watched by sessions over IPv6: %s', async (_, up, ok) => {
+])('an IPv6 routing domain requires IPv6 BFD sessions: %s', async (_, up, ok) => {
   const check = nextHopsCheck('ospf.nexthops', lab, domain, domain.members, { ms: 0, words: '' });
   expect((await check.look(routerWith(up))).ok).toBe(ok);
 });
 
-it('a domain that names one service of a VIP announces the others at it, too', () => {
+it('announcing one service also announces the other services on its VIP', () => {
   const announcing = (section: string) =>
     domainsIn(
       labOf(`lab: x

@@ -8,7 +8,7 @@ const offers = (version: string) => ({
   CgroupVersion: version,
 });
 
-it('crun is taken where the engine offers it beside runc', () => {
+it('prefers crun when it is available and runc is the default', () => {
   expect(quickRuntime(offers('2'), 'tcp://10.0.0.1:2376')).toBe('crun');
   expect(quickRuntime({ ...offers('2'), Runtimes: { runc: {} } }, LOCAL)).toBeUndefined();
   expect(quickRuntime({ ...offers('2'), DefaultRuntime: 'kata' }, LOCAL)).toBeUndefined();
@@ -24,7 +24,7 @@ const cgroups = (hugetlb: number) => [
   '',
 ];
 
-it('with cgroup v1 crun is taken only where v2 has no controller beside it', () => {
+it('uses crun with cgroup v1 only if no controller is on v2', () => {
   expect(quickRuntime(offers('1'), LOCAL, () => cgroups(7).join('\n'))).toBe('crun');
   expect(quickRuntime(offers('1'), LOCAL, () => cgroups(0).join('\n'))).toBeUndefined();
   expect(quickRuntime(offers('1'), LOCAL, () => '')).toBeUndefined(); // /proc/cgroups is empty

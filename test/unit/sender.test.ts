@@ -30,33 +30,33 @@ function garp(ms: number): Packet {
   return { kind: 'arp', op: 'request', at: ms * 1000, ...ends, ...own } as never;
 }
 
-describe('an advert under a virtual MAC address', () => {
-  it('is the director’s whose address it comes from', () => {
+describe('an advert from a virtual MAC address', () => {
+  it('is attributed to a director by source IP address', () => {
     expect(sends(vrrp, lb1, advert('lb1', 0))).toBe(true);
     expect(sends(vrrp, lb2, advert('lb1', 0))).toBe(false);
     expect(sends(vrrp, lb1, advert('10.9.9.9', 0))).toBe(false);
   });
-  it('is of the director whose card has the link-local address, over IPv6', () => {
+  it('is attributed by link-local address over IPv6', () => {
     const own = linkLocalOf(macsOf(lb2)[0] ?? '');
     expect(sends(vrrp, lb2, advert(own, 0, virtual6))).toBe(true);
     expect(sends(vrrp, lb1, advert(own, 0, virtual6))).toBe(false);
   });
-  it('shows two masters that have one MAC address', () => {
+  it('reveals two masters that share the MAC address', () => {
     const packets = [advert('lb1', 0), advert('lb2', 300), advert('lb1', 1000), advert('lb2', 1300)];
     expect(senders(lab, vrrp, packets).map((s) => s.node.name)).toEqual(['lb2', 'lb1']);
     expect(twoMasters(reigns(lab, vrrp, packets))).toBe(700);
   });
-  it('is a stranger’s if it carries the instance’s id, and is no member’s', () => {
+  it('is foreign if it has the same VRID but does not come from a member', () => {
     const packets = [advert('lb1', 0), advert('10.9.9.9', 10), advert('10.9.9.9', 1010), advert('lb2', 1020)];
     expect(strangers(lab, vrrp, packets).map((p) => [p.src, p.at])).toEqual([['10.9.9.9', 1_010_000]]);
   });
-  it('is nobody’s with the MAC address of another instance', () => {
+  it('is ignored if the MAC address belongs to another instance', () => {
     const [other = ''] = virtualMacs({ id: vrrp.id + 1 });
     expect(sends(vrrp, lb1, advert('lb1', 0, other))).toBe(false);
   });
 });
 
-describe('the adverts of a master', () => {
+describe('advert check', () => {
   const group = { dst: '224.0.0.18', version: vrrp.version, interval: vrrp.advert };
   const look = (sent: Partial<VrrpPacket>, of = vrrp) =>
     advertsCheck(of).look({
@@ -65,12 +65,12 @@ describe('the adverts of a master', () => {
     } as unknown as Bed);
   const address = found(lb2.interfaces[0]?.addresses[0], 'address').address;
 
-  it('are sent as the lab file says', async () => expect(await look({})).toMatchObject({ ok: true }));
-  it('have its version and interval', async () => {
+  it('passes when adverts match the lab file', async () => expect(await look({})).toMatchObject({ ok: true }));
+  it('fails on the wrong version or interval', async () => {
     expect(await look({ version: 5 - vrrp.version })).toMatchObject({ ok: false });
     expect(await look({ interval: 7000 })).toMatchObject({ ok: false, seen: expect.stringContaining('every 7.00 s') });
   });
-  it('go to its group, or to the other members', async () => {
+  it('requires the multicast group as destination, or a peer in unicast mode', async () => {
     expect(await look({ dst: '224.0.0.99' })).toMatchObject({ ok: false });
     expect(await look({ dst: address })).toMatchObject({ ok: false });
     expect(await look({ dst: address }, { ...vrrp, unicast: true })).toMatchObject({ ok: true });
@@ -78,7 +78,7 @@ describe('the adverts of a master', () => {
   });
 });
 
-describe('a client that took no announcement', () => {
+describe('a client that missed the gratuitous ARP', () => {
   const to = (node: typeof lb1) =>
     ({
       kind: 'tcp',
@@ -88,14 +88,14 @@ describe('a client that took no announcement', () => {
       dstMac: macsOf(node)[0],
       dst: vrrp.addresses[0]?.address,
     }) as unknown as Packet;
-  it('is told, with the director to which it still sends', () => {
+  it('is reported along with the director it still sends to', () => {
     expect(misled(lab, vrrp, [advert('lb2', 1000), to(lb1)])).toBe('client still sends to lb1');
     expect(misled(lab, vrrp, [advert('lb2', 1000), to(lb1), to(lb2)])).toBeUndefined();
     expect(misled(lab, vrrp, [to(lb1)])).toBeUndefined();
   });
 });
 
-it('a link-local address is announced on the instance’s own segment: another instance may move the same one elsewhere', () => {
+it("counts link-local announcements only on the instance's segment, since others may reuse the address", () => {
   const own = { ...vrrp, addresses: [{ address: 'fe80::1', prefix: 64 }] };
   const on = (segment: string) => ({
     ...garp(1),
@@ -108,17 +108,18 @@ it('a link-local address is announced on the instance’s own segment: another i
   expect(announcements(own, lb1, packets).map((a) => a.segment)).toEqual([vrrp.segment]);
 });
 
-describe('a frame under a virtual MAC address', () => {
+describe('a frame from a virtual MAC address', () => {
   const packets = [advert('lb1', 0), garp(1), advert('lb2', 5000), garp(5001), garp(5002)];
-  it('is the master’s at that time', () => {
+  it('is attributed to the master at that time', () => {
     expect(announcements(vrrp, lb1, packets).map((a) => a.at)).toEqual([1000]);
     expect(announcements(vrrp, lb2, packets).map((a) => a.at)).toEqual([5_001_000, 5_002_000]);
   });
-  it('is of the first one that becomes master, if there was none before', () => {
+  it('is attributed to the first master if it precedes all adverts', () => {
     expect(isFrom(vrrp, lb2, garp(0), [garp(0), advert('lb2', 1)])).toBe(true);
     expect(isFrom(vrrp, lb1, garp(0), [garp(0)])).toBe(false);
   });
-  it('is told by the instance', () => expect(nameOfMac(lab, virtual)).toBe(`the master of ${vrrp.name} (${virtual})`));
+  it('is labeled with the VRRP instance', () =>
+    expect(nameOfMac(lab, virtual)).toBe(`the master of ${vrrp.name} (${virtual})`));
 });
 
 describe('linkLocalOf', () => {
@@ -137,7 +138,7 @@ services: { web: { vip: 10.20.0.100, port: 80, mode: dr, reals: { rs1: 1 } } }
 vrrp: { V: { on: lan, id: 1, priorities: { lb1: 9, lb2: 8 }, addresses: [web], ${more} } }
 `;
   const both = 'ipvlan: { lb1: 10.20.0.21, lb2: 10.20.0.22 }';
-  it('has each director’s own address on them, and the VIP on no other device', () => {
+  it("assigns each director's address to its IPvlan device and puts the VIP on no other device", () => {
     const lab = labOf(text(both));
     const conf = keepalivedConf(lab, nodeOf(lab, 'lb2'), DIALECT);
     expect(conf).toContain('use_ipvlan 10.20.0.22');
@@ -155,20 +156,20 @@ vrrp: { V: { on: lan, id: 1, priorities: { lb1: 9, lb2: 8 }, addresses: [web], $
     [`${both} }, W: { on: lan, id: 2, priorities: { lb1: 9 }, addresses: [10.20.0.99], vmac: true`, 'Linux allows one'],
     [`${both}, unicast: true`, 'leave out unicast'],
     [`${both}, promote: true`, 'keepalived does so by itself'],
-  ])('is refused with %s', (more, why) => expect(mistakesOf(text(more)).join('\n')).toContain(why));
+  ])('is rejected with %s', (more, why) => expect(mistakesOf(text(more)).join('\n')).toContain(why));
 });
 
 describe('a lab with virtual MAC addresses', () => {
   const made = readLab('labs/vrrp-vmac/lab.yaml');
-  if (!made.ok) throw new Error('the lab file is wrong');
+  if (!made.ok) throw new Error('the lab file is invalid');
   const vmac = made.value;
   const conf = keepalivedConf(vmac, nodeOf(vmac, 'lb1'), DIALECT);
-  it('has them in keepalived.conf, and the VIP on no other device', () => {
+  it('enables them in keepalived.conf and puts the VIP on no other device', () => {
     expect(conf.match(/use_vmac/g)).toHaveLength(3);
     expect(conf.match(/vmac_xmit_base/g)).toHaveLength(1);
     expect(conf).not.toMatch(/10\.20\.0\.10[12] dev/);
   });
-  it('sets what their devices need, also if only the user’s configuration has them', () => {
+  it('sets the required sysctls, even if only a custom configuration has use_vmac', () => {
     const sysctls = (lab: typeof vmac) => ipvs.director(lab, nodeOf(lab, 'lb1')).sysctls;
     expect(sysctls(vmac)['net/ipv4/conf/eth0/arp_filter']).toBe('1');
     const plain = { ...vmac, vrrp: vmac.vrrp.map(({ vmac: _, ...v }) => v) };
@@ -178,7 +179,7 @@ describe('a lab with virtual MAC addresses', () => {
     const nodes = plain.nodes.map((n) => (n.name === 'lb1' ? { ...n, keepalived } : n));
     expect(sysctls({ ...plain, nodes })['net/ipv4/conf/eth0/arp_filter']).toBe('1');
   });
-  it('is a mistake with DPVS, or another word', () => {
+  it('is rejected with DPVS or an unknown vmac value', () => {
     const text = (word: string, driver: string) => `lab: v
 driver: ${driver}
 segments: { lan: 10.20.0.0/24 }

@@ -28,10 +28,10 @@ function labOf(name: string): Lab {
 const names = ({ name, on }: Image): readonly string[] => [name, ...(on ? names(on) : [])];
 const tags = (images: readonly Image[]) => images.map(imageTag);
 
-describe('the image of a server that few labs need', () => {
+describe('an optional application server image', () => {
   const mysql = labOf('tun-mysql');
 
-  it('is the one of its real servers alone, with any kernel', () => {
+  it('is used only by the real servers, with any kernel', () => {
     const of = (kernel: 'host' | 'qemu') => mysql.nodes.map((n) => [n.name, ...names(imageOfNode(mysql, n, kernel))]);
     const others = ['client', 'director1', 'director2'];
     const real = ['rs1', 'rs2', 'rs3'];
@@ -44,14 +44,14 @@ describe('the image of a server that few labs need', () => {
     expect(new Set(web.nodes.flatMap((n) => names(imageOfNode(web, n, 'host'))))).toEqual(new Set(['node']));
   });
 
-  it('is ready before several labs start, and before a machine is given one that needs it', () => {
+  it('is prepared in advance for multi-lab and fleet runs that need it', () => {
     for (const images of [imagesOf, imagesBefore]) {
       expect(images(mysql).map((i) => i.name)).toContain('mariadb');
       expect(images(labOf('dr-one-arm')).map((i) => i.name)).not.toContain('mariadb');
     }
   });
 
-  it('is below programs of the user, in a director that is a real server, too', () => {
+  it('is layered below custom binaries on a director that is also a real server', () => {
     const both = (name: string): Lab => {
       const lab = labOf(name);
       const local = lab.services.map((s) => ({
@@ -68,13 +68,13 @@ describe('the image of a server that few labs need', () => {
     expect(of(both('dr-ospf'))).toEqual(['frr', 'keepalived', 'mariadb', 'qemu', 'node']);
   });
 
-  it('is one that others can have, and stays when images of other versions are removed', () => {
+  it('is a project image and survives pruning of outdated images', () => {
     expect(projectImages().map((i) => i.name)).toContain('mariadb');
     const made = mysql.nodes.flatMap((n) => [imageOfNode(mysql, n, 'host'), imageOfNode(mysql, n, 'qemu')]);
     expect(tags(currentImages())).toEqual(expect.arrayContaining(tags(made)));
   });
 
-  it('is told by `lab images build`, which leaves it for later', () => {
+  it('is listed as deferred by `lab images build`', () => {
     const states = ['node', 'mariadb', 'qemu'].map((name) => ({ name, tag: name, present: name === 'node', bytes: 0 }));
     expect(madeLater(states)).toEqual([
       expect.stringMatching(/: mariadb, qemu; `lab images build --all` makes them now/),

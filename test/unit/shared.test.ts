@@ -28,8 +28,8 @@ function bedOf() {
   return { bed, look };
 }
 
-describe('contracts in a row', () => {
-  it('share what was right, for ten times as long as it took', async () => {
+describe('consecutive contracts', () => {
+  it('reuse a passing observation for ten times as long as it took', async () => {
     const { bed, look } = bedOf();
     bed.begins(true);
     const first = await bed.shared('nodes', look(true));
@@ -39,13 +39,13 @@ describe('contracts in a row', () => {
     now += 1;
     expect(await bed.shared('nodes', look(true))).not.toBe(first);
   });
-  it('look again at what was wrong', async () => {
+  it('repeat a failed observation', async () => {
     const { bed, look } = bedOf();
     bed.begins(true);
     await bed.shared('nodes', look(false));
     expect((await bed.shared('nodes', look(true))).ok).toBe(true);
   });
-  it('share nothing from before another step, nor do other steps', async () => {
+  it('do not reuse observations during or across other steps', async () => {
     const { bed, look } = bedOf();
     bed.begins(true);
     const first = await bed.shared('nodes', look(true));
@@ -58,7 +58,7 @@ describe('contracts in a row', () => {
     bed.begins(true);
     expect(await bed.shared('nodes', look(true))).not.toBe(during);
   });
-  it('share tables, if they ask for that', async () => {
+  it('reuse service tables only on request', async () => {
     const { bed } = bedOf();
     bed.begins(true);
     const first = await bed.table('lb1');

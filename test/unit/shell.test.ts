@@ -65,7 +65,7 @@ function words(made: Lab): readonly (readonly [string, string])[] {
   );
 }
 
-describe('a shell program', () => {
+describe('shell scripts', () => {
   const tame = { NAME: 'a', PATH: './a.sh', PLACE: '/a', COMMAND: 'true', VALUE: '1' };
 
   it.each([
@@ -78,7 +78,7 @@ describe('a shell program', () => {
     '&& two words.sh',
     '-n',
     'new\nline.sh',
-  ])('is the same whatever a lab calls its things: %s', (name) => {
+  ])('are unaffected by names in the lab file: %s', (name) => {
     const line = name.replaceAll('\n', ' ');
     const wild = { NAME: 'b', PATH: name, PLACE: `/${line}`, COMMAND: name, VALUE: line };
     const [before, after] = [words(labOf(tame)), words(labOf(wild))];
@@ -86,7 +86,7 @@ describe('a shell program', () => {
     expect(after).toEqual(before);
   });
 
-  it('has arguments, and nothing pasted into it: the compiler refuses it', () => {
+  it('take strings as arguments, and interpolating one is a compile error', () => {
     const name = String(Math.random());
     const seconds = 5;
     expect(shell(`ping -w ${seconds} "$1"`, name)).toEqual(['sh', '-ec', 'ping -w 5 "$1"', 'sh', name]);
@@ -96,7 +96,7 @@ describe('a shell program', () => {
     shell(name);
   });
 
-  it('that is a script of the image is there, and is called', () => {
+  it('in the images match the ones that are called', () => {
     const sources = readdirSync('src', { recursive: true, encoding: 'utf8' }).filter((f) => f.endsWith('.ts'));
     const called = sources.flatMap((f) =>
       [...readFileSync(join('src', f), 'utf8').matchAll(/\bscript\(\s*'([^']+)'/g)].map(([, name]) => name ?? ''),
@@ -116,14 +116,14 @@ describe('a shell program', () => {
     expect([...new Set([...called, ...booted, ...inside])].sort()).toEqual(there.sort());
   });
 
-  it('is made in one place', () => {
+  it('are passed to `sh -c` in only one module', () => {
     const sources = readdirSync('src', { recursive: true, encoding: 'utf8' }).filter((f) => f.endsWith('.ts'));
     const makers = sources.filter((f) => /'(ba|da)?sh',\s*'-\w*c'/.test(readFileSync(join('src', f), 'utf8')));
     expect(makers.sort()).toEqual(['shell.ts']);
   });
 });
 
-it('a command of the lab file has no input that it could wait for', async () => {
+it('a lab file command does not block on stdin', async () => {
   const [program = '', ...args] = asWritten('cat && exit 7');
   const child = spawn(program, args); // its stdin stays open
   expect(await once(child, 'close')).toEqual([7, null]);

@@ -30,20 +30,20 @@ function read(shows: string, driver?: DriverName) {
 const linesOf = (shows: string) =>
   read(shows, 'dpvs').steps?.map((s) => s.kind === 'check' && s.expect.kind === 'output' && s.expect.shown.lines);
 
-describe('what a document shows', () => {
-  it('is expected line by line, by the names of the lab', () =>
+describe('documented output check', () => {
+  it("maps the document's names to the lab's names", () =>
     expect(
       linesOf('on: lb, command: dpip route show, file: routes.txt, rename: { dpdk1: dpdk0, dpdk0: dpdk1 }'),
     ).toEqual([['inet 10.0.0.0/16 dev dpdk0', 'inet 192.168.100.0/24 dev dpdk1']]));
 
-  it('may have a line less, in the document’s words, and one more, in the lab’s', () =>
+  it("removes lines using the document's names and adds lines using the lab's names", () =>
     expect(
       linesOf(
         'on: lb, command: x, file: routes.txt, rename: { dpdk1: dpdk0, dpdk0: dpdk1 }, missing_lines: inet 10.0.0.0/16   dev dpdk1, extra_lines: "inet 10.0.0.0/16 src 10.0.0.1 dev dpdk0"',
       ),
     ).toEqual([['inet 192.168.100.0/24 dev dpdk1', 'inet 10.0.0.0/16 src 10.0.0.1 dev dpdk0']]));
 
-  it('may have a real server more below a service that it shows, too', () =>
+  it('can add a real server under a documented service', () =>
     expect(
       linesOf(
         'on: lb, command: x, file: table.txt, extra_lines: "TCP 10.0.0.100:80 rr\\n  -> 192.168.100.3:80 FullNat 1 0 0"',
@@ -56,7 +56,7 @@ describe('what a document shows', () => {
       ],
     ]));
 
-  it('is for one driver only, if it says so', () => {
+  it('can be restricted to one driver', () => {
     const shows = 'on: lb, command: x, file: table.txt, driver: dpvs';
     expect(read(shows, 'dpvs').steps).toHaveLength(1);
     expect(read(shows, 'ipvs').steps).toEqual([]);
@@ -81,10 +81,10 @@ describe('what a document shows', () => {
     ],
     ['on: lb, command: x, file: table.txt, extra_lines: " "', /expected one or more lines of output/],
     ['on: lb, command: x, file: table.txt, matches: a', /unknown key "matches"/],
-  ])('with a mistake: %s', (shows, expected) => expect(read(shows).mistakes).toMatch(expected));
+  ])('rejects %s', (shows, expected) => expect(read(shows).mistakes).toMatch(expected));
 });
 
-describe('a lab whose document shows outputs', () => {
+describe('labs with documented output', () => {
   const shown = readdirSync('labs').flatMap((name) => {
     const labs = DRIVERS.map((driver) => readLab(`labs/${name}/lab.yaml`, { driver }));
     const steps = labs.flatMap((lab) => (lab.ok ? lab.value.scenario : []));
@@ -92,7 +92,7 @@ describe('a lab whose document shows outputs', () => {
     return [...new Set(files)].map((file) => [name, file]);
   });
 
-  it.each(shown)('%s has %s in its README, word for word', (name = '', file = '') => {
+  it.each(shown)('%s quotes %s verbatim in its README', (name = '', file = '') => {
     const readme = readFileSync(`labs/${name}/README.md`, 'utf8');
     const document = readFileSync(`labs/${name}/${file}`, 'utf8').trimEnd();
     expect(readme).toContain(document.replaceAll(/^(?=.)/gm, '    '));

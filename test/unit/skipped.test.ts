@@ -29,7 +29,7 @@ const engine = {
 } as unknown as Engine;
 
 describe('a lab whose directors cannot run on this engine', () => {
-  it('is skipped, every check of it, with the reason', async () => {
+  it('skips every check and gives the reason', async () => {
     const lab = fnatLab();
     const events: Event[] = [];
     const run = { lab, argument: lab.lab, runs: false, report: folder, keep: false, bail: false, bootDeadline: 1000 };
@@ -49,7 +49,7 @@ describe('a lab whose directors cannot run on this engine', () => {
     expect(readFileSync(join(folder, 'junit.xml'), 'utf8')).toContain(`skipped="${promised.length}"`);
   });
 
-  it('is skipped, too, if its combination of a matrix cannot be', async () => {
+  it('is also skipped if its matrix combination is unavailable', async () => {
     const lab = fnatLab();
     const cannot = new Failure('image-not-built', { image: 'x', said: 'no Debian release carries it' });
     const run = { lab, argument: lab.lab, runs: false, report: folder, keep: false, bail: false, bootDeadline: 1000 };

@@ -20,7 +20,7 @@ const VRRP = `vrrp:
   L: { on: lan, id: 2, priorities: { fw1: 50, fw2: 100 }, addresses: [10.0.0.1] }
 `;
 
-it('an address that VRRP moves is the source on whichever director is master', () => {
+it('applies SNAT to a VRRP address on whichever director is master', () => {
   const lab = labOf(text(VRRP));
   expect(lab.snat).toMatchObject([{ director: 'fw2', out: 'eth0', successors: [{ director: 'fw1', out: 'wan0' }] }]);
   for (const [name, device] of [
@@ -33,8 +33,8 @@ it('an address that VRRP moves is the source on whichever director is master', (
   expect(snatOn(lab.snat, 'isp')).toEqual([]);
 });
 
-it('an address that nobody has is a mistake, which says who may have it', () =>
+it('rejects a SNAT address that no director has, and suggests how to assign it', () =>
   expect(mistakesOf(text('')).join()).toMatch(/no director has the address 203\.0\.113\.10; .* vrrp instance move it/));
 
-it('DPVS beside keepalived cannot carry it', () =>
+it('rejects SNAT to a VRRP address with DPVS', () =>
   expect(mistakesOf(text(VRRP, 'dpvs')).join()).toMatch(/SNAT needs them in DPVS/));

@@ -14,22 +14,23 @@ const node = (files: Readonly<Record<string, string>> = {}) =>
     ),
   }) as unknown as LabNode;
 
-describe('a service is left alone', () => {
+describe('detecting services that a new configuration leaves unchanged', () => {
   const spares = sparedBy(node(), `${WEB}${MORE}`, `# moved\n${service('10.0.0.100 81', '10.0.0.3 81')}\n${WEB}`);
-  it('by a configuration that says the same of it, wherever', () => expect(spares('-t 10.0.0.100:80')).toBe(true));
-  it('not by one that says something else', () => expect(spares('-t 10.0.0.100:81')).toBe(false));
-  it('not by one that no longer has it, or has it anew', () => {
+  it('treats a moved but identical service as unchanged', () => expect(spares('-t 10.0.0.100:80')).toBe(true));
+  it('treats a modified service as changed', () => expect(spares('-t 10.0.0.100:81')).toBe(false));
+  it('treats a removed or added service as changed', () => {
     expect(sparedBy(node(), `${WEB}${MORE}`, WEB)('-t 10.0.0.100:81')).toBe(false);
     expect(sparedBy(node(), WEB, `${WEB}${MORE}`)('-t 10.0.0.100:81')).toBe(false);
   });
-  it('by the same text, whatever it is', () => expect(sparedBy(node(), '{', '{')('-f 5')).toBe(true));
-  it('not for certain if it is a mark', () =>
+  it('treats identical text as unchanged, even if it is invalid', () =>
+    expect(sparedBy(node(), '{', '{')('-f 5')).toBe(true));
+  it('assumes that a fwmark service may have changed', () =>
     expect(sparedBy(node(), service('fwmark 5', '10.0.0.2 80'), WEB)('-f 5')).toBe(false));
-  it('in IPv6, too', () => {
+  it('supports IPv6 services', () => {
     const six = service('fd00::100 80', 'fd00::2 80');
     expect(sparedBy(node(), six, `${six}${WEB}`)('-t [fd00::100]:80')).toBe(true);
   });
-  it('by a configuration that includes it from the node’s files', () => {
+  it("follows includes into the node's files", () => {
     const has = node({ '/etc/keepalived/web.conf': WEB });
     expect(sparedBy(has, 'include web.conf', `include web.conf\n${MORE}`)('-t 10.0.0.100:80')).toBe(true);
   });

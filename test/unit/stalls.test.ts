@@ -41,7 +41,7 @@ async function beat(node: string, at: number, late: number): Promise<void> {
 }
 
 describe('stalls', () => {
-  it('are told of the node that stood still longest, and kept', async () => {
+  it('are saved, and reported for the node that stalled longest', async () => {
     await beat('lb1', 2_000_000, 200_000);
     expect(await stalls.since(0)).toBeUndefined();
     await beat('lb1', 3_000_000, 400_000);
@@ -59,7 +59,7 @@ describe('stalls', () => {
       '{"node":"lb1","at":2000000,"late":200000}',
     );
   });
-  it('are waited for: who stands still now tells only once it runs again', async () => {
+  it('are awaited while in progress, since a node can only report after it resumes', async () => {
     now = 5_000_000;
     let answer: string | undefined = 'not yet';
     const telling = stalls.since(4_000_000).then((words) => {
@@ -73,19 +73,19 @@ describe('stalls', () => {
     await telling;
     expect(answer).toBe('lb1 was stalled for 900 ms (stalls.ndjson)');
   });
-  it('are not read out of what the engine says', async () => {
+  it('are not inferred from engine error messages', async () => {
     pulses.get('rs1')?.write('cannot exec in a stopped state: unknown\n');
     await new Promise(setImmediate);
     expect(await stalls.since(0)).toBeUndefined();
   });
-  it('that do not end are told as such', async () => {
+  it('are reported when the node does not resume', async () => {
     const patient = new Stalls(hand, new Evidence(folder), 30);
     await patient.watch();
     now = 5_000_000;
     for (const node of pulses.keys()) if (node !== 'rs2') await beat(node, 5_100_000, 0);
     expect(await patient.since(4_000_000)).toBe('rs2 stalled, and did not resume within 30 ms');
   });
-  it('of a node that is to stand still are not told, until it is watched again', async () => {
+  it('are ignored on an intentionally paused node until it is watched again', async () => {
     stalls.leave('lb1');
     await beat('lb1', 2_000_000, 900_000);
     expect(await stalls.since(0)).toBeUndefined();
@@ -93,7 +93,7 @@ describe('stalls', () => {
     await beat('lb1', 4_000_000, 900_000);
     expect(await stalls.since(0)).toContain('lb1 was stalled for 900 ms');
   });
-  it('are watched again on a node that has ended and runs anew', async () => {
+  it('are watched again after a node restarts', async () => {
     const first = pulses.get('rs1');
     first?.destroy();
     await new Promise(setImmediate);

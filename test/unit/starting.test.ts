@@ -10,18 +10,22 @@ const DEVICE = said('(OWN): Success creating VMAC interface vrrp.1');
 const DONE = said('Startup complete');
 const BACKUP = said('(OWN) Entering BACKUP STATE (init)');
 
-describe('the start of keepalived', () => {
+describe('keepalived startup', () => {
   it.each<[string, string[], number | undefined]>([
-    ['goes on while it makes its devices', [FIRST, DEVICE], undefined],
-    ['is over when it says so', [FIRST, DEVICE, DONE, BACKUP], 2],
-    ['is over with the first state of an instance, where it never says so', [FIRST, BACKUP], 1],
-    ['is over when it ends', [FIRST, DEVICE, 'keepalived: ended with status 1'], 2],
-    ['goes on again after the next one', [FIRST, DONE, 'keepalived: ended with status 0', FIRST, DEVICE], undefined],
-    ['is none in a log without one', ['nginx: ready'], -1],
+    ['is in progress while devices are being created', [FIRST, DEVICE], undefined],
+    ['ends at "Startup complete"', [FIRST, DEVICE, DONE, BACKUP], 2],
+    ['ends at the first VRRP state if "Startup complete" is never logged', [FIRST, BACKUP], 1],
+    ['ends when the process exits', [FIRST, DEVICE, 'keepalived: ended with status 1'], 2],
+    [
+      'is in progress again after a restart',
+      [FIRST, DONE, 'keepalived: ended with status 0', FIRST, DEVICE],
+      undefined,
+    ],
+    ['is absent from a log without keepalived', ['nginx: ready'], -1],
   ])('%s', (_what, lines, over) => expect(startOver(lines)).toBe(over));
 });
 
-describe('waiting for directors that start', () => {
+describe('waiting for directors to start', () => {
   /** Fakes an executor that returns each director's log snapshots in turn and then repeats the last one. */
   const handOf = (logs: Record<string, string[][]>) =>
     ({
@@ -36,10 +40,10 @@ describe('waiting for directors that start', () => {
       },
     }) as unknown as Hand;
 
-  it('returns when the last one took part', async () => {
+  it('returns the time at which the last director finished starting', async () => {
     const hand = handOf({ lb1: [[FIRST], [FIRST, DEVICE], [FIRST, DEVICE, DONE]], lb2: [[FIRST], [FIRST, DONE]] });
     expect(await keepalivedStarts(hand, ['lb1', 'lb2'])).toBe(1000 * Date.parse('2026-12-24T11:35:22.5Z'));
   });
-  it('returns nothing if all had started, have none, or are gone', async () =>
+  it('returns undefined if every director has already started, has no keepalived or is missing', async () =>
     expect(await keepalivedStarts(handOf({ lb1: [[FIRST, DONE]], lb2: [[]] }), ['lb1', 'lb2', 'lb3'])).toBeUndefined());
 });

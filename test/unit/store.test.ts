@@ -32,15 +32,15 @@ writeFileSync(join(report, 'results.json'), '{}');
 /** Saves the captures to the destination that the environment specifies. */
 async function keep(env: Readonly<Record<string, string>>, within?: number, signal = new AbortController().signal) {
   const place = placeIn(env, 'node7');
-  if (!place) throw new Error('no place');
+  if (!place) throw new Error('no capture destination');
   return keepCaptures(report, 'mine', place, signal, within);
 }
 
-describe('the address of a store', () => {
+describe('store URL', () => {
   const urls = (where: string, env: Readonly<Record<string, string>> = {}) =>
     Store.named(where, { ...USER, ...env })?.urlOf('lan.pcap');
 
-  it('leads to the bucket’s own host at AWS, and to a path of another store', () => {
+  it('uses virtual-hosted style for AWS and path style for other stores', () => {
     expect(urls('s3://captures/a/b/')).toBe('https://captures.s3.us-east-1.amazonaws.com/a/b/lan.pcap');
     expect(urls('s3://our.captures', { AWS_REGION: 'eu-west-3' })).toBe(
       'https://s3.eu-west-3.amazonaws.com/our.captures/lan.pcap',
@@ -50,11 +50,11 @@ describe('the address of a store', () => {
     expect(urls('s3://captures', { AWS_ENDPOINT_URL: 'http://all:1' })).toBe('http://all:1/captures/lan.pcap');
   });
 
-  it('is told apart from folders and volumes', () => {
+  it('is distinguished from folders and volumes', () => {
     for (const where of ['kept', '/mnt/captures', './s3']) expect(storeEnvironment(where, 'abc23', {})).toBeUndefined();
   });
 
-  it('goes to tasks with the folder of the job and the caller’s variables, and with nothing else', () => {
+  it("is passed to tasks with only the job folder and the caller's store variables", () => {
     const env = { ...USER, AWS_REGION: 'x', AWS_SESSION_TOKEN: '', AWS_PROFILE: 'y', HOME: '/' };
     expect(storeEnvironment('s3://captures/nightly/', 'abc23', env)).toEqual({
       ...{ ...USER, AWS_REGION: 'x', LAB_CAPTURES: 's3://captures/nightly/abc23' },
@@ -76,7 +76,7 @@ describe('the address of a store', () => {
     ],
     ['s3://captures', { ...USER, AWS_ENDPOINT_URL: 'store:9000' }, /needs AWS_ENDPOINT_URL,/],
     ['s3://captures', { ...USER, AWS_ENDPOINT_URL_S3: 'http://somebody:a-secret@x' }, /needs AWS_ENDPOINT_URL_S3,/],
-  ])('is refused without what it may hold of credentials: %s %j', (where, env, why) => {
+  ])('is rejected without leaking credentials: %s %j', (where, env, why) => {
     let refused: unknown;
     try {
       storeEnvironment(where, 'abc23', env);
@@ -88,7 +88,7 @@ describe('the address of a store', () => {
   });
 });
 
-describe('a store that does not take captures', () => {
+describe('failed uploads', () => {
   /** Saves the captures to a fake store with the given request handler. */
   async function keepAt(answer: RequestListener, within?: number, signal?: AbortSignal) {
     const server = createServer(answer);
@@ -102,7 +102,7 @@ describe('a store that does not take captures', () => {
     }
   }
 
-  it('is told by its code alone: the rest of its answer may repeat credentials', async () => {
+  it('report only the error code, since the response may echo credentials', async () => {
     const kept = await keepAt((request, response) => {
       request.resume().on('end', () => {
         response
@@ -116,20 +116,20 @@ describe('a store that does not take captures', () => {
     });
   });
 
-  it('is not waited for without end', async () => {
+  it('time out', async () => {
     expect(await keepAt((request) => request.resume(), 100)).toMatchObject({
       refused: true,
       text: expect.stringMatching(/the store at http:\S+ does not answer: .*timeout; AWS_ENDPOINT_URL names it/),
     });
   });
 
-  it('does not hold up a task that is told to end', async () => {
+  it('do not delay an interrupted task', async () => {
     const interrupt = new AbortController();
     const kept = await keepAt(() => interrupt.abort(new Failure('interrupted', {})), undefined, interrupt.signal);
     expect(kept?.text).toBe('whole captures of mine are not kept: interrupted');
   });
 
-  it('gets a capture whole again when it was busy', async () => {
+  it('are retried in full when the store is busy', async () => {
     const sizes: number[] = [];
     const kept = await keepAt((request, response) => {
       let size = 0;
@@ -140,7 +140,7 @@ describe('a store that does not take captures', () => {
   });
 });
 
-it('a folder has captures as they were, or the lab is told why not', async () => {
+it('copies captures intact to a folder, or reports why it could not', async () => {
   const LAB_CAPTURES = join(folder, 'kept');
   expect(await keep({ LAB_CAPTURES })).toEqual({
     text: `whole captures of mine: ${LAB_CAPTURES}/mine on node7`,
@@ -155,7 +155,7 @@ it('a folder has captures as they were, or the lab is told why not', async () =>
   });
 });
 
-it('a real store (MinIO) has captures as they were, and its refusals say what to do', async ({ skip }) => {
+it('uploads captures intact to MinIO and gives a hint for each error', async ({ skip }) => {
   const minio = await fromConda('minio-server', 'minio');
   if ('missing' in minio) return skip(minio.missing);
   const [port, console] = [await freePort(), await freePort()];

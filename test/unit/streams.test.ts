@@ -4,8 +4,8 @@ import { Overrun } from '../../src/engine/engine.ts';
 import { eachLine } from '../../src/engine/line-reader.ts';
 import { collect } from '../../src/engine/streams.ts';
 
-describe('what a command prints', () => {
-  it('is told whole, and by lines as they come, however they are cut', async () => {
+describe('command output', () => {
+  it('is returned in full and streamed by line, regardless of chunk boundaries', async () => {
     const lines: string[] = [];
     const bytes = Buffer.from('one\ntwo €\n\nlast');
     const cut = [...bytes].map((b) => Buffer.from([b]));
@@ -13,7 +13,7 @@ describe('what a command prints', () => {
     expect(lines).toEqual(['one', 'two €', '', 'last']);
   });
 
-  it('is too much at some point', async () => {
+  it('is rejected when it exceeds the size limit', async () => {
     const endless = Readable.from(
       (function* () {
         for (;;) yield Buffer.alloc(65536, 'x\n');
@@ -22,7 +22,7 @@ describe('what a command prints', () => {
     await expect(collect(endless)).rejects.toThrow(Overrun);
   });
 
-  it('ends with a line that has no end', async () => {
+  it('is closed when a line exceeds the length limit', async () => {
     const stream = new PassThrough();
     const lines: string[] = [];
     eachLine(stream, (line) => lines.push(line));

@@ -72,7 +72,7 @@ async function judged(...checks: ReturnType<typeof checked>[]) {
   return healthTrafficChecks(lab, web)[0]?.look(bedOf(...checks.flat()));
 }
 
-describe('a service that notify scripts load on the master alone', () => {
+describe('a service that notify scripts load only on the master', () => {
   const own = { ok: true, value: { bytes: Buffer.from('x'), mode: 0o644 } } as const;
   const loaded = (more = ', keepalived: ./k.conf', suspend = ', suspend: table') => {
     const text = file(suspend)
@@ -92,31 +92,31 @@ describe('a service that notify scripts load on the master alone', () => {
   };
   const whole = { ...entry, reals: [{ ...reals[0], upper: 0, lower: 0 }] };
 
-  it('is expected in the table of the master, not of a backup', async () => {
+  it("is expected in the master's table but not in a backup's", async () => {
     expect(await judge(undefined, { lb1: [whole], lb2: [] })).toEqual([]);
     expect(await judge('', { lb1: [whole], lb2: [] })).toContain('table.services');
     expect(await judge(undefined, { lb1: [], lb2: [whole] })).toEqual(
       expect.arrayContaining(['table.servers', 'table.scheduler', 'table.flags']),
     );
   });
-  it('is named beside those that every table has', () => {
+  it('is listed separately from the services on all directors', () => {
     const read = loaded();
     const promise = read.ok && tableChecks(read.value, serviceOf(read.value, 'web'), 0).at(-1)?.promise;
     expect(promise).toBe('services (beside web, which only a master has) on lb1 and lb2: none');
   });
-  it('may stand beside no other', async () =>
+  it('does not mask an unexpected service', async () =>
     expect(await judge(undefined, { lb1: [whole, { ...whole, port: 81 }], lb2: [] })).toEqual(['table.services']));
-  it('needs directors whose tables the lab does not load', () => {
+  it('requires directors that load their own tables', () => {
     const read = loaded('');
     expect(read.ok ? '' : read.error.map(formatDiagnostic).join()).toMatch(/give each one keepalived: or manual: true/);
   });
 });
 
-describe('suspended checks', () => {
-  it('are written into keepalived.conf', () =>
+describe('ha_suspend', () => {
+  it('is written to keepalived.conf', () =>
     expect(keepalivedConf(lab, nodeOf(lab, 'lb1'), DIALECT)).toMatch(/\n\s+ha_suspend\n/));
 
-  it('are the master’s alone', async () => {
+  it('allows health checks only from the master', async () => {
     expect(await judged(checked('lb1', 4500))).toMatchObject({ ok: true });
     // lb2 may have been master earlier.
     expect(await judged(checked('lb1', 4500), checked('lb2', 100))).toMatchObject({ ok: true });
@@ -127,7 +127,7 @@ describe('suspended checks', () => {
     expect(await judged(checked('lb2', 100))).toMatchObject({ ok: false });
   });
 
-  it('leave a backup with the real servers of earlier: with alpha, none', async () => {
+  it('leaves a backup with its previous real servers, or none with alpha', async () => {
     const look = (service: Service) =>
       tableChecks(lab, service, 0)
         .find((c) => c.id === 'table.servers')
@@ -143,7 +143,7 @@ describe('suspended checks', () => {
     expect(budget({ ...web, alpha: true })).toMatch(/ \+ first check, because of alpha, 1\.00 s$/);
   });
 
-  it('tell nothing of a real server before there is a master', async () => {
+  it('defers reading real server state until there is a master', async () => {
     const bed = bedOf();
     const { newest } = bed.wire;
     const packets = bed.wire.since(0);
@@ -162,7 +162,7 @@ describe('suspended checks', () => {
     expect(looked).toEqual(['lb1']);
   });
 
-  it('are judged after a return in the table of the director that is master again', () => {
+  it('defers the table check until the recovered director is master again', () => {
     const [step] = labOf(`${file()}scenario: [{ fault: kill:lb1 }]\n`).scenario;
     if (step?.kind !== 'fault') throw new Error('no fault');
     const lists = regainChecks(caseOf(lab, step), 'x', { at: 0, done: 0 });
@@ -171,7 +171,7 @@ describe('suspended checks', () => {
     expect(at('table.servers')).toBe(1);
   });
 
-  it('need checks, and an address', () => {
+  it('requires a health check and a service without a fwmark', () => {
     expect(mistakesOf(file().replace('health: { tcp: 1s, interval: 1s }, ', '')).join()).toMatch(/nothing to suspend/);
     expect(mistakesOf(file(', suspend: true, mark: 7')).join()).toMatch(/checks its real servers all the time/);
   });

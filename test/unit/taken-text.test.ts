@@ -20,7 +20,7 @@ nodes:
 services: { web: { vip: 10.0.0.100, port: 80, mode: nat, reals: { rs: 1 } } }
 ${more}`;
 
-describe('a long text that a lab takes is read soon', () => {
+describe('a large file referenced by a lab is processed quickly', () => {
   it.each([
     ['a setup script', '\t\n', lab(', setup: ./text')],
     ['a setup script', 'iptables POSTROUTING ', lab(', setup: ./text')],
@@ -31,7 +31,7 @@ describe('a long text that a lab takes is read soon', () => {
     writeFileSync(join(folder, 'lab.yaml'), file);
     const before = process.cpuUsage().user;
     const read = readLabFile(join(folder, 'lab.yaml'));
-    if (!read.ok) throw new Error('the lab file is wrong');
+    if (!read.ok) throw new Error('the lab file is invalid');
     adviceOn(read.value);
     for (const node of read.value.lab.nodes) {
       kernelNeeds(read.value.lab, node);
@@ -42,12 +42,12 @@ describe('a long text that a lab takes is read soon', () => {
   });
 });
 
-describe('the output that a command must print', () => {
-  it('is searched for an expression, line by line', () => {
+describe('matching command output', () => {
+  it('applies the regular expression line by line', () => {
     expect(matches('^b$', 'a\nb\n')).toEqual({ ok: true, value: true });
     expect(matches('^b$', 'ab')).toEqual({ ok: true, value: false });
   });
-  it('is not searched for ever', () =>
+  it('times out on catastrophic backtracking', () =>
     expect(matches('^(a+)+$', `${'a'.repeat(50)}!`)).toMatchObject({
       ok: false,
       error: expect.stringContaining('takes more than 2 s; write it without a repetition in a repetition'),

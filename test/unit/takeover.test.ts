@@ -21,22 +21,23 @@ function announced(all: readonly Announced[]): readonly Packet[] {
   });
 }
 
-describe('announcements cross', () => {
+describe('gratuitous ARP race', () => {
   const lastWord = (...all: readonly Announced[]) => crossed(vrrp as never, lb2, lb1, announced(all));
-  it('when the director that yields has the last word', () =>
+  it('occurs when the yielding director announces last', () =>
     expect(lastWord(['lb1', 1000], ['lb1', 1001], ['lb2', 1045])).toBe(true));
-  it('also when the better one speaks again, but only after garp_master_delay', () =>
+  it('occurs when the new master announces again only after garp_master_delay', () =>
     expect(lastWord(['lb1', 1000], ['lb2', 1045], ['lb1', 6000])).toBe(true));
-  it('not when the better one speaks again at once', () =>
+  it('does not occur when the new master announces again immediately', () =>
     expect(lastWord(['lb1', 1000], ['lb2', 1045], ['lb1', 1400])).toBe(false));
-  it('not when the one that yields spoke before', () => expect(lastWord(['lb2', 900], ['lb1', 1000])).toBe(false));
-  it('not when only one of them speaks', () => {
+  it('does not occur when the yielding director announces first', () =>
+    expect(lastWord(['lb2', 900], ['lb1', 1000])).toBe(false));
+  it('does not occur when only one director announces', () => {
     expect(lastWord(['lb1', 1000])).toBe(false);
     expect(lastWord(['lb2', 1000])).toBe(false);
   });
 });
 
-describe('a takeover', () => {
+describe('takeover check', () => {
   /**
    * Runs the takeover check on the adverts captured up to `untilMs`. The fault is injected at time 0 and takes effect
    * by `faultDelayMs`. `silences` says whether it stops the old master's adverts.
@@ -55,25 +56,25 @@ describe('a takeover', () => {
     return `${ok ? 'holds' : stall ? `unknown (${stall})` : final ? 'never' : 'not yet'}: ${words}`;
   }
   const seen = (upTo: number, ...adverts: readonly Announced[]) => slow(0, false, upTo, ...adverts);
-  it('is done with the first advert, when the other is silent', async () => {
+  it('passes at the first advert if the old master is silent', async () => {
     expect(await seen(2100, ['lb2', 500], ['lb1', 2000])).toBe('holds: first advert of lb1 after 2.00 s');
     expect(await seen(2200, ['lb1', 2000], ['lb2', 2090])).toBe('holds: first advert of lb1 after 2.00 s');
   });
-  it('bears an advert of a director that is slow to yield, once it is silent', async () => {
+  it('tolerates a late advert from the old master once it goes silent', async () => {
     const words = 'first advert of lb1 after 2.00 s, and lb2 still sent 174 ms later';
     expect(await seen(3000, ['lb1', 2000], ['lb2', 2174])).toBe(`not yet: ${words}`);
     expect(await seen(3700, ['lb1', 2000], ['lb2', 2174], ['lb1', 3000])).toBe(`holds: ${words}`);
   });
-  it('is none while the other goes on', async () => {
+  it('fails if the old master keeps sending adverts', async () => {
     const words = 'first advert of lb1 after 2.00 s, and lb2 still sent 1.50 s later';
     expect(await seen(9000, ['lb1', 2000], ['lb2', 2500], ['lb2', 3500])).toBe(`never: ${words}`);
   });
-  it('may come late by the margin, and no later', async () => {
+  it('allows a delay up to the margin', async () => {
     expect(await seen(4100, ['lb1', 3990])).toMatch('holds');
     expect(await seen(4100, ['lb1', 4010])).toMatch('never');
     expect(await seen(4100, ['lb2', 4010])).toBe('not yet: no advert of lb1');
   });
-  it('must not come before preempt_delay is over', async () => {
+  it('fails if the takeover happens before preempt_delay expires', async () => {
     const wire = (ms: number) => {
       const from = { segment: vrrp?.segment, srcMac: macsOf(lb1)[0], src: '192.168.100.11' };
       return {
@@ -95,23 +96,23 @@ describe('a takeover', () => {
     });
     expect(await look(4100)).toMatchObject({ ok: true });
   });
-  it('counts from the last advert of a director that a fault silences late', async () => {
+  it("measures from the old master's last advert when the fault is slow to silence it", async () => {
     const words = 'first advert of lb1 after 3.40 s (the fault took 1.60 s to silence lb2)';
     expect(await slow(1900, true, 5100, ['lb2', 600], ['lb2', 1600], ['lb1', 5000])).toBe(`holds: ${words}`);
     expect(await slow(1900, true, 7100, ['lb2', 1600], ['lb1', 7000])).toMatch('never');
   });
-  it('counts from a resignation that comes late', async () => {
+  it('measures from a late priority-0 advert', async () => {
     expect(await slow(1900, true, 5500, ['lb2', 1600, 0], ['lb1', 5400])).toMatch(
       'holds: first advert of lb1 after 3.80 s',
     );
   });
-  it('does not count from an advert after the fault has had effect', async () => {
+  it('does not measure from an advert sent after the fault took effect', async () => {
     expect(await slow(100, true, 5200, ['lb2', 2000], ['lb1', 5100])).toMatch('never');
   });
-  it('counts from the change when the other director goes on until it hears an advert', async () => {
+  it('measures from the change if the old master continues until it receives an advert', async () => {
     expect(await slow(100, false, 5200, ['lb2', 4900], ['lb1', 5100])).toMatch('never');
   });
-  it('is neither late nor in time when the machine may have been late', async () => {
+  it('is inconclusive when a slow host may have caused the delay', async () => {
     const words =
       'unknown (this machine took up to 2.00 s until the change had effect): first advert of lb1 after 5.10 s';
     expect(await slow(2000, false, 5200, ['lb2', 4900], ['lb1', 5100])).toBe(words);

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { expect, it } from 'vitest';
 
-it('a node tells the checksums of its regular files: what never ends in place of one does not hold it up', () => {
+it('a node reports checksums of regular files and does not block on devices or pipes', () => {
   const folder = mkdtempSync(join(tmpdir(), 'lvslab-tell-'));
   const at = (name: string) => join(folder, name);
   for (const name of ['ip', 'svc']) writeFileSync(at(name), '#!/bin/sh\n', { mode: 0o755 });

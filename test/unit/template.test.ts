@@ -39,14 +39,14 @@ const all: Template[] = TEMPLATE_MODES.flatMap((mode) =>
 );
 
 describe('lab init', () => {
-  it('makes a lab that validates of every choice that it does not refuse', () => {
+  it('generates a valid lab for every supported combination of options', () => {
     const made = all.filter((t) => refusal(t) === undefined);
     expect(made.length).toBeGreaterThan(60);
     for (const t of made)
       expect(read(fromTemplate(t)).services.length + read(fromTemplate(t)).snat.length).toBeGreaterThan(0);
   });
 
-  it('refuses what cannot be, with the reason', () => {
+  it('explains why a combination is unsupported', () => {
     expect(refusal({ name: 'x', mode: 'snat', arm: 'one', family: '4', protocol: 'tcp', ha: 'vrrp' })).toMatch(
       /no VIP/,
     );
@@ -58,10 +58,10 @@ describe('lab init', () => {
 
 const two: Template = { name: 'pic', mode: 'dr', arm: 'two', family: '4', protocol: 'tcp', ha: 'none' };
 
-describe('a lab’s picture', () => {
+describe('topology diagram', () => {
   const picture = graphOf(read(fromTemplate(two)));
 
-  it('as text hangs the nodes on the segments', () => {
+  it('draws nodes attached to their segments as text', () => {
     expect(graphText(picture)).toBe(`pic: lab init (dr, two-arm, IPv4)
 
                   client        lb1                gw                  rs1               rs2
@@ -81,14 +81,14 @@ web  tcp 10.0.0.100:80  dr, rr
   reply    rs1, rs2 → client, from 10.0.0.100`);
   });
 
-  it('as Mermaid and SVG holds every node, segment and address', () => {
+  it('includes every node, segment and address in Mermaid and SVG', () => {
     for (const text of [graphMermaid(picture), graphSvg(picture)])
       for (const word of ['client', 'lb1', 'gw', 'rs2', 'wan', 'lan', '192.168.100.254', 'VIP 10.0.0.100'])
         expect(text).toContain(word);
   });
 });
 
-describe('labs side by side', () => {
+describe('running labs in parallel', () => {
   const signal = new AbortController().signal;
   const run = async (needs: readonly number[], labs: number, memoryMb: number, each = 1) => {
     let now = 0;
@@ -109,20 +109,20 @@ describe('labs side by side', () => {
     return { done, most };
   };
 
-  it('are as many as asked for, and their results in order', async () =>
+  it('respects the concurrency limit and returns results in order', async () =>
     expect(await run([1, 2, 3, 4, 5], 2, 100)).toEqual({ done: [1, 2, 3, 4, 5], most: 2 }));
-  it('are only as many as memory bears', async () => expect((await run([60, 60, 60], 3, 100)).most).toBe(1));
-  it('too large for the memory run all the same, alone', async () =>
+  it('respects the memory limit', async () => expect((await run([60, 60, 60], 3, 100)).most).toBe(1));
+  it('runs a lab alone if it exceeds the memory limit', async () =>
     expect(await run([600, 10], 2, 100)).toEqual({ done: [600, 10], most: 1 }));
-  it('are fewer if each keeps processors busy, and one runs in any case', async () => {
+  it('runs fewer CPU-heavy labs at a time, but always at least one', async () => {
     expect((await run([1, 1, 1, 1], 4, 100, 2)).most).toBe(2);
     expect((await run([1, 1], 2, 100, 3)).most).toBe(1);
   });
-  it('with a program that polls its cards count for three', () => {
+  it('counts a lab that busy-polls its NICs as three', () => {
     const lab = readLab('labs/kni/lab.yaml');
     expect(lab.ok && takenBy(lab.value).labs).toBe(3);
   });
-  it('end with the first error, once the others have come to rest', async () => {
+  it('throws the first error after the other labs have settled', async () => {
     const work = async (n: number) => {
       if (n === 1) throw new Error('one');
       return n;
@@ -131,7 +131,7 @@ describe('labs side by side', () => {
       inParallel([1, 2], () => ({ labs: 1, memoryMb: 1 }), { labs: 2, memoryMb: 9, words: '' }, work, signal),
     ).rejects.toThrow('one');
   });
-  it('are tried anew alone, when all others have ended', async () => {
+  it('retries a lab alone after all others have finished', async () => {
     const events: string[] = [];
     const turn = () => new Promise((resolve) => setImmediate(resolve));
     const work = async (n: number, alone: () => Promise<void>) => {
@@ -157,6 +157,6 @@ describe('labs side by side', () => {
     expect(events.slice(0, 6).sort()).toEqual(['1 begins', '2 begins', '3 begins', '3 ends', '4 begins', '4 ends']);
     expect(events.slice(6)).toEqual(['1 alone', '2 alone', '2 ends', '1 ends']);
   });
-  it('need more memory for nodes with kernels of their own', () =>
+  it('reserves more memory for nodes with guest kernels', () =>
     expect(needOf(read(fromTemplate({ ...two, mode: 'tun' })))).toBeGreaterThan(needOf(read(fromTemplate(two)))));
 });

@@ -19,7 +19,7 @@ services:
   six: { vip: "fd00::100", port: 80, mode: ${mode}, reals: { rs: 1 }${more} }
 `;
 
-describe('a tunnel', () => {
+describe('tunnel options', () => {
   it.each([
     ['', 'TUN', '-i', 'Tunnel', ['tunl0', 'ip6tnl0']],
     [', tunnel: ipip', 'TUN', '-i', 'Tunnel', ['tunl0', 'ip6tnl0']],
@@ -32,7 +32,7 @@ describe('a tunnel', () => {
       ['tunl0', 'ip6tnl0'],
     ],
   ])(
-    '%j is the same in keepalived.conf, to ipvsadm, in the table, on the real server',
+    '%j is consistent across keepalived.conf, ipvsadm, the service table and the real server',
     (more, kind, options, column, devices) => {
       const lab = labOf(text(more));
       const [web, lb] = [serviceOf(lab, 'web'), nodeOf(lab, 'lb')];
@@ -63,10 +63,10 @@ describe('a tunnel', () => {
         .replace(/gre }\n$/, '{ kind: gre, checksum: true } }\n'),
       /rs gets GRE without a checksum for service "web", and its tunnel drops what differs/,
     ],
-  ])('that is none is a mistake', (lab, what) => expect(mistakesOf(lab).join('\n')).toMatch(what));
+  ])('rejects an invalid tunnel', (lab, what) => expect(mistakesOf(lab).join('\n')).toMatch(what));
 });
 
-describe('a wrapped packet', () => {
+describe('parsing encapsulated packets', () => {
   const parsed = (protocol: string, around: string) => {
     const inner = '450000280001000040060000 c0a86492 c0a864fe a5b60050 00000001 00000000 50020000 00000000';
     const size = (20 + around.replaceAll(' ', '').length / 2 + 40).toString(16).padStart(4, '0');
@@ -91,14 +91,14 @@ describe('a wrapped packet', () => {
   ])('%s %s', (protocol, around, expected) => expect(parsed(protocol, around)).toEqual(expected));
 });
 
-describe('an imported tunnel', () => {
+describe('importing tunnels', () => {
   const conf = (kind: string, real = '') =>
     `virtual_server 10.0.0.100 80 { protocol TCP\nlb_kind ${kind}\nreal_server 10.1.0.2 80 { }\nreal_server 10.1.0.3 80 {\n${real}\n}\n}\n`;
   const tunnelOf = (files: Readonly<Record<string, string>>) => {
     const { lab, lost } = made(files);
     return [lab.services[0]?.tunnel, lost.filter((t) => t.includes('tunnel'))];
   };
-  it('is the lab’s', () => {
+  it('carries the tunnel options over to the lab', () => {
     const gre = { kind: 'gre', checksum: true };
     expect(tunnelOf({ 'k.conf': conf('TUN type gre csum') })).toEqual([gre, []]);
     expect(tunnelOf({ 'k.conf': conf('TUN type gue port 6080') })).toEqual([{ kind: 'gue', checksum: false }, []]);
@@ -110,7 +110,7 @@ describe('an imported tunnel', () => {
     ).toEqual([gre, []]);
   });
   it.each([conf('TUN type gue port 5555'), conf('TUN type gre', 'lvs_method TUN'), conf('TUN type gre remcsum')])(
-    'that a lab file cannot say is told: %j',
+    'reports a tunnel that a lab file cannot express: %j',
     (text) => {
       const other = 'virtual_server 10.0.0.100 81 { protocol TCP\nlb_kind DR\nreal_server 10.0.0.2 81 { }\n}\n';
       expect(made({ 'k.conf': text + other }).lost.join()).toMatch(

@@ -4,20 +4,20 @@ import { verbs } from '../../src/commands/verbs.ts';
 
 const ALL: readonly Verb[] = verbs.flatMap((each) => ('run' in each ? [each] : each.verbs));
 
-describe.each(ALL)('the verb $name', (verb) => {
-  it('gets each flag by the name under which it is declared', () => {
+describe.each(ALL)('command $name', (verb) => {
+  it('declares each flag under its parsed option name', () => {
     const flags = Object.entries(verb.flags);
     expect(flags.map(([name]) => name)).toEqual(flags.map(([, { option }]) => option.attributeName()));
   });
 
-  it('gets each argument as its form says, the ones that may be left out last', () => {
+  it('has well-formed arguments, with optional ones last', () => {
     const forms = Object.values(verb.arguments).map((a) => a.form);
     for (const form of forms) expect(form).toMatch(/^(<[a-z]+(\.\.\.)?>|\[[a-z]+(\.\.\.)?\])$/);
     expect(forms.slice(0, -1).filter((form) => form.includes('...'))).toEqual([]);
     expect(forms.map((form) => form.startsWith('['))).toEqual(forms.map((form) => form.startsWith('[')).sort());
   });
 
-  it('has a summary, help for all that it takes, and examples that call it', () => {
+  it('has a summary, help for every argument and flag, and matching examples', () => {
     const help = [verb.summary, ...Object.values(verb.arguments).map((a) => a.help)];
     for (const text of [...help, ...Object.values(verb.flags).map((f) => f.option.description)])
       expect(text).not.toBe('');

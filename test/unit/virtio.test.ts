@@ -24,27 +24,27 @@ function labOf(name: string): Lab {
 
 const filesOf = (lab: Lab, node: string) => nodeFiles(lab, nodeOf(lab, node), kernels.qemu);
 
-describe('a director whose cards DPVS has for itself', () => {
+describe('a DPVS director with virtio ports', () => {
   const lab = labOf('fnat-two-arm');
   const files = filesOf(lab, 'lb');
 
-  it('has a kernel with huge pages, which gives the cards up with their own MAC addresses', () => {
+  it('runs a guest kernel with huge pages and passes the NICs to DPVS with their MAC addresses', () => {
     expect(files['/lab/kernel']).toBe('qemu 1088,704\n');
     const [wan, lan] = nodeOf(lab, 'lb').interfaces.map((card) => card.mac);
     expect(files['/lab/guest']).toBe(`tap dpdk0.kni 1500 ${wan} 1\ntap dpdk1.kni 1500 ${lan} 1\n`);
   });
-  it('has nothing else of the network in its kernel', () => {
+  it('configures no other networking in the kernel', () => {
     expect(files['/lab/links.batch']).toBe('link set lo up\n');
     expect([files['/lab/ip.batch'], files['/lab/offload'], files['/lab/tc.batch']]).toEqual(['', '', '']);
     expect(files['/lab/modules']).toBe('');
     expect(files['/etc/dpvs.conf']).toContain('kni off');
   });
-  it('starts DPVS without packet sockets, and configures it as with them', () => {
+  it('starts DPVS without packet sockets but with the same setup commands', () => {
     expect(files['/lab/services']).toMatch(/^dpvs\t.*dpvs-start\.sh\tsleep\t1$/m);
     const sockets = readLab('labs/fnat-two-arm/lab.yaml', { driver: 'dpvs' });
     expect(sockets.ok && filesOf(sockets.value, 'lb')['/lab/dpvs.commands']).toBe(files['/lab/dpvs.commands']);
   });
-  it('keeps its cards’ names from the lab file: KNI devices have them', () => {
+  it('gives the interface names from the lab file to the KNI devices', () => {
     const named = nodeOf(labOf('kni'), 'lb');
     const cards = named.interfaces.map((card) => ({ ...card, name: 'ens192' }));
     const kni = (named.kni ?? []).map((k) => ({ ...k, interface: 'ens192' }));
@@ -54,13 +54,13 @@ describe('a director whose cards DPVS has for itself', () => {
   });
 });
 
-describe('several workers and bonds on virtio cards', () => {
-  it('have a queue of each card and more huge pages for each worker', () => {
+describe('workers and bonds on virtio ports', () => {
+  it('adds a queue per NIC and more huge pages for each worker', () => {
     const files = filesOf(labOf('dpvs-workers'), 'lb');
     expect(files['/lab/kernel']).toBe('qemu 1328,944\n');
     expect(files['/lab/guest']).toMatch(/^tap \S+ 1500 \S+ 4\ntap \S+ 1500 \S+ 4\n$/);
   });
-  it('have the bond’s MAC address on its first slave, from which DPDK takes it', () => {
+  it("puts the bond's MAC address on its first member, where DPDK reads it", () => {
     const lab = labOf('fnat-bond');
     const macs = String(filesOf(lab, 'lb')['/lab/guest']).match(/[0-9a-f:]{17}/g);
     const { interfaces, devices } = nodeOf(lab, 'lb');
@@ -68,10 +68,10 @@ describe('several workers and bonds on virtio cards', () => {
   });
 });
 
-describe('keepalived and OSPF beside it', () => {
+describe('keepalived and OSPF with virtio ports', () => {
   const files = filesOf(labOf('fnat-keepalived'), 'lb1');
 
-  it('have the KNI devices, which the kernel sets up when DPVS has made them', () => {
+  it('use KNI devices, which are configured after DPVS creates them', () => {
     expect(files['/etc/dpvs.conf']).toContain('kni_name dpdk0.kni\n');
     expect(files['/lab/modules']).toBe('modprobe -a vhost_net tun\n');
     expect(files['/lab/ip.batch']).toBe('');
@@ -84,29 +84,29 @@ dpip route add 192.168.100.0/24 dev dpdk0
 dpip route add 192.168.100.11/32 dev dpdk0 scope kni_host
 `);
   });
-  it('are configured as in DPVS’s own documents', () => {
+  it('are configured as in the DPVS documentation', () => {
     expect(files['/etc/keepalived/keepalived.conf']).toMatch(/interface dpdk0\.kni\n +dpdk_interface dpdk0\n/);
     expect(filesOf(labOf('fnat-ospf'), 'lb1')['/etc/frr/ospfd.conf']).toContain('interface dpdk0.kni\n');
   });
 });
 
-describe('what keepalived notices of DPVS', () => {
+describe('keepalived tracking DPVS', () => {
   const moves = (given: string, dpvsPorts: Ports) => {
     const lab = readLab('labs/fnat-keepalived/lab.yaml', { driver: 'dpvs', dpvsPorts });
-    if (!lab.ok) throw new Error('the lab file is wrong');
+    if (!lab.ok) throw new Error('the lab file is invalid');
     const fault = parseFault(given, lab.value);
     if (!fault.ok) throw new Error(fault.error);
     return movesOf(lab.value, fault.value);
   };
   const killed = (dpvsPorts: Ports) =>
     moves('kill:lb1/dpvs', dpvsPorts).map((move) => [move.resigned, takeover(move).words]);
-  it('it resigns when DPVS is killed', () =>
+  it('resigns when DPVS is killed', () =>
     expect(killed('af_packet')).toEqual([
       [true, expect.stringMatching(/^check of DPVS every 1 s, timeout 1 s \+ resigned/)],
     ]));
-  it('it falls silent with a DPVS that has the cards for itself', () =>
+  it('goes silent when a DPVS with virtio ports is killed', () =>
     expect(killed('virtio')).toEqual([[false, expect.stringMatching(/^3 × 1\.00 s \+ /)]]));
-  it('it is back after a cut when its check sees DPVS’s port up', () => {
+  it('recovers from a cut link once its check sees the DPVS port up', () => {
     const back = (dpvsPorts: Ports) => moves('cut:lb1', dpvsPorts).map((move) => preemption(move).words);
     expect(back('af_packet')).toEqual([expect.stringMatching(/^check of DPVS every 1 s, timeout 1 s \+ 3 × 1\.00 s/)]);
     expect(back('virtio')).toEqual([expect.stringMatching(/^3 × 1\.00 s/)]);
@@ -128,17 +128,17 @@ ${more}`).join('\n');
 const vrrp = (key: string) =>
   `vrrp: { V: { on: lan, id: 1, priorities: { lb: 9, lb2: 8 }, addresses: [web], ${key} } }`;
 
-describe('virtio ports that cannot be', () => {
+describe('virtio port validation', () => {
   it.each<[string, string, string, RegExp]>([
-    ['on a kernel that keeps its cards', 'kernel: uml', '', /kernel uml gives no cards to DPVS; leave it out/],
-    ['with a dead wire that VRRP must notice', '', vrrp('sync: G'), /does not notice that a wire is dead/],
+    ['on a kernel that cannot pass NICs to DPVS', 'kernel: uml', '', /kernel uml gives no cards to DPVS; leave it out/],
+    ['when VRRP must detect link failure', '', vrrp('sync: G'), /does not notice that a wire is dead/],
     ['with a segment that VRRP tracks', '', vrrp('track: [{ segment: lan }]'), /does not notice that a wire is dead/],
-  ])('are some %s', (_what, lb, more, words) => expect(mistakesWith(lb, more)).toMatch(words));
-  it('are some beside keepalived with IPv6', () =>
+  ])('rejects virtio ports %s', (_what, lb, more, words) => expect(mistakesWith(lb, more)).toMatch(words));
+  it('rejects virtio ports with keepalived and IPv6', () =>
     expect(mistakesWith('interfaces: [{ on: lan, address: "fd00::1" }]', vrrp('advert: 1s'))).toMatch(
       /needs IPv4 addresses/,
     ));
-  it('are those of kernel LVS, and of other nodes', () => {
+  it('rejects virtio ports on IPVS directors and other kinds of node', () => {
     const text = (node: string) => `lab: x\nsegments: { lan: 10.0.0.0/24 }\nnodes: { n: { ${node}, lan: 10.0.0.9 } }\n`;
     expect(mistakesOf(text('kind: director, ports: virtio')).join()).toMatch(/driver ipvs has no ports/);
     expect(mistakesOf(text('kind: client, ports: virtio')).join()).toMatch(
@@ -147,7 +147,7 @@ describe('virtio ports that cannot be', () => {
   });
 });
 
-describe('the kernel of such a director', () => {
+describe('kernel selection for virtio ports', () => {
   namesBuild();
 
   /** Fakes an engine on which every probe succeeds, except possibly the one with huge pages. */
@@ -160,14 +160,14 @@ describe('the kernel of such a director', () => {
           : { code: 0, stdout: '6.12\nDPVS 1.10.2', stderr: '' },
     }) as unknown as Engine;
 
-  it('is the one that can give its cards up, after a trial of DPVS with them', async () => {
+  it('selects QEMU after probing DPVS with virtio NICs', async () => {
     const chosen = await explainKernels(engineOn(true), labOf('fnat-two-arm'), async () => undefined);
     expect(chosen.get('lb')).toEqual({
       kernel: 'qemu',
       why: 'it gives its cards to dpvs, which has them for itself (ports: virtio)',
     });
   });
-  it('is none where that trial fails: the lab cannot run, and the reason is told', async () => {
+  it('fails with the reason if the probe fails', async () => {
     const chosen = explainKernels(engineOn(false), labOf('fnat-two-arm'), async () => undefined);
     await expect(chosen).rejects.toThrow(CannotRun);
     await expect(chosen).rejects.toThrow(

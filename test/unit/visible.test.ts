@@ -88,8 +88,8 @@ const hostile = <T>(value: T): T =>
       : `${text} ${HOSTILE}`,
   );
 
-describe('text that is shown', () => {
-  it('has every control character written out', () => {
+describe('output sanitization', () => {
+  it('escapes every control character', () => {
     expect(visible('\u001b[31mred\u0007 \u009b \u202e \ud800 \u{e0041} é 漢 🙂\n\tx')).toBe(
       '\\x1b[31mred\\x07 \\x9b \\u202e \\ud800 \\u{e0041} é 漢 🙂\n\tx',
     );
@@ -99,13 +99,13 @@ describe('text that is shown', () => {
     expect(visibleLine(HOSTILE)).not.toContain('\n');
   });
 
-  it('is the same value as JSON', () => {
+  it('preserves values in JSON', () => {
     const value = { [`key ${HOSTILE}`]: [HOSTILE, 1, null] };
     clean(visibleJson(value, 2));
     expect(JSON.parse(visibleJson(value, 2))).toEqual(value);
   });
 
-  it.each([true, false])('of every event reaches a stream without control characters (terminal: %s)', (isTTY) => {
+  it.each([true, false])('sanitizes every event type (terminal: %s)', (isTTY) => {
     vi.stubEnv('CI', '');
     const { stream, text } = screen(isTTY);
     const display = displayOn(stream);
@@ -122,7 +122,7 @@ describe('text that is shown', () => {
     expect(forged).toHaveLength(1);
   });
 
-  it('of tables stays in its columns, one line each', () => {
+  it('keeps table rows aligned and on one line', () => {
     const text = table([
       [HOSTILE, 'x'],
       ['漢字', 'y'],
@@ -136,7 +136,7 @@ describe('text that is shown', () => {
     expect(lines[1]?.indexOf('y')).toBe(at - 2); // two double-width characters
   });
 
-  it('of reports, pictures and mistakes has none', () => {
+  it('sanitizes reports, diagrams and diagnostics', () => {
     const report = {
       lab: HOSTILE,
       counts: { passed: 0, failed: 1, inconclusive: 0, skipped: 0 },
@@ -161,7 +161,7 @@ describe('text that is shown', () => {
     expect(formatted.split('\n')).toHaveLength(4);
   });
 
-  it('of a picture for Mermaid has nothing that it takes for its own', () => {
+  it('neutralizes Mermaid syntax in names', () => {
     const graph = graphOf(fnatLab());
     const name = '"]; %%{init: {}}%% <img src=x> `md` & #quot;';
     const text = graphMermaid({
@@ -175,7 +175,7 @@ describe('text that is shown', () => {
     expect(comments[0]?.slice(4)).not.toMatch(/[{}%]/);
   });
 
-  it('underlines what is meant, also behind control characters and wide ones', () => {
+  it('aligns the underline after control and double-width characters', () => {
     const formatted = formatDiagnostic({
       file: 'f',
       message: 'm',
@@ -185,7 +185,7 @@ describe('text that is shown', () => {
     expect(formatted.split('\n').slice(1)).toEqual(['    \\x1b漢  bad', '            ~~~']);
   });
 
-  it('in evidence has none', () => {
+  it('sanitizes evidence files', () => {
     const folder = mkdtempSync(join(tmpdir(), 'lvslab-visible-'));
     const evidence = new Evidence(folder);
     evidence.write('log.txt', HOSTILE);
@@ -195,7 +195,7 @@ describe('text that is shown', () => {
     rmSync(folder, { recursive: true });
   });
 
-  it('goes through one writer', () => {
+  it('applies to every print function', () => {
     const said: string[] = [];
     const spies = (['stdout', 'stderr'] as const).map((c) =>
       vi.spyOn(process[c], 'write').mockImplementation((text) => said.push(String(text)) > 0),
@@ -209,14 +209,14 @@ describe('text that is shown', () => {
   });
 });
 
-describe('the source', () => {
+describe('source code', () => {
   // exec.ts passes raw streams through by design.
   const MAY = ['src/output/', 'src/commands/exec.ts'];
   const files = readdirSync('src', { recursive: true, encoding: 'utf8' })
     .filter((f) => f.endsWith('.ts'))
     .map((f) => join('src', f));
 
-  it('writes to the terminal nowhere but in src/output', () => {
+  it('writes to the terminal only through the output modules', () => {
     expect(files.length).toBeGreaterThan(100);
     const others = files.filter((f) => !MAY.some((m) => f.startsWith(m)));
     const writes = /process\s*\.\s*(stdout|stderr)|process\[|\bconsole\s*\.|from '(node:)?(console|tty)'/;

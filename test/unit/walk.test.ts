@@ -36,15 +36,15 @@ function short({ title: head, legs, similarNodes: alike }: Walk): string {
   return [`${head}${alike.length > 0 ? ` and ${alike.length} more` : ''}`, ...way].join('\n');
 }
 
-describe('how packets travel in the labs', () => {
-  it('is told of every service and SNAT rule, in every mode, by kernel LVS and by DPVS', () => {
+describe('packet traces of the bundled labs', () => {
+  it('cover services in every mode and SNAT rules, with both IPVS and DPVS', () => {
     const words = ALL.flatMap(({ walks }) => walks.map(walkText)).join('\n');
     for (const mode of [...MODES, 'snat']) expect(words).toContain(`, ${mode}`);
     for (const driver of ['(ipvs, ', '(dpvs, ']) expect(words).toContain(driver);
     expect(words).not.toMatch(/undefined|\(\)| {2}on /);
   });
 
-  it.each(ALL)('of $name is whole: each hop has its cards, each leg a check that proves it', ({ name, walks }) => {
+  it.each(ALL)('are complete for $name: every hop has interfaces and every leg has a check', ({ name, walks }) => {
     for (const { title: head, legs } of walks) {
       for (const leg of legs) {
         const what = `${head}: ${leg.name}`;
@@ -64,7 +64,7 @@ describe('how packets travel in the labs', () => {
     }
   });
 
-  it('is as it was before', async () => {
+  it('match the snapshot', async () => {
     const lines = ALL.flatMap(({ name, walks }) => [`# ${name}`, ...walks.map(short)]);
     await expect(`${lines.join('\n')}\n`).toMatchFileSnapshot('walks.txt');
   });
@@ -73,7 +73,7 @@ describe('how packets travel in the labs', () => {
 describe('recorded contracts', () => {
   const whole = readdirSync(RECORDED).filter((name) => labNames().includes(name.replace(/^[a-z]+-/, '')));
 
-  it.each(whole)('%s: each hop is a frame that was captured', (name) => {
+  it.each(whole)('%s: every hop matches a captured frame', (name) => {
     const of = lab(join(RECORDED, name, 'lab.yaml'));
     const packets = of.segments.flatMap((s) => packetsOf(join(RECORDED, name), s.name));
     for (const { title: head, legs } of walksIn(of))
@@ -91,12 +91,12 @@ describe('recorded contracts', () => {
         }
   });
 
-  it('are of every mode', () => {
+  it('cover every mode', () => {
     expect(new Set(whole.map((name) => name.split('-')[0]))).toEqual(new Set(MODES));
   });
 });
 
-describe('the picture', () => {
+describe('sequence diagram', () => {
   it('has a column for each node and an arrow for each hop', () => {
     const of = lab(findLabFile('dr-two-arm'));
     expect(
@@ -116,8 +116,8 @@ describe('the picture', () => {
   });
 });
 
-describe('a reply that does not pass the director', () => {
-  it('is told as what it is, with no answer after it', () => {
+describe('a NAT reply that bypasses the director', () => {
+  it('is explained and ends the trace', () => {
     const file = `lab: x
 segments: { lan: 10.0.0.0/24 }
 nodes:

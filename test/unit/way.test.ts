@@ -36,18 +36,18 @@ ${vrrp}`);
 
 const gateways = (lab: Lab) => gatewaysOf(lab, serviceOf(lab, 'web'), 'rs');
 
-describe('the way of a real server’s replies', () => {
-  it('leads over a director whose address is the gateway', () => {
+describe('the return path from a real server', () => {
+  it('includes a director that is the gateway', () => {
     expect(gateways(between('{ default: 10.30.0.11 }'))).toEqual(['lb']);
     expect(gateways(between('{ 10.20.0.0/24: 10.30.0.12, default: 10.30.0.254 }'))).toEqual(['lb2']);
   });
 
-  it('leads over every director that VRRP may give the gateway’s address to', () => {
+  it('includes every director that can hold the gateway address through VRRP', () => {
     const moved = '  IN: { on: lan, id: 2, priorities: { lb: 100, lb2: 80 }, addresses: [10.30.0.1] }';
     expect(gateways(between('{ default: 10.30.0.1 }', moved))).toEqual(['lb', 'lb2']);
   });
 
-  it('leads over none where a router is the gateway, or the most specific route', () => {
+  it('includes no director if the most specific route points elsewhere', () => {
     expect(gateways(between('{ default: 10.30.0.254 }'))).toEqual([]);
     expect(gateways(between('{ 10.20.0.0/24: 10.30.0.254, default: 10.30.0.11 }'))).toEqual([]);
     expect(gateways(between('{ 10.20.0.48: blackhole, default: 10.30.0.11 }'))).toEqual([]);
@@ -62,7 +62,7 @@ describe('the way of a real server’s replies', () => {
     expect(gateways(between(inner, '', hop('10.30.0.2')))).toEqual([]);
   });
 
-  it('is straight on the client’s own subnet, whatever detour a route takes', () => {
+  it("counts as direct on the client's subnet, even if a route makes a detour", () => {
     const lab = labOf(`lab: way
 segments: { lan: 10.20.0.0/24 }
 nodes:
@@ -94,16 +94,16 @@ services:
     const read = branches(office);
     return read.services.map((s) => clientsOf(read, s).map((n) => n.name));
   };
-  it('are those whose subnet or route leads to its VIP; all, if there is none', () => {
+  it('are those with a route to the VIP, or all clients if none has one', () => {
     expect(lab('')).toEqual([['a'], ['b'], ['a', 'b']]);
     expect(lab(', routes: { default: 10.1.0.254 }')).toEqual([['a'], ['a', 'b'], ['a']]);
   });
-  it('are asked for by a measurement, and named by an explanation', () => {
+  it('are used in measurements and diagrams', () => {
     const read = branches();
     expect(stepOf(read, { fault: 'stop:rs', runs: 1, flows: 1, service: 'two' }).clients).toEqual(['b']);
     expect(graphOf(read).paths.map((p) => p.request.split(' ')[0])).toEqual(['a', 'b', 'a']);
   });
-  it('ask by persistence from the address on their way to the VIP', () => {
+  it('test persistence from the source address of their route to the VIP', () => {
     const read = labOf(`lab: way
 segments: { mgmt: 10.9.0.0/24, wan: 10.2.0.0/24, dc: 10.3.0.0/24 }
 nodes:
@@ -119,7 +119,7 @@ services:
   });
 });
 
-describe('a node with several cards', () => {
+describe('interface and client selection', () => {
   const lab = labOf(`lab: way
 segments: { office: 10.1.0.0/24, wan: 10.2.0.0/24, dc: 10.3.0.0/24, far: 10.4.0.0/24 }
 nodes:
@@ -130,11 +130,11 @@ nodes:
 services:
   web: { vip: 10.3.0.100, port: 80, mode: dr, reals: { rs: 1 } }
 `);
-  it('sends by the one that its route leads over, and from the address there', () => {
+  it('uses the interface and source address of the matching route', () => {
     expect(linkOut(nodeOf(lab, 'lb'), '10.5.0.2').name).toBe('eth1');
     expect(askingAddress(nodeOf(lab, 'pc'), serviceOf(lab, 'web'))).toBe('10.2.0.48');
   });
-  it('are asked even if they reach no VIP at all: the contract shows it', () => {
+  it('includes a client that cannot reach any VIP, so that the contract exposes it', () => {
     const read = labOf(`lab: way
 segments: { office: 10.1.0.0/24, branch: 10.2.0.0/24 }
 nodes:

@@ -4,7 +4,7 @@ import { Failure } from '../../src/failure.ts';
 
 const noEngine = () => new Failure('no-engine', { address: 'unix:///x', code: 'ECONNREFUSED' });
 
-it('does the work of an engine that is started again when it answers', async () => {
+it('retries until a restarted engine responds', async () => {
   let tries = 0;
   await whenBack(async () => {
     tries++;
@@ -13,7 +13,7 @@ it('does the work of an engine that is started again when it answers', async () 
   expect(tries).toBe(2);
 });
 
-it('gives up on an engine that stays away, and on any other error at once', async () => {
+it('times out if the engine stays down, and does not retry other errors', async () => {
   await expect(whenBack(async () => Promise.reject(noEngine()), 0)).rejects.toThrow('no container engine answers');
   let tries = 0;
   const other = whenBack(async () => {

@@ -20,20 +20,20 @@ context('far', 'ssh://me@far.example.org');
 const keys = join(folder, 'contexts', 'tls', context('safe', 'tcp://10.0.0.9:2376'), 'docker');
 mkdirSync(keys, { recursive: true });
 
-describe('where the engine is', () => {
+describe('engine address', () => {
   const of = (env: Record<string, string>) => whereIs({ DOCKER_CONFIG: folder, ...env });
 
-  it('is what DOCKER_HOST says, whatever context there is', () =>
+  it('prefers DOCKER_HOST to any context', () =>
     expect(of({ DOCKER_HOST: 'tcp://10.0.0.1:2375', DOCKER_CONTEXT: 'far' })).toEqual({
       address: 'tcp://10.0.0.1:2375',
     }));
 
-  it('is the default socket without either', () => {
+  it('falls back to the default socket', () => {
     expect(of({})).toEqual({ address: undefined });
     expect(of({ DOCKER_CONTEXT: 'default' })).toEqual({ address: undefined });
   });
 
-  it('is the address of a context, with its keys', () => {
+  it('uses the address and TLS keys of the Docker context', () => {
     expect(of({ DOCKER_CONTEXT: 'far' })).toEqual({ address: 'ssh://me@far.example.org' });
     expect(of({ DOCKER_CONTEXT: 'safe' })).toEqual({ address: 'tcp://10.0.0.9:2376', keys });
     writeFileSync(join(folder, 'config.json'), '{"currentContext":"safe"}');
@@ -41,10 +41,10 @@ describe('where the engine is', () => {
     expect(of({ DOCKER_CONTEXT: 'default' })).toEqual({ address: undefined });
   });
 
-  it('is not guessed for a context that is not there', () =>
+  it('rejects an unknown context', () =>
     expect(() => of({ DOCKER_CONTEXT: 'farr' })).toThrow('DOCKER_CONTEXT names the Docker context "farr"'));
 
-  it('is looked for there by npm start, too, before it installs an engine', () => {
+  it('is resolved the same way by npm start before it installs an engine', () => {
     writeFileSync(join(folder, 'config.json'), '{"currentContext":"safe"}');
     const named = (env: Record<string, string>) => contextOf({ DOCKER_CONFIG: folder, ...env });
     expect(named({})).toBe('safe');

@@ -11,19 +11,19 @@ function answer(...packets: readonly (readonly [at: number, seq: number])[]): Tc
   return packets.map(([at, seq]) => ({ kind: 'tcp', dstPort: PORT, at, seq }) as TcpPacket);
 }
 
-describe('packets that arrive out of turn', () => {
-  it('are overtaken if the one that was missing comes at once', () => {
+describe('out-of-order packets', () => {
+  it('count as reordered if the missing packet arrives immediately', () => {
     // From a real capture: the last packet of the response was sent from a different CPU.
     const arrived = answer([0, 47306], [1, 60158], [8, 48734], [12, 50162], [16, 51590], [46, 58730]);
     expect(overtaken(arrived, PORT, ROUND_TRIP)).toBe(true);
     expect(overtaken(answer([0, -1428 >>> 0], [1, 1428], [8, 0]), PORT, ROUND_TRIP)).toBe(true);
   });
 
-  it('are behind a lost one if that comes after its sender could hear of it', () => {
+  it('count as loss if the missing packet arrives more than a round trip later', () => {
     expect(overtaken(answer([0, 0], [1, 2856], [5, 4284], [310, 1428]), PORT, ROUND_TRIP)).toBe(false);
   });
 
-  it('are of their own connection', () => {
+  it('are ignored if they belong to another connection', () => {
     const other = answer([0, 1428], [1, 0]).map((p) => ({ ...p, dstPort: PORT + 1 }));
     expect(overtaken([...other, ...answer([2, 0], [3, 1428])], PORT, ROUND_TRIP)).toBe(false);
   });

@@ -6,7 +6,7 @@ import { LABEL } from '../../src/model/docker-labels.ts';
 import type { Hand } from '../../src/plan/hand.ts';
 
 const made = readLab('labs/dr-keepalived/lab.yaml');
-if (!made.ok) throw new Error('labs/dr-keepalived is wrong');
+if (!made.ok) throw new Error('labs/dr-keepalived is invalid');
 const lab = made.value;
 
 /** Fakes an executor whose fabric commands start at 1 s and whose guest-side plugs change state at the given times. */
@@ -23,21 +23,21 @@ function handOf(kernel: 'uml' | 'host', flags: string, plugs: Readonly<Record<st
   } as unknown as Hand;
 }
 
-describe('wires that are reconnected', () => {
-  it('carry frames when the first plug is in, not when the fabric’s port is up', async () => {
+describe('link state timing', () => {
+  it('a guest link is restored when its first plug connects, not when the fabric port comes up', async () => {
     const hand = handOf('uml', '0x1003', { plug1: 4, plug2: 3 });
     expect(await wires(hand, 'c2', ['lan'], 'mended')).toBe(3e6);
   });
-  it('carry frames when the port is up, if there is no plug', async () => {
+  it('a link without a plug is restored when the fabric port comes up', async () => {
     expect(await wires(handOf('host', '0x1003', {}), 'c2', ['lan'], 'mended')).toBe(1e6);
   });
-  it('carry none any more when the port is down', async () => {
+  it('a link is cut when the fabric port goes down', async () => {
     expect(await wires(handOf('uml', '0x1002', {}), 'c2', ['lan'], 'cut')).toBe(1e6);
   });
 });
 
 describe('a change', () => {
-  it('has taken effect by the time at which its command has ended', async () => {
+  it('has taken effect by the time its command exits', async () => {
     expect(await spanOf(handOf('host', '', {}), Promise.resolve(2e6))).toEqual({ at: 2e6, done: 9e6 });
   });
 });

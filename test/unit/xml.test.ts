@@ -86,7 +86,7 @@ const report: fc.Arbitrary<Report> = fc.record({
 });
 
 describe('JUnit', () => {
-  it('is XML whatever was seen, with every word in its place', () => {
+  it('is well-formed and preserves all text for arbitrary results', () => {
     fc.assert(
       fc.property(report, (r) => {
         const root = parse(junit([r]));
@@ -130,7 +130,7 @@ const graph: fc.Arbitrary<Graph> = fc.array(hostile, { minLength: 1, maxLength: 
 );
 
 describe('SVG', () => {
-  it('is XML whatever a lab is called, and holds every word of the picture', () => {
+  it('is well-formed and preserves all labels for arbitrary names', () => {
     fc.assert(
       fc.property(graph, (g) => {
         const root = parse(graphSvg(g));

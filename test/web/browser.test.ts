@@ -46,7 +46,7 @@ describe.skipIf(browserPath === undefined)(`in a browser (needs ${NAMES.join(' o
     return { page, events, close: () => context.close() };
   }
 
-  it('opens from a file, fetches nothing, and complains of nothing', async () => {
+  it('opens from a file without network requests or console errors', async () => {
     const { page, events, close } = await open('#fnat-keepalived');
     await page.hover('.ways button');
     expect(await page.locator('.way').count()).toBe(6);
@@ -56,7 +56,7 @@ describe.skipIf(browserPath === undefined)(`in a browser (needs ${NAMES.join(' o
     await close();
   });
 
-  it('runs no script that is put into it', async () => {
+  it('blocks injected scripts', async () => {
     const { page, events, close } = await open('');
     const ran = await page.evaluate(() => {
       const script = document.createElement('script');
@@ -70,7 +70,7 @@ describe.skipIf(browserPath === undefined)(`in a browser (needs ${NAMES.join(' o
   });
 
   it.each([1300, 390])(
-    'brings the check of a link into view, %i pixels wide, without scrolling sideways',
+    'scrolls a linked check into view at a width of %i pixels, without horizontal overflow',
     async (width) => {
       const { page, close } = await open('#dr-one-arm/1/dr.bypass%3Aweb', 'light', width);
       expect(await page.locator('.current summary').first().isVisible()).toBe(true);
@@ -81,7 +81,7 @@ describe.skipIf(browserPath === undefined)(`in a browser (needs ${NAMES.join(' o
     },
   );
 
-  it.each(['light', 'dark'] as const)('axe finds nothing, %s', async (scheme) => {
+  it.each(['light', 'dark'] as const)('has no axe violations in %s mode', async (scheme) => {
     for (const fragment of ['', '#dr-one-arm', '#fnat-keepalived']) {
       const { page, close } = await open(fragment, scheme);
       await page.evaluate(() => {

@@ -46,7 +46,7 @@ export async function open(data: PageData, fragment = ''): Promise<Page> {
     await frame();
   };
   for (const began = Date.now(); document.querySelector('main') === null; await frame())
-    if (Date.now() - began > SHOWS_MS) throw new Error(`the page shows nothing: ${errors.join('; ') || 'no error'}`);
+    if (Date.now() - began > SHOWS_MS) throw new Error(`the page did not render: ${errors.join('; ') || 'no error'}`);
   return {
     window,
     document,

@@ -27,8 +27,8 @@ function unfold({ document }: Page): void {
   for (const details of document.querySelectorAll('details')) details.open = true;
 }
 
-describe('the page of several labs', () => {
-  it('begins with the verdict, the counts, and what did not pass and why', async () => {
+describe('multi-lab report', () => {
+  it('starts with the verdict, the counts and the reasons for failures', async () => {
     const page = await open(data);
     expect(textOf(page, 'h1')).toEqual(['Promises are broken (failed)']);
     expect(textOf(page, '.tile-failed')).toEqual(['failed5']);
@@ -40,7 +40,7 @@ describe('the page of several labs', () => {
     expect(textOf(page, '.dot-row')[0]).toContain('fnat-keepalived: lb1 killed');
   });
 
-  it('opens at the check that a link names, unfolded', async () => {
+  it('opens with the linked check expanded', async () => {
     const page = await open(data, '#fnat-keepalived/1/fnat.source%3Aweb');
     const row = page.document.querySelector('.current');
     expect(row?.querySelector('details')?.open).toBe(true);
@@ -49,7 +49,7 @@ describe('the page of several labs', () => {
     expect(page.document.title).toBe('fnat-keepalived – lvslab');
   });
 
-  it('follows every link of its own', async () => {
+  it('resolves every internal link', async () => {
     const page = await open(data);
     const hrefs = new Set([...page.document.querySelectorAll('a')].map((a) => a.getAttribute('href') ?? ''));
     for (const href of hrefs) {
@@ -61,13 +61,13 @@ describe('the page of several labs', () => {
     }
   });
 
-  it('shows the packets of a check, the wrong ones marked', async () => {
+  it('shows the packets of a check and marks the offending ones', async () => {
     const page = await open(data, '#dr-one-arm');
     expect(textOf(page, '.frames caption')).toContain('6 of the frames that decided it, 3 not as promised');
     expect(new Set(textOf(page, '.frames tr.wrong td:first-child'))).toEqual(new Set(['wrong']));
   });
 
-  it('lists what a search finds in all labs, with links', async () => {
+  it('links to search results from all labs', async () => {
     const page = await open(data);
     const input = page.document.querySelector('input') as HTMLInputElement;
     input.value = 'failover.garp GRATUITOUS';
@@ -79,14 +79,14 @@ describe('the page of several labs', () => {
     expect(textOf(page, '.sidebar li')).toEqual(['passed: fnat-keepalived']);
   });
 
-  it('goes back to the overview where a link names nothing of it', async () => {
+  it('falls back to the overview for an unknown link', async () => {
     const page = await open(data, '#no-such-lab/%E0%A4%A/x');
     expect(textOf(page, 'h1')).toHaveLength(1);
   });
 });
 
-describe('the page of one lab', () => {
-  it('has everything on one page: drawing, timeline with its words, steps, tables, files', async () => {
+describe('single-lab report', () => {
+  it('shows the diagram, annotated timeline, steps, tables and files on one page', async () => {
     const page = await open(alone);
     expect(textOf(page, 'h1')).toEqual(['All promises hold (passed)']);
     expect(textOf(page, '.box-name')).toEqual(['client', 'lb1', 'lb2', 'rs1', 'rs2']);
@@ -99,7 +99,7 @@ describe('the page of one lab', () => {
     expect(links).toContain('./fnat-keepalived/lan.pcap');
   });
 
-  it('shows the way of packets while it is hovered, focused or chosen', async () => {
+  it('shows the packet path while its button is focused or pressed', async () => {
     const page = await open(alone);
     const button = page.document.querySelector('.ways button') as HTMLButtonElement;
     const ways = () => page.document.querySelectorAll('.way').length;
@@ -115,7 +115,7 @@ describe('the page of one lab', () => {
     expect([ways(), button.getAttribute('aria-pressed')]).toEqual([6, 'true']);
   });
 
-  it('filters by verdict, and searches every word', async () => {
+  it('filters by verdict and matches all search terms', async () => {
     const page = await open(alone);
     const input = page.document.querySelector('input') as HTMLInputElement;
     input.value = 'LIP 192.168.100.201';
@@ -136,7 +136,7 @@ describe('hostile text', () => {
   const KNOWN = new Set(['passed', 'failed', 'inconclusive', 'skipped', 'fault', 'heal', 'wait']);
   const spoiled = mapStrings(data, (text) => (KNOWN.has(text) ? text : `${text}${HOSTILE}`));
 
-  it('in every field of the data stays text', async () => {
+  it('is rendered as plain text in every field', async () => {
     const page = await open(mapStrings(spoiled, visible));
     const known = page.document.querySelectorAll('script, style').length;
     expect(page.html).not.toContain('onerror');
@@ -164,7 +164,7 @@ describe('hostile text', () => {
     expect(single.document.querySelectorAll('img')).toHaveLength(0);
   });
 
-  it('may be run by nothing: only the page’s own script and style have a hash', async () => {
+  it("cannot execute, because the CSP allows only the page's script and style by hash", async () => {
     const { document } = await open(data);
     const policy = document.querySelector('meta[http-equiv="Content-Security-Policy"]')?.getAttribute('content');
     expect(policy).toMatch(
@@ -174,7 +174,7 @@ describe('hostile text', () => {
   });
 });
 
-it('an error of the page is noticed', async () => {
+it('the test harness detects page errors', async () => {
   const page = await opened(data);
   page.window.setTimeout(() => {
     throw new Error('of the page');
@@ -198,7 +198,7 @@ describe('axe', () => {
     return found.map((v) => [v.id, v.nodes.map((n) => n.html.slice(0, 200))]);
   };
 
-  it('finds what is wrong in the page of one lab, and nothing else', async () => {
+  it('finds only the deliberately injected violations in a single-lab report', async () => {
     const page = await open(alone);
     page.document.querySelector('main')?.insertAdjacentHTML('beforeend', '<img src="x"><h2></h2><input>');
     expect(await violations(page)).toEqual([
@@ -207,8 +207,8 @@ describe('axe', () => {
       ['label', ['<input>']],
     ]);
   });
-  it('finds nothing in the overview', async () => expect(await violations(await open(data))).toEqual([]));
-  it.each(data.labs.map((l) => l.name))('finds nothing in %s with everything unfolded', async (name) =>
+  it('finds no violations in the overview', async () => expect(await violations(await open(data))).toEqual([]));
+  it.each(data.labs.map((l) => l.name))('finds no violations in %s with everything expanded', async (name) =>
     expect(await violations(await open(data, `#${name}`))).toEqual([]),
   );
 });

@@ -28,11 +28,11 @@ export function CheckRow({ check, anchor, open, current }: CheckRowProps) {
         <div class="check-body">
           <dl class="outcome">
             <div>
-              <dt>Promised</dt>
+              <dt>Expected</dt>
               <dd>{check.promised}</dd>
             </div>
             <div>
-              <dt>Seen</dt>
+              <dt>Actual</dt>
               <dd class="seen">{check.seen}</dd>
             </div>
             {check.evidence.length > 0 && (
@@ -77,7 +77,7 @@ function Figures({ figures }: Pick<CheckPage, 'figures'>) {
   if (all.length === 0) return null;
   return (
     <div>
-      <dt>Figures</dt>
+      <dt>Metrics</dt>
       <dd>
         <ul class="figures">
           {all.map(([name, value]) => (

@@ -24,7 +24,7 @@ export function DotPlot({ rows }: { rows: readonly DotRow[] }) {
   const x = linear(0, most, LEFT, RIGHT);
   const bottom = TOP + rows.length * ROW;
   return (
-    <Scroll label="Outages against their budgets">
+    <Scroll label="Outages and budgets">
       {/* biome-ignore lint/a11y/noSvgWithoutTitle: each row is a labelled link */}
       <svg class="dots" viewBox={`0 0 ${WIDTH} ${bottom + 28}`}>
         {ticks(0, most, 8).map((t) => (

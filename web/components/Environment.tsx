@@ -7,7 +7,7 @@ export interface Fact {
 export function Environment({ facts, software }: { facts: readonly Fact[]; software: readonly string[] }) {
   return (
     <section aria-labelledby="environment">
-      <h2 id="environment">Produced on</h2>
+      <h2 id="environment">Environment</h2>
       <dl class="facts">
         {facts.map(({ what, values }) => (
           <div>

@@ -35,7 +35,7 @@ export function FilterBar({ filter, counts, onChange }: FilterBarProps) {
         <span class="visually-hidden">Search checks</span>
         <input
           type="search"
-          placeholder="Search labs, checks, addresses, words"
+          placeholder="Search labs, checks, addresses, messages"
           value={filter.text}
           onInput={(event) => onChange({ ...filter, text: event.currentTarget.value })}
         />

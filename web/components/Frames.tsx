@@ -21,8 +21,8 @@ export function Frames({ frames, name, caption }: FramesProps) {
         <table>
           <caption>
             {caption ??
-              (frames.length === 1 ? 'The frame that decided it' : `${frames.length} of the frames that decided it`)}
-            {wrong > 0 && <strong class="text-failed">, {wrong} not as promised</strong>}
+              (frames.length === 1 ? 'The frame used as evidence' : `${frames.length} of the frames used as evidence`)}
+            {wrong > 0 && <strong class="text-failed">, {wrong} unexpected</strong>}
           </caption>
           <thead>
             <tr>
@@ -34,8 +34,8 @@ export function Frames({ frames, name, caption }: FramesProps) {
               <th scope="col">Frame from → to</th>
               {tunnels && <th scope="col">Tunnel</th>}
               <th scope="col">Source → destination</th>
-              <th scope="col">What</th>
-              {clients && <th scope="col">Client told</th>}
+              <th scope="col">Info</th>
+              {clients && <th scope="col">Client address</th>}
               {caption === undefined && <th scope="col">Segment</th>}
               <th scope="col" class="number">
                 Time

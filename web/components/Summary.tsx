@@ -4,10 +4,10 @@ import { counted, formatDate, formatMs, VERDICTS } from './format.ts';
 import { VerdictMark } from './VerdictMark.tsx';
 
 const HEADLINES: Readonly<Record<Verdict, string>> = {
-  passed: 'All promises hold',
-  failed: 'Promises are broken',
-  inconclusive: 'Not everything could be judged',
-  skipped: 'Nothing could run here',
+  passed: 'All checks passed',
+  failed: 'Some checks failed',
+  inconclusive: 'Some results are inconclusive',
+  skipped: 'All checks were skipped',
 };
 
 export interface SummaryProps {

@@ -94,7 +94,7 @@ function OutageWords({ outage: o }: { outage: OutagePage }) {
   return (
     <span class="outage-words">
       <code>{head}</code> {o.subject}: <strong class={`text-${o.verdict}`}>{formatMs(o.outage)}</strong>
-      {o.budget === undefined ? ` (${o.words})` : ` of at most ${formatMs(o.budget)} = ${o.words}`}
+      {o.budget === undefined ? ` (${o.words})` : `, budget ${formatMs(o.budget)} = ${o.words}`}
       {o.margin > 0 && `, margin ${formatMs(o.margin)}`}
     </span>
   );
@@ -104,14 +104,14 @@ function Legend({ lanes, tables, outage }: { lanes: boolean; tables: boolean; ou
   return (
     <ul class="legend" aria-label="Legend">
       <li>
-        <i class="key key-answered" /> answered, as high as its latency
+        <i class="key key-answered" /> response (height shows latency)
       </li>
       <li>
         <i class="key key-lost" /> lost
       </li>
       {outage && (
         <li>
-          <i class="key key-budget" /> budget, then margin
+          <i class="key key-budget" /> budget and margin
         </li>
       )}
       {lanes && (
@@ -153,7 +153,7 @@ function nearest({ probes }: Timeline, at: number): string | undefined {
   const all = probes.flatMap((p) => attempts(p.fresh));
   const [first] = [...all].sort((a, b) => Math.abs(a.at - at) - Math.abs(b.at - at));
   if (!first || Math.abs(first.at - at) > NEAR_MS) return undefined;
-  return first.ok ? `answered in ${formatMs(first.took)}` : `lost after ${formatMs(first.took)}`;
+  return first.ok ? `response in ${formatMs(first.took)}` : `lost after ${formatMs(first.took)}`;
 }
 
 /** Builds the text alternative for screen readers. */

@@ -86,7 +86,7 @@ export function Topology({ picture, name, signs = {}, flows = {}, chosen }: Topo
         </svg>
       </Scroll>
       {picture.ways.length > 0 && (
-        <ul class="ways" aria-label="Ways of packets">
+        <ul class="ways" aria-label="Packet paths">
           {picture.ways.map((w, i) => (
             <li>
               <button

@@ -52,7 +52,7 @@ export function App() {
   }, [lab, there]);
 
   const trouble =
-    there === false ? 'no connection: is `lab ui` running, and is this its address?' : known.labs?.trouble;
+    there === false ? 'disconnected: check that `lab ui` is running and that this URL is correct' : known.labs?.trouble;
   const ask = useCallback<Connection['ask']>((request) => connection.current?.ask(request) ?? -1, []);
   const page: Page = {
     ask,
@@ -81,7 +81,7 @@ export function App() {
           ) : (
             <section>
               <h1>Labs</h1>
-              <p class="muted">Choose a lab that runs, or start one.</p>
+              <p class="muted">Select a running lab, or start one.</p>
             </section>
           )}
         </main>

@@ -37,7 +37,7 @@ export function Capture({ lab, segments, packets, can, page }: CaptureProps) {
             ))}
           </select>
           <input
-            aria-label="Filter of packets"
+            aria-label="Packet filter"
             placeholder="tcp port 80"
             value={filter}
             onInput={(event) => setFilter(event.currentTarget.value)}
@@ -51,7 +51,7 @@ export function Capture({ lab, segments, packets, can, page }: CaptureProps) {
             disabled={packets?.runs !== true}
             onClick={() => ask({ type: 'stop-capture', lab })}
           >
-            End the capture
+            Stop capture
           </button>
           {packets && (
             <button type="button" class="button" onClick={() => download(packets.file, `${lab}.pcap`)}>
@@ -65,7 +65,7 @@ export function Capture({ lab, segments, packets, can, page }: CaptureProps) {
           <Frames
             frames={packets.frames}
             name={lab}
-            caption={`The last ${packets.frames.length} packets of ${packets.frames[0]?.segment}`}
+            caption={`Last ${packets.frames.length} packets on ${packets.frames[0]?.segment}`}
           />
         </div>
       )}

@@ -97,10 +97,12 @@ export function Editor({ lab, file, checked, idle, ask, close }: EditorProps) {
           </button>
         </span>
       </div>
-      {!idle && <p class="muted">The lab runs as its file was when it was started. Take it down to start it anew.</p>}
+      {!idle && (
+        <p class="muted">Changes do not affect the running lab. Take it down and start it again to apply them.</p>
+      )}
       <div class="editor" ref={place} />
       <p class={mistakes > 0 ? 'state-bad' : 'muted'} role="status">
-        {mistakes === 0 ? 'valid' : mistakes === 1 ? '1 mistake' : `${mistakes} mistakes`}
+        {mistakes === 0 ? 'valid' : mistakes === 1 ? '1 error' : `${mistakes} errors`}
       </p>
       <ul class="remarks">
         {remarks.map((remark) => (

@@ -25,7 +25,7 @@ export function LabList({ labs, known, current, token, ask }: LabListProps) {
           </li>
         ))}
       </ul>
-      {labs.length === 0 && <p class="muted">No lab runs.</p>}
+      {labs.length === 0 && <p class="muted">No labs are running.</p>}
       <form
         onSubmit={(event) => {
           event.preventDefault();
@@ -54,7 +54,7 @@ export function LabList({ labs, known, current, token, ask }: LabListProps) {
               location.hash = `${token}/${chosen}`;
             }}
           >
-            Look
+            View
           </button>
         </span>
       </form>

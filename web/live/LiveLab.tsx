@@ -39,7 +39,7 @@ export function LiveLab({ lab, known, page }: LiveLabProps) {
               disabled={file !== undefined}
               onClick={() => ask({ type: 'edit', lab: name })}
             >
-              Edit the file
+              Edit file
             </button>
           )}
           {known && gone && !file && (

@@ -26,10 +26,10 @@ export function TestPanel({ lab, test, can, page }: TestPanelProps) {
             disabled={!can || test?.runs === true}
             onClick={() => ask({ type: 'test', lab })}
           >
-            Run the test
+            Run test
           </button>
           <button type="button" class="button" disabled={!test?.runs} onClick={() => ask({ type: 'stop-test', lab })}>
-            End it
+            Stop test
           </button>
           {test?.reported && (
             <>

@@ -25,6 +25,6 @@ export class Terminals {
 
   /** Marks all shells as ended after the server connection is lost. */
   lost(): void {
-    for (const [shell, hear] of this.#terminals) hear({ type: 'shell-ended', shell, text: 'the connection is lost' });
+    for (const [shell, hear] of this.#terminals) hear({ type: 'shell-ended', shell, text: 'connection lost' });
   }
 }

@@ -37,10 +37,10 @@ export function LabView({ lab, filter, route, alone }: LabViewProps) {
         {lab.ended !== undefined && <p class="notice">The run ended early: {lab.ended}</p>}
         {lab.flaky !== undefined && <p class="notice">Flaky: {lab.flaky}</p>}
         {lab.left.map((change) => (
-          <p class="notice">Not undone in the lab: {change}</p>
+          <p class="notice">Change not reverted: {change}</p>
         ))}
         {lab.earlier.map((why) => (
-          <p class="notice">An earlier run could not be judged: {why}</p>
+          <p class="notice">An earlier run was inconclusive: {why}</p>
         ))}
       </header>
       {lab.picture && <Topology picture={lab.picture} name={lab.name} />}

@@ -42,7 +42,7 @@ export function Overview({ data, filter }: { data: PageData; filter: Filter }) {
       {several && isFiltering(filter) ? (
         <Problems id="hits" title={hitsTitle(hits.length)} problems={hits.slice(0, MOST_HITS)} several={several} />
       ) : (
-        <Problems id="problems" title="What did not pass" problems={problemsOf(data)} several={several} />
+        <Problems id="problems" title="Problems" problems={problemsOf(data)} several={several} />
       )}
       {several && (
         <section aria-labelledby="labs">
@@ -69,7 +69,7 @@ export function Overview({ data, filter }: { data: PageData; filter: Filter }) {
       )}
       {outages.length > 0 && (
         <section aria-labelledby="outages">
-          <h2 id="outages">Outages against their budgets</h2>
+          <h2 id="outages">Outages and budgets</h2>
           <DotPlot rows={outages} />
         </section>
       )}

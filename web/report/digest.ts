@@ -18,7 +18,7 @@ export function problemsOf({ labs }: PageData): readonly Problem[] {
         if (check.verdict === 'passed') continue;
         const reason = `${check.verdict} ${check.seen}`;
         const same = found.get(reason);
-        const why = check.verdict === 'failed' ? `${check.seen}; promised: ${check.promised}` : check.seen;
+        const why = check.verdict === 'failed' ? `${check.seen}; expected: ${check.promised}` : check.seen;
         found.set(
           check.verdict === 'failed' ? `${reason} ${check.key}` : reason,
           same && check.verdict !== 'failed'
@@ -68,7 +68,7 @@ function runProblems(lab: LabPage): readonly Problem[] {
   });
   return [
     ...(lab.ended === undefined ? [] : [one('the run ended early', lab.ended)]),
-    ...lab.left.map((change) => one('not undone', change)),
+    ...lab.left.map((change) => one('change not reverted', change)),
     ...(lab.flaky === undefined ? [] : [one('flaky', lab.flaky)]),
   ];
 }
@@ -84,9 +84,9 @@ export function factsOf(labs: readonly LabPage[]): readonly Fact[] {
   const distinct = (values: readonly string[]) => [...new Set(values.filter((v) => v !== ''))];
   return [
     { what: 'Engine', values: distinct(labs.map((lab) => lab.engine.version)).map((v) => `Docker ${v}`) },
-    { what: 'Kernel of the engine', values: distinct(labs.map((lab) => lab.engine.kernel)) },
+    { what: 'Engine kernel', values: distinct(labs.map((lab) => lab.engine.kernel)) },
     {
-      what: 'Kernels of nodes',
+      what: 'Node kernels',
       values: tallied(nodes.filter((n) => n.kernel !== 'none').map((n) => `${n.kernel} ${n.kernelVersion}`)),
     },
     { what: 'Load balancers', values: tallied(nodes.flatMap((n) => n.driver ?? [])) },

@@ -54,18 +54,18 @@ export function whyNoBuild(build = buildNamed()): string | undefined {
   if (build.kind === 'folder') return whyNoFolder(build.folder);
   const { reference } = build;
   return looked.has(reference) && looked.get(reference) === undefined
-    ? `there is no build of DPVS: LAB_DPVS or --dpvs names ${reference}, which is neither a folder here nor an image of the engine; ` +
-        `load the image (docker load, docker pull), or name the bin folder of your own build`
+    ? `no DPVS build found: LAB_DPVS or --dpvs is set to ${reference}, which is neither a local folder nor an image on the engine; ` +
+        `load the image (docker load, docker pull) or specify the bin folder of your build`
     : undefined;
 }
 
 function whyNoFolder(folder: string): string | undefined {
-  const where = process.env['LAB_DPVS'] ? `LAB_DPVS or --dpvs names ${folder}, which is` : `${folder} is`;
+  const where = process.env['LAB_DPVS'] ? `LAB_DPVS or --dpvs is set to ${folder}, which is` : `${folder} is`;
   const isFolder = statSync(folder, { throwIfNoEntry: false })?.isDirectory() ?? false;
   if (!isFolder)
-    return `there is no build of DPVS: ${where} no folder; set LAB_DPVS or --dpvs to the bin folder of your own build, or to an image that has it`;
+    return `no DPVS build found: ${where} not a folder; set LAB_DPVS or --dpvs to the bin folder of your build or to an image that contains it`;
   const lacks = PROGRAMS.filter((program) => !isReadable(join(folder, program)));
-  return lacks.length > 0 ? `the build of DPVS in ${folder} has no ${lacks.join(', ')}` : undefined;
+  return lacks.length > 0 ? `the DPVS build in ${folder} is missing ${lacks.join(', ')}` : undefined;
 }
 
 function isReadable(file: string): boolean {
@@ -98,5 +98,5 @@ export function buildImage(build = buildNamed()): Image {
 export function buildWords(build = buildNamed()): string {
   if (build.kind === 'folder') return `folder ${build.folder}`;
   const found = looked.get(build.reference);
-  return `image ${build.reference}${found ? ` of the engine (${found.id.slice(0, 19)}, ${Math.round(found.bytes / 1e6)} MB)` : ''}`;
+  return `image ${build.reference}${found ? ` on the engine (${found.id.slice(0, 19)}, ${Math.round(found.bytes / 1e6)} MB)` : ''}`;
 }

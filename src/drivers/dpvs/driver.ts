@@ -101,12 +101,12 @@ function differences(lab: Lab, node: LabNode, output: string): readonly string[]
   return [
     ...meant.addresses.flatMap((a) => {
       const seen = held.find((h) => h.port === a.port && h.address === a.address);
-      if (!seen) return [`${a.port} lacks ${a.address}`];
-      return a.pool && seen.missed === undefined ? [`${a.address} on ${a.port} has no ports to give (sapool)`] : [];
+      if (!seen) return [`${a.port} is missing ${a.address}`];
+      return a.pool && seen.missed === undefined ? [`${a.address} on ${a.port} has no port pool (sapool)`] : [];
     }),
     ...held
       .filter((h) => others.has(h.address.split('/')[0] ?? ''))
-      .map((h) => `${h.port} has ${h.address}, which is not its own`),
+      .map((h) => `${h.port} has ${h.address}, which belongs to another node`),
     ...lipWords(lab, node, parseLips(lips)),
     ...meant.routes
       .filter((r) => !routes.some((s) => s.to === r.to && s.via === r.via && s.dev === r.port))
@@ -180,13 +180,13 @@ function announcedVips(lab: Lab, node: LabNode): readonly string[] {
  */
 const BESIDE_KERNEL: DataPlane = {
   program: DPVS,
-  noticed: { ms: 2000, words: 'check of DPVS every 1 s, timeout 1 s' },
-  returns: { ms: 4000, words: 'DPVS and then its keepalived start again, 4 s' },
+  noticed: { ms: 2000, words: 'DPVS liveness check every 1 s, timeout 1 s' },
+  returns: { ms: 4000, words: 'restart of DPVS and then keepalived, 4 s' },
 };
 /** DPVS owning the NICs of a guest. keepalived and OSPF send through KNI, which only works while DPVS is running. */
 const OWN_CARDS: DataPlane = {
   program: DPVS,
-  returns: { ms: 20_000, words: 'DPVS and then its keepalived start again in a guest, 20 s' },
+  returns: { ms: 20_000, words: 'restart of DPVS and then keepalived in a guest, 20 s' },
 };
 
 /** KNI devices are backed by the host's vhost-net (DPDK virtio-user). */
@@ -196,8 +196,8 @@ const KNI: Extra = {
   trial: {
     modules: [],
     scripts: [script('try-kni')[0]],
-    works: 'DPVS was started on it with KNI, and the KNI device is there',
-    wanted: 'KNI needs /dev/vhost-net and /dev/net/tun on the engine’s machine (modprobe vhost_net tun)',
+    works: 'DPVS started with KNI and created the KNI device',
+    wanted: 'KNI requires /dev/vhost-net and /dev/net/tun on the engine host (modprobe vhost_net tun)',
   },
 };
 
@@ -209,9 +209,8 @@ function virtio(node: LabNode): Extra {
     trial: {
       modules: [VHOST_NET],
       scripts: [script('try-virtio')[0]],
-      works: 'DPVS was started on it with a virtio port and KNI',
-      wanted:
-        'ports: virtio needs /dev/net/tun and x86-64 on the engine’s machine, and a build of DPVS that starts there',
+      works: 'DPVS started with a virtio port and KNI',
+      wanted: 'ports: virtio requires an x86-64 engine host with /dev/net/tun, and a DPVS build that starts on it',
       // One VIP and one LIP use 315 pages of 2 MB. Each additional worker uses 36 more.
       hugeMb: 704 + 80 * (workersOf(node) - 1),
     },
@@ -234,7 +233,7 @@ export const dpvs: Driver = {
   image: (): Image => buildImage(),
   look: lookForBuild,
   broughtFrom: () => buildWords(),
-  ownKeepalived: { name: 'DPVS’s keepalived', statements: OWN_STATEMENTS },
+  ownKeepalived: { name: "DPVS's keepalived", statements: OWN_STATEMENTS },
   ports: { af_packet: (index) => `eth${index}`, virtio: (index) => kniName(portName(index)) },
   mostWorkers: 4,
   ownKernels: false,
@@ -286,8 +285,8 @@ export const dpvs: Driver = {
   trial: {
     modules: [],
     scripts: [script('try-dpvs')[0]],
-    works: 'DPVS was started on it, and its port is up',
-    wanted: 'a build of DPVS that starts in a container is needed',
+    works: 'DPVS started and its port is up',
+    wanted: 'a DPVS build that starts in a container is required',
   },
 
   // src/ipvs/ip_vs_proto_tcp.c and ip_vs_proto_udp.c of DPVS 1.10.2

@@ -26,21 +26,26 @@ function families({ mode, vip, reals }: Service): readonly Refused[] {
 function entries({ entry, ops, reals, mode, tunnel }: Service): readonly Refused[] {
   return [
     ...(entry?.kind === 'ports'
-      ? [{ key: 'port' as const, why: 'a director with DPVS takes no port 0 here; name the port, or use driver ipvs' }]
+      ? [{ key: 'port' as const, why: 'the dpvs driver does not support port 0; specify a port or use driver ipvs' }]
       : []),
     ...(entry?.kind === 'mark'
       ? [{ key: 'mark' as const, why: 'packets reach DPVS without a firewall mark; use driver ipvs' }]
       : []),
     ...(tunnel
-      ? [{ key: 'tunnel' as const, why: 'DPVS wraps packets in IP only; leave it out, or use driver ipvs' }]
+      ? [
+          {
+            key: 'tunnel' as const,
+            why: 'DPVS only supports IP-in-IP encapsulation; remove this key or use driver ipvs',
+          },
+        ]
       : []),
-    ...(ops ? [{ key: 'ops' as const, why: 'a director with DPVS has no one-packet scheduling here' }] : []),
+    ...(ops ? [{ key: 'ops' as const, why: 'the dpvs driver does not support one-packet scheduling' }] : []),
     ...reals
       .filter((r) => r.mode !== undefined)
       .map((r) => ({
         key: 'mode' as const,
         real: realName(r),
-        why: `with DPVS a service has one mode here, and this one is ${mode}; leave it out, or use driver ipvs`,
+        why: `the dpvs driver supports one mode per service, and this service uses ${mode}; remove this key or use driver ipvs`,
       })),
   ];
 }
@@ -52,22 +57,24 @@ export function refuses(service: Service): readonly Refused[] {
     ...entries(service),
     // tools/keepalived/keepalived/check of DPVS 1.10.2
     ...(service.health?.probe.kind === 'ping'
-      ? [{ key: 'health' as const, why: 'the keepalived of DPVS has no PING_CHECK; use another health check' }]
+      ? [{ key: 'health' as const, why: "DPVS's keepalived does not support PING_CHECK; use another health check" }]
       : []),
     ...service.reals
       .filter((r) => r.limit !== undefined)
       .map((r) => ({
         key: 'limit' as const,
         real: realName(r),
-        why: 'a director with DPVS has no connection limits here; leave it out, or use driver ipvs',
+        why: 'the dpvs driver does not support connection limits; remove this key or use driver ipvs',
       })),
     ...(service.suspends === 'checks'
-      ? [{ key: 'suspend' as const, why: 'keepalived does not see the addresses that DPVS holds; leave it out' }]
+      ? [{ key: 'suspend' as const, why: 'keepalived cannot see addresses assigned in DPVS; remove this key' }]
       : []),
     ...(service.fallsBack
-      ? [{ key: 'fallback' as const, why: 'a director with DPVS has no fallback here; leave it out' }]
+      ? [{ key: 'fallback' as const, why: 'the dpvs driver does not support scheduler fallback; remove this key' }]
       : []),
-    ...(service.hashesPort ? [{ key: 'scheduler' as const, why: 'DPVS does not hash the client’s port here' }] : []),
+    ...(service.hashesPort
+      ? [{ key: 'scheduler' as const, why: 'the dpvs driver does not support hashing the client port' }]
+      : []),
   ];
 }
 
@@ -76,15 +83,10 @@ function refusesSockets({ name, kernel, needs }: LabNode): readonly Misplaced[] 
   const at = (key: string, why: string) => ({ path: ['nodes', name, key], why });
   return [
     ...(kernel !== 'auto' && kernels[kernel].own
-      ? [
-          at(
-            'kernel',
-            'DPVS runs on the engine’s kernel, with packet sockets; leave the kernel out, or use ports: virtio',
-          ),
-        ]
+      ? [at('kernel', 'DPVS uses packet sockets on the host kernel; remove the kernel setting or use ports: virtio')]
       : []),
     ...(needs.length > 0
-      ? [at('needs', 'DPVS runs on the engine’s kernel, and a need would choose another one; leave it out')]
+      ? [at('needs', 'DPVS runs on the host kernel, but this requirement would select a different one; remove it')]
       : []),
   ];
 }
@@ -95,13 +97,18 @@ function refusesVirtio(lab: Parts, node: LabNode): readonly Misplaced[] {
   const watches = lab.vrrp.filter((v) => v.members.some((m) => m.node === node.name));
   return [
     ...(node.kernel !== 'auto' && !kernels[node.kernel].givesCards
-      ? [at('kernel', `kernel ${node.kernel} gives no cards to DPVS; leave it out: ports: virtio has ${GIVING}`)]
+      ? [
+          at(
+            'kernel',
+            `kernel ${node.kernel} cannot pass NICs to DPVS; remove this key, because ports: virtio uses ${GIVING}`,
+          ),
+        ]
       : []),
     ...(kernelHasAddresses(lab, node) && addressesOf(node).some((a) => familyOf(a) === 6)
       ? [
           at(
             'ports',
-            'beside keepalived or OSPF, ports: virtio needs IPv4 addresses: DPVS gives only these to the kernel',
+            'with keepalived or OSPF, ports: virtio requires IPv4 addresses, because DPVS only passes those to the kernel',
           ),
         ]
       : []),
@@ -113,7 +120,7 @@ function refusesVirtio(lab: Parts, node: LabNode): readonly Misplaced[] {
 }
 
 /** The reason VRRP cannot track an interface that DPVS owns. */
-const DARK = 'the kernel of a director with ports: virtio does not notice that a wire is dead; use ports: af_packet';
+const DARK = "with ports: virtio, the director's kernel cannot detect a link failure; use ports: af_packet";
 
 /**
  * DPVS has memory for the port pools of about 60 LIPs, or 43 with virtio. Beyond that, ipvsadm reports no error but the
@@ -133,25 +140,30 @@ export function refusesOf(lab: Parts, node: LabNode): readonly Misplaced[] {
       ? [
           at(
             node.manual ? 'manual' : 'setup',
-            'a script of a director runs before DPVS starts, and cannot configure it',
+            "a director's script runs before DPVS starts, so it cannot configure DPVS",
           ),
         ]
       : []),
     ...(isVirtio(node) ? refusesVirtio(lab, node) : refusesSockets(node)),
     ...(node.lips.length > MOST_LIPS
-      ? [at('lips', `a director with DPVS has memory for ${MOST_LIPS} LIPs here, not for ${node.lips.length}`)]
+      ? [at('lips', `a DPVS director has memory for at most ${MOST_LIPS} LIPs, but ${node.lips.length} are configured`)]
       : []),
     ...(hasMtus({ segments: [], nodes: [node] })
-      ? [at('driver', 'DPVS is given no MTU here: its ports carry packets of 1500 bytes')]
+      ? [at('driver', 'the dpvs driver does not support setting the MTU; its ports always use 1500 bytes')]
       : []),
     ...(node.kni && beside
-      ? [at('kni', 'beside keepalived or OSPF the kernel has the cards’ own addresses; a KNI device has none to add')]
+      ? [
+          at(
+            'kni',
+            'with keepalived or OSPF, the kernel already has the interface addresses, so KNI addresses cannot be added',
+          ),
+        ]
       : []),
     ...node.devices.flatMap((device) => {
       const why = beside
-        ? 'beside keepalived or OSPF, DPVS shares cards with the kernel; it cannot share a bond, a VLAN or a tunnel'
+        ? 'with keepalived or OSPF, DPVS shares interfaces with the kernel, but it cannot share a bond, VLAN or tunnel'
         : device.kind === 'bridge'
-          ? 'DPVS has no bridges'
+          ? 'DPVS does not support bridges'
           : undefined;
       return why === undefined ? [] : [{ path: ['nodes', node.name, 'devices', device.name], why }];
     }),
@@ -159,7 +171,7 @@ export function refusesOf(lab: Parts, node: LabNode): readonly Misplaced[] {
       .filter((s) => beside && modes[s.mode].wire.source === 'client')
       .map(({ name, mode }) => ({
         path: ['services', name, 'mode'],
-        why: `beside keepalived or OSPF the kernel has the addresses of a director with DPVS, and ${mode} needs them in DPVS; use fnat`,
+        why: `with keepalived or OSPF, the director's addresses belong to the kernel, but ${mode} needs them in DPVS; use fnat`,
       })),
     ...lab.services
       .filter(
@@ -167,27 +179,27 @@ export function refusesOf(lab: Parts, node: LabNode): readonly Misplaced[] {
       )
       .map(({ name, mode }) => ({
         path: ['services', name, 'mode'],
-        why: `in ${mode} DPVS works with one worker only (DPVS tutorial): replies may arrive at another one`,
+        why: `DPVS supports only one worker in ${mode} mode, because replies may reach a different worker (DPVS tutorial)`,
       })),
     ...ownServices(lab, node).map(({ name }) => ({
       path: ['services', name, 'reals', node.name],
-      why: 'DPVS has the cards of its director and gives no packet to a program there; take another node as real server',
+      why: 'DPVS does not deliver packets to programs on its own director; use another node as the real server',
     })),
     ...lab.vrrp
       .filter((v) => v.vmac !== undefined && isMember(v))
       .map((v) => ({
         path: ['vrrp', v.name, 'vmac'],
-        why: 'a director with DPVS has its VIPs in DPVS, which sends from its ports’ own MAC addresses; leave vmac out',
+        why: 'DPVS holds the VIPs and sends from the MAC addresses of its ports; remove vmac',
       })),
     ...lab.vrrp
       .filter((v) => v.members.some((m) => m.node === node.name && m.ipvlan !== undefined))
       .map((v) => ({
         path: ['vrrp', v.name, 'ipvlan'],
-        why: 'a director with DPVS has its VIPs in DPVS, not on a device of the kernel; leave ipvlan out',
+        why: 'the VIPs are assigned in DPVS, not on a kernel device; remove ipvlan',
       })),
     ...snatOn(beside ? lab.snat : [], node.name).map(({ name }) => ({
       path: ['snat', name],
-      why: 'beside keepalived or OSPF the kernel has the addresses of a director with DPVS, and SNAT needs them in DPVS',
+      why: "with keepalived or OSPF, the director's addresses belong to the kernel, but SNAT needs them in DPVS",
     })),
     ...clashingRules(lab.snat, node),
     ...lab.vrrp
@@ -200,7 +212,7 @@ export function refusesOf(lab: Parts, node: LabNode): readonly Misplaced[] {
       .filter((v) => isMember(v) && onDevice(v))
       .map(({ name }) => ({
         path: ['vrrp', name, 'on'],
-        why: 'VRRP beside DPVS runs on a card; DPVS has the bonds and VLANs for itself',
+        why: 'with DPVS, VRRP must run on a physical interface, because bonds and VLANs exist only inside DPVS',
       })),
   ];
 }

@@ -142,7 +142,7 @@ export function clashingRules(rules: readonly SnatRule[], node: LabNode): readon
       .filter((o) => isKeptRule(o) || isKeptRule(rule))
       .find((o) => matchesOf(node, o).some((m) => texts.includes(optionOf(m))));
     if (!earlier || fateOf(earlier) === fateOf(rule)) return [];
-    const why = `rule "${earlier.name}" is for the same packets, and keepalived sets them up once; give both the same to, health, quorum, alpha and omega, or other packets`;
+    const why = `rule "${earlier.name}" matches the same packets, and keepalived configures each match only once; give both rules the same to, health, quorum, alpha and omega, or match different packets`;
     return [{ path: ['snat', rule.name], why }];
   });
 }

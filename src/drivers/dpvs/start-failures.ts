@@ -8,7 +8,8 @@ interface StartFailure {
 const FAILURES: readonly StartFailure[] = [
   {
     says: /error while loading shared libraries: (\S+):/,
-    means: 'the build needs the library $1, which the image lacks; link it statically, or build for Debian trixie',
+    means:
+      'the build needs the library $1, which is missing from the image; link it statically or build for Debian trixie',
   },
   {
     says: /Cannot get hugepage information/,
@@ -28,15 +29,15 @@ const FAILURES: readonly StartFailure[] = [
   },
   {
     says: /Could not open AF_PACKET socket/,
-    means: 'the container may not open packet sockets; DPVS needs NET_RAW and NET_ADMIN',
+    means: 'the container is not permitted to open packet sockets; DPVS needs NET_RAW and NET_ADMIN',
   },
   {
     says: /(net_af_packet\d+): ioctl failed \(SIOCGIFINDEX\)/,
-    means: 'the card of $1 does not exist in the node',
+    means: 'the interface for $1 does not exist in the node',
   },
   {
     says: /bad lcore configuration \(error code: -5\)/,
-    means: 'dpvs.conf has a device for which there is no card',
+    means: 'dpvs.conf defines a device that has no matching interface',
   },
   {
     says: /ports in DPDK RTE \((\d+)\) != ports in dpvs\.conf\(0\)/,
@@ -44,38 +45,38 @@ const FAILURES: readonly StartFailure[] = [
   },
   {
     says: /ports in DPDK RTE \((\d+)\) != ports in dpvs\.conf\((\d+)\)/,
-    means: 'the node has $1 cards, and dpvs.conf defines $2 devices; define one for each card',
+    means: 'the node has $1 interfaces, but dpvs.conf defines $2 devices; define one per interface',
   },
-  { says: /No dpdk ports found!/, means: 'DPVS got no card; a director needs at least one' },
+  { says: /No dpdk ports found!/, means: 'DPVS found no interfaces; a director needs at least one' },
   {
     says: /lcore_index_init failed \(cause: non-EAL thread lcore\)/,
     means: 'dpvs.conf has more workers than DPVS has threads (--lcores)',
   },
   {
     says: /(\S+) supports (\d+) rx-queues and \d+ tx-queues at max, but (\d+) ../,
-    means: 'dpvs.conf wants $3 queues of $1, and it has $2; set queue_number $2',
+    means: 'dpvs.conf requests $3 queues on $1, which supports $2; set queue_number $2',
   },
   {
     says: /virtio_kni hotplug_add failed|add KNI port fail/,
     means: 'KNI needs /dev/vhost-net, which the node does not have; set kni off',
   },
-  { says: /dpvs is already running/, means: 'a DPVS runs in this node already' },
+  { says: /dpvs is already running/, means: 'DPVS is already running in this node' },
   {
     says: /RSS support requested but not supported by the device/,
-    means: 'the card cannot spread packets over queues (RSS), which DPVS wants',
+    means: 'the NIC does not support receive side scaling (RSS), which DPVS requested',
   },
   {
     says: /ended with (signal 4|status 132)/,
-    means: 'the build uses instructions that this CPU does not have; build for an older one',
+    means: 'the build uses instructions that this CPU does not support; build for an older CPU',
   },
   {
     says: /fail to bring up (\S+)/,
-    means: 'the port $1 does not come up; its card is down, or its wire is cut',
+    means: 'port $1 did not come up; its interface is down or its link is disconnected',
   },
   {
     says: /Invalid EAL parameters/,
     means:
-      'DPDK refuses the options of DPVS: another DPVS may run with the same --file-prefix, or two options exclude each other, as --in-memory and --no-huge do; change them',
+      'DPDK rejected the DPVS options: another DPVS may be running with the same --file-prefix, or two options conflict (such as --in-memory and --no-huge); change them',
   },
 ];
 
@@ -91,8 +92,8 @@ const FIRST_LINE = /EAL: Detected/;
 export function explainStart(output: string): string | undefined {
   if (CRASH.test(output))
     return FIRST_LINE.test(output)
-      ? 'DPVS crashed while it read dpvs.conf; a device or a port of a worker has a name that no other line defines'
-      : 'DPVS crashed before its first line: release 1.10.2 seeds random numbers before DPDK is up, which some releases of DPDK do not survive; move rte_srand behind rte_eal_init and build again';
+      ? "DPVS crashed while reading dpvs.conf; a device or a worker's port refers to an undefined name"
+      : 'DPVS crashed before printing anything: release 1.10.2 seeds the random number generator before DPDK is initialized, which crashes some DPDK releases; move rte_srand after rte_eal_init and rebuild';
   for (const { says, means } of FAILURES) {
     const found = says.exec(output);
     if (found) return means.replaceAll(/\$(\d)/g, (_, n: string) => found[Number(n)] ?? '');

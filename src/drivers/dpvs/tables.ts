@@ -79,6 +79,6 @@ export function parseConnections(output: string): readonly TableConnection[] {
  */
 export function missedPorts(addresses: readonly PortAddress[]): number {
   const counted = addresses.flatMap((a) => a.missed ?? []);
-  if (counted.length === 0) throw new CannotObserve('DPVS shows no LIP that counts its ports');
+  if (counted.length === 0) throw new CannotObserve('DPVS reports no port counters for any LIP');
   return counted.reduce((sum, n) => sum + n, 0);
 }

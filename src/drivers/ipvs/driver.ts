@@ -92,7 +92,7 @@ function ftp(service: Service): readonly Refused[] {
   const without = modesThat((m) => !m.needsLips, 'or');
   const mode = modesUsed(service).find((m) => modes[m].needsLips);
   if (mode !== undefined) {
-    const why = `FTP opens data connections to other ports, and ${mode} translates port by port here; use ${without} with persistence`;
+    const why = `FTP opens data connections to other ports, but the ipvs driver only translates the configured port in ${mode} mode; use ${without} with persistence`;
     return [{ key: 'port', why }];
   }
   if (service.persistence !== undefined) return [];
@@ -103,7 +103,7 @@ function ftp(service: Service): readonly Refused[] {
 /** Rejects port 0 with Full-NAT, whose filters match on the real server's port. */
 function everyPort({ mode, entry }: Service): readonly Refused[] {
   if (entry?.kind !== 'ports' || !modes[mode].needsLips) return [];
-  const why = `${mode} translates port by port here, so it cannot take every port; name the port, or use ${modesThat((m) => !m.needsLips, 'or')}`;
+  const why = `the ipvs driver only translates the configured port in ${mode} mode, so it cannot balance all ports; specify a port or use ${modesThat((m) => !m.needsLips, 'or')}`;
   return [{ key: 'port', why }];
 }
 
@@ -145,7 +145,7 @@ async function portsRefused(run: RunInNode): Promise<number> {
   const [head = '', ...lines] = (await run(['cat', '/proc/net/stat/nf_conntrack'])).trim().split('\n');
   const columns = head.trim().split(/\s+/);
   const at = ['insert_failed', 'drop'].map((name) => columns.indexOf(name));
-  if (at.includes(-1)) throw new CannotObserve('the director does not count what connection tracking drops');
+  if (at.includes(-1)) throw new CannotObserve('the director has no conntrack drop counters');
   return lines.reduce((sum, line) => {
     const values = line.trim().split(/\s+/);
     return sum + at.reduce((n, i) => n + Number.parseInt(values[i] ?? '0', 16), 0);
@@ -199,7 +199,7 @@ function refusesOf(lab: Parts, node: LabNode): readonly Misplaced[] {
       ? [
           {
             path: ['nodes', node.name, 'kni'],
-            why: 'the cards of kernel LVS are the kernel’s own, and have no KNI device; give the card one more address',
+            why: 'kernel LVS uses kernel interfaces directly and has no KNI devices; add another address to the interface instead',
           },
         ]
       : []),
@@ -207,13 +207,13 @@ function refusesOf(lab: Parts, node: LabNode): readonly Misplaced[] {
       .filter((s) => s.reals.some((r) => r.node === node.name && modes[modeOf(s, r)].wire.source === 'lip'))
       .map((s) => ({
         path: ['services', s.name, 'reals', node.name],
-        why: `a director gives itself packets without sending them, so it cannot translate their source to a LIP; use ${modesThat((m) => m.wire.source === 'client', 'or')}`,
+        why: `packets for the director itself are delivered locally, so their source cannot be translated to a LIP; use ${modesThat((m) => m.wire.source === 'client', 'or')}`,
       })),
     ...lab.snat
       .filter((rule) => rule.director === node.name && rule.health !== undefined)
       .map(({ name }) => ({
         path: ['snat', name, 'health'],
-        why: 'kernel LVS has no SNAT, so keepalived has no service to check: traffic control translates; use driver: dpvs, or leave health out',
+        why: 'with kernel LVS, SNAT is done by traffic control, so keepalived has no service to check; use driver: dpvs or remove health',
       })),
   ];
 }
@@ -227,7 +227,7 @@ export const ipvs: Driver = {
   protocols: ['tcp', 'udp', 'sctp'],
   wideEntries: true,
   oneFamily:
-    'kernel LVS does not translate between families (that is nat64, which DPVS can), and a lab has no tunnel from one to the other',
+    'kernel LVS cannot translate between address families (DPVS can, with nat64), and labs do not support cross-family tunnels',
   refuses: (service, services) => [
     ...ftp(service),
     ...everyPort(service),
@@ -281,8 +281,8 @@ export const ipvs: Driver = {
   trial: {
     modules: [IP_VS, TRANSLATION],
     scripts: [script('try-ipvs')[0]],
-    works: 'IPVS and Full-NAT were probed on it, and work',
-    wanted: 'an x86-64 engine, or one whose kernel has ip_vs, is needed',
+    works: 'the IPVS and Full-NAT probes passed',
+    wanted: 'the engine must run on x86-64 or on a kernel with ip_vs',
   },
 
   // net/netfilter/ipvs/ip_vs_proto_tcp.c and ip_vs_proto_udp.c

@@ -36,7 +36,7 @@ export function clashes(service: Service, services: readonly Service[]): readonl
       .filter((r) => other.reals.some((o) => o.address === r.address && o.port === r.port))
       .map(
         (r) =>
-          `${other.mode} service "${other.name}" sends to ${r.node} port ${r.port} too; the director cannot tell which source to translate; give one of them another port`,
+          `${other.mode} service "${other.name}" also forwards to ${r.node} port ${r.port}, so the director cannot determine which packets need source translation; use a different port for one of them`,
       ),
   );
 }
@@ -56,7 +56,7 @@ export function lipClashes(service: Service, services: readonly Service[]): read
       .filter((r) => other.reals.some((o) => o.address === r.address && o.port === r.port))
       .map(
         (r) =>
-          `service "${other.name}" sends to ${r.node} port ${r.port} too, from ${set(other) ?? 'any LIP'}; the director cannot tell which LIP to take; give one of them another port, or use driver: dpvs`,
+          `service "${other.name}" also forwards to ${r.node} port ${r.port}, from ${set(other) ?? 'any LIP'}, so the director cannot determine which LIP to use; use a different port for one of them, or use driver: dpvs`,
       ),
   );
 }

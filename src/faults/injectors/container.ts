@@ -24,7 +24,7 @@ export const pauseInjector: FaultInjector = {
       },
       { within: FREEZE_MS, every: 20, signal: hand.signal },
     );
-    if (paused === undefined) throw new CannotObserve(`${node} cannot be paused: ${why}`);
+    if (paused === undefined) throw new CannotObserve(`cannot pause ${node}: ${why}`);
     return paused;
   },
   async heal(hand, { node }) {

@@ -50,7 +50,7 @@ export const reloadInjector: FaultInjector = {
     );
     const heard = async () => ((await reloads(hand, node)) > before ? true : undefined);
     if (!(await eventually(heard, { within: HEARD_MS, every: 50, signal: hand.signal })))
-      throw new CannotObserve(`keepalived on ${node} does not react to SIGHUP`);
+      throw new CannotObserve(`keepalived on ${node} did not react to SIGHUP`);
     return at;
   },
   heal: async (hand, { node }) => (await hand.timed(node, script('reload', 'restore', KEEPALIVED_CONF, PID_FILE))).at,

@@ -5,8 +5,8 @@ import { overWiresTo, seenDead, where } from '../link-effects.ts';
 /** Takes a link down in both directions. */
 export const cut: FaultStory = {
   aim: 'wires',
-  summary: 'the wire is cut, in both directions',
-  words: (f) => [`wire of ${where(f)} cut`, `wire of ${where(f)} restored`],
+  summary: 'take the link down in both directions',
+  words: (f) => [`the link of ${where(f)} is cut`, `the link of ${where(f)} is restored`],
   adverts: (f, vrrp, lab) => seenDead(f, vrrp, lab.vrrp),
   darkens: true,
   routing: overWiresTo,

@@ -4,8 +4,8 @@ import { overWiresTo, where } from '../link-effects.ts';
 /** Drops a node's incoming traffic. */
 export const deaf: FaultStory = {
   aim: 'wires',
-  summary: 'the node receives nothing; what it sends still arrives',
-  words: (f) => [`${where(f)} receives nothing`, `${where(f)} hears`],
+  summary: 'drop all traffic to the node; outgoing traffic is unaffected',
+  words: (f) => [`traffic to ${where(f)} is dropped`, `traffic to ${where(f)} is restored`],
   adverts: () => 'go on',
   routing: overWiresTo,
   serving: () => 'silent',

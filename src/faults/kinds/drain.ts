@@ -6,8 +6,8 @@ import type { FaultStory } from '../fault.ts';
 export const drain: FaultStory = {
   aim: 'server or announcer',
   summary:
-    'a real server gets weight 0 on every director: no new connections, open ones stay; a director gets the highest OSPF metric',
-  words: ({ node }) => [`${node} drained`, `${node} has its weight again`],
+    'set a real server to weight 0 on every director, keeping open connections; or give a director the maximum OSPF metric',
+  words: ({ node }) => [`${node} is drained`, `${node} is returned to service`],
   adverts: () => 'go on',
   routing: () => 'notified',
   serving: () => 'keeps',

@@ -3,8 +3,8 @@ import { isShare } from '../percentage.ts';
 
 /** Some frames from the node arrive twice. */
 export const duplicate = shaping({
-  summary: 'a share of the frames that the node sends arrives twice',
-  amount: { expects: 'a share such as 10%', standard: '10%', fits: isShare },
-  word: 'arrives twice (% of it)',
+  summary: 'duplicate a percentage of the frames from the node',
+  amount: { expects: 'a percentage such as 10%', standard: '10%', fits: isShare },
+  word: 'has % of its frames duplicated',
   netem: (share) => `duplicate ${share}`,
 });

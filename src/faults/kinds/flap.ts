@@ -5,9 +5,9 @@ import { where } from '../link-effects.ts';
 /** Takes a link down and up repeatedly. */
 export const flap: FaultStory = {
   aim: 'wires',
-  amount: { expects: 'a time such as 500ms', standard: '500ms', fits: (t) => (parseDuration(t) ?? 0) > 0 },
-  summary: 'the wire goes down and up, each for the given time',
-  words: (f) => [`wire of ${where(f)} flaps every ${f.amount}`, `wire of ${where(f)} stops flapping`],
+  amount: { expects: 'a duration such as 500ms', standard: '500ms', fits: (t) => (parseDuration(t) ?? 0) > 0 },
+  summary: 'toggle the link down and up at the given interval',
+  words: (f) => [`the link of ${where(f)} flaps every ${f.amount}`, `the link of ${where(f)} stops flapping`],
   adverts: () => 'go on',
   routing: () => 'stays',
   serving: () => 'open',

@@ -4,8 +4,8 @@ import { advertsOf, KERNEL, routingOf, target } from '../program-effects.ts';
 /** A program is stopped (SIGSTOP); its sockets stay open. */
 export const hang: FaultStory = {
   aim: 'program',
-  summary: 'the program is stopped (SIGSTOP); NODE/kernel stands for the node’s own kernel',
-  words: (f) => [`${target(f)} hangs`, `${target(f)} goes on`],
+  summary: 'suspend the program (SIGSTOP); NODE/kernel targets the guest kernel',
+  words: (f) => [`${target(f)} hangs`, `${target(f)} resumes`],
   // keepalived blocks on a hung data plane, so it goes silent instead of resigning.
   adverts: (f, _, lab) => advertsOf(lab, f, { own: 'stop', dataPlane: 'stop' }),
   routing: (f, domain, lab) => routingOf(lab, f, domain, 'silent beside BFD'),

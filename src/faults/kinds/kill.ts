@@ -4,8 +4,8 @@ import { advertsOf, isWholeNode, routingOf, target } from '../program-effects.ts
 /** Simulates a power failure of a node, or kills a program. */
 export const kill: FaultStory = {
   aim: 'node or program',
-  summary: 'a power failure of the node; or SIGKILL to the program',
-  words: (f) => [`${target(f)} killed`, `${target(f)} started again`],
+  summary: 'power off the node, or send SIGKILL to the program',
+  words: (f) => [`${target(f)} is killed`, `${target(f)} is restarted`],
   adverts: (f, _, lab) => advertsOf(lab, f, { own: 'stop', dataPlane: 'resign' }),
   routing: (f, domain, lab) => routingOf(lab, f, domain, 'silent'),
   serving: (f) => (f.program === undefined ? 'silent' : 'refuses'),

@@ -5,12 +5,12 @@ import { where } from '../link-effects.ts';
 export const loss: FaultStory = {
   aim: 'wires',
   amount: {
-    expects: 'a share such as 10%',
+    expects: 'a percentage such as 10%',
     standard: '10%',
     fits: (t) => /^\d+(\.\d+)?%$/.test(t) && Number.parseFloat(t) <= 100,
   },
-  summary: 'a share of the frames to and from the node is lost',
-  words: (f) => [`${f.amount} of the frames of ${where(f)} lost`, `frames of ${where(f)} no longer lost`],
+  summary: 'drop a percentage of the frames to and from the node',
+  words: (f) => [`${where(f)} has ${f.amount} packet loss`, `${where(f)} no longer has packet loss`],
   adverts: () => 'go on',
   routing: () => 'stays',
   serving: () => 'open',

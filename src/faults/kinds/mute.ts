@@ -4,8 +4,8 @@ import { overWires, overWiresTo, where } from '../link-effects.ts';
 /** Drops a node's outgoing traffic. */
 export const mute: FaultStory = {
   aim: 'wires',
-  summary: 'nothing that the node sends arrives; it still receives',
-  words: (f) => [`${where(f)} is muted`, `${where(f)} is unmuted`],
+  summary: 'drop all traffic from the node; incoming traffic is unaffected',
+  words: (f) => [`traffic from ${where(f)} is dropped`, `traffic from ${where(f)} is restored`],
   adverts: overWires,
   routing: overWiresTo,
   serving: () => 'silent',

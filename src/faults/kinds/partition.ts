@@ -4,8 +4,8 @@ import type { FaultStory } from '../fault.ts';
 /** Blocks traffic between two nodes. All other nodes can still reach both. */
 export const partition: FaultStory = {
   aim: 'pair',
-  summary: 'two nodes cannot reach each other; all others still reach both',
-  words: (f) => [`${f.node} and ${f.other} partitioned`, `${f.node} and ${f.other} reach each other again`],
+  summary: 'block traffic between two nodes; all other nodes can still reach both',
+  words: (f) => [`${f.node} and ${f.other} are partitioned`, `${f.node} and ${f.other} are reconnected`],
   adverts: (f, vrrp) => {
     const pair = vrrp.members.filter((m) => [f.node, f.other].includes(m.node));
     // Two partitioned backups both still receive the master's adverts.

@@ -3,8 +3,8 @@ import type { FaultStory } from '../fault.ts';
 /** All processes of a node are frozen, including its kernel, as on a host that swaps or is migrated. */
 export const pause: FaultStory = {
   aim: 'node',
-  summary: 'every process of the node is frozen, its own kernel too',
-  words: ({ node }) => [`${node} paused`, `${node} resumed`],
+  summary: 'freeze all processes of the node, including its guest kernel',
+  words: ({ node }) => [`${node} is paused`, `${node} is resumed`],
   adverts: () => 'stop',
   routing: () => 'silent',
   serving: () => 'accepts',

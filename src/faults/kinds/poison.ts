@@ -4,8 +4,8 @@ import type { FaultStory } from '../fault.ts';
 /** A node announces an address as its own, although another node holds it. */
 export const poison: FaultStory = {
   aim: 'node',
-  amount: { called: 'ADDRESS', expects: 'the IPv4 address that it claims', fits: (t) => parseAddress(t)?.family === 4 },
-  summary: 'the node claims a foreign address by gratuitous ARP',
+  amount: { called: 'ADDRESS', expects: 'the IPv4 address to claim', fits: (t) => parseAddress(t)?.family === 4 },
+  summary: "claim another node's address with gratuitous ARP",
   words: ({ node, amount }) => [`${node} claims ${amount}`, `${node} no longer claims ${amount}`],
   adverts: () => 'go on',
   routing: () => 'stays',

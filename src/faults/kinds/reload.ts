@@ -5,15 +5,18 @@ import type { FaultStory } from '../fault.ts';
 export const reload: FaultStory = {
   aim: 'program',
   programs: [KEEPALIVED],
-  summary: 'keepalived reads its configuration again; in a scenario `with: FILE` gives it another one',
+  summary: 'reload keepalived; in a scenario, `with: FILE` supplies a different configuration',
   words: ({ node, brings }) =>
     brings
-      ? [`keepalived on ${node} reloads with ${brings.path}`, `keepalived on ${node} has its configuration back`]
-      : [`keepalived on ${node} reloads`, `keepalived on ${node} reloads once more`],
+      ? [
+          `keepalived on ${node} is reloaded with ${brings.path}`,
+          `keepalived on ${node} is reloaded with its original configuration`,
+        ]
+      : [`keepalived on ${node} is reloaded`, `keepalived on ${node} is reloaded again`],
   adverts: () => 'go on',
   routing: () => 'stays',
   serving: () => 'open',
-  spares: 'a reload takes nothing from a service',
+  spares: 'a reload must not interrupt the service',
   sparesBackup: true,
   returnsUnaware: () => false,
   staysMaster: () => true,

@@ -3,8 +3,8 @@ import type { FaultStory } from '../fault.ts';
 /** Connections to the real server are refused, and open ones are reset. */
 export const reset: FaultStory = {
   aim: 'server',
-  summary: 'the real server refuses and resets every connection',
-  words: ({ node }) => [`${node} resets connections`, `${node} accepts connections`],
+  summary: 'make the real server refuse new connections and reset open ones',
+  words: ({ node }) => [`${node} resets connections`, `${node} accepts connections again`],
   adverts: () => 'go on',
   routing: () => 'stays',
   serving: () => 'refuses',

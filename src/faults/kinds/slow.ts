@@ -4,9 +4,9 @@ import type { FaultStory } from '../fault.ts';
 /** Slows a real server by keeping its programs suspended most of the time. */
 export const slow: FaultStory = {
   aim: 'server',
-  amount: { expects: 'a time such as 200ms', standard: '200ms', fits: (t) => (parseDuration(t) ?? 0) > 0 },
-  summary: 'the real server answers up to this much later: its programs are stopped in between',
-  words: ({ node, amount }) => [`${node} answers up to ${amount} late`, `${node} answers at once again`],
+  amount: { expects: 'a duration such as 200ms', standard: '200ms', fits: (t) => (parseDuration(t) ?? 0) > 0 },
+  summary: "delay the real server's responses by up to this long, by repeatedly suspending its programs",
+  words: ({ node, amount }) => [`${node} responds up to ${amount} late`, `${node} responds normally again`],
   adverts: () => 'go on',
   routing: () => 'stays',
   serving: () => 'open',

@@ -4,9 +4,9 @@ import { isShare } from '../percentage.ts';
 /** Limits a node to a fraction of one CPU. */
 export const starve: FaultStory = {
   aim: 'node',
-  amount: { expects: 'a share of one CPU such as 5%', standard: '5%', fits: (t) => isShare(t) },
-  summary: 'the node gets only this share of one CPU',
-  words: ({ node, amount }) => [`${node} gets ${amount} of a CPU`, `${node} gets all the CPU it needs`],
+  amount: { expects: 'a percentage of one CPU such as 5%', standard: '5%', fits: (t) => isShare(t) },
+  summary: 'limit the node to a percentage of one CPU',
+  words: ({ node, amount }) => [`${node} is limited to ${amount} of a CPU`, `the CPU limit on ${node} is removed`],
   adverts: () => 'go on',
   routing: () => 'stays',
   serving: () => 'open',

@@ -3,7 +3,7 @@ import type { FaultStory } from '../fault.ts';
 /** A director stops announcing its VIPs, and continues to work. */
 export const withdraw: FaultStory = {
   aim: 'announcer',
-  summary: 'the director withdraws its VIPs from OSPF, and keeps working',
+  summary: "withdraw the director's VIPs from OSPF while it keeps running",
   words: ({ node }) => [`${node} withdraws its VIPs`, `${node} announces its VIPs again`],
   adverts: () => 'go on',
   routing: () => 'notified',

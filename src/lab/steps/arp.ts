@@ -9,20 +9,20 @@ import type { Known } from './step-word.ts';
 export const shape = z
   .strictObject(
     {
-      address: address('The address to ask for'),
+      address: address('The address to resolve'),
       from: nodeName('The node that sends the request'),
       replies: whole('Expected number of replies to one request', 0, 64),
     },
     mapping('{ of: ADDRESS, from: NODE, replies: 1 }'),
   )
-  .meta({ description: 'Sends one ARP request for an address, and counts the replies on the wire' });
+  .meta({ description: 'Sends one ARP request for an address and counts the captured replies' });
 
 export function resolve(r: StepResolver, known: Known, raw: z.infer<typeof shape>, path: Path): Step | undefined {
   r.lookup(known.nodes, raw.from, undefined, [...path, 'from']);
   if (parseAddress(raw.address)?.family === 6)
     r.wrong(
       [...path, 'address'],
-      'ARP is for IPv4 addresses; the contract of a service also shows which nodes answer for an IPv6 VIP (vip.arp)',
+      'ARP applies only to IPv4; to see which nodes respond for an IPv6 VIP, use the service contract (vip.arp)',
     );
   return { kind: 'arp', address: raw.address, from: raw.from, replies: raw.replies };
 }

@@ -5,7 +5,7 @@ import type { StepResolver } from './step-resolver.ts';
 import { type Known, serviceName } from './step-word.ts';
 
 export const shape = serviceName(
-  'Proves on the wire what the forwarding mode of the service, or the SNAT rule, promises',
+  'Uses packet captures to verify that a service or SNAT rule forwards traffic as its mode requires',
 );
 
 export function resolve(r: StepResolver, known: Known, name: string, path: Path): Step | undefined {

@@ -8,24 +8,24 @@ import { type Known, serviceName, serviceNamed } from './step-word.ts';
 export const shape = z
   .strictObject(
     {
-      service: serviceName('The service that is probed meanwhile'),
-      node: nodeName('The node whose wires are cut'),
+      service: serviceName('The service to probe while the links are down'),
+      node: nodeName('The node whose links are cut'),
       links: z
         .array(nodeName('A segment'), mapping('a list of segments'))
         .min(1, { error: 'expected at least one segment' })
-        .meta({ description: 'The wires, by their segments' }),
-      expect: oneOf('What happens to the service', ['responds', 'unreachable']),
+        .meta({ description: 'The links to cut, by segment name' }),
+      expect: oneOf('Expected behaviour of the service', ['responds', 'unreachable']),
     },
     mapping('{ service: ..., node: ..., links: [SEGMENT], expect: responds }'),
   )
-  .meta({ description: 'Cuts wires of a node, checks the service, and restores the wires' });
+  .meta({ description: "Cuts a node's links, checks the service, and restores the links" });
 
 export function resolve(r: StepResolver, known: Known, raw: z.infer<typeof shape>, path: Path): Step | undefined {
   const service = serviceNamed(r, known, raw.service, [...path, 'service']);
   const node = r.lookup(known.nodes, raw.node, undefined, [...path, 'node']);
   for (const [i, link] of raw.links.entries()) {
     if (node && !node.interfaces.some((f) => f.segment === link))
-      r.wrong([...path, 'links', i], `"${node.name}" has no card on segment "${link}"`);
+      r.wrong([...path, 'links', i], `"${node.name}" has no interface on segment "${link}"`);
   }
   return (
     service &&

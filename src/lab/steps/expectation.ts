@@ -18,11 +18,11 @@ export const runShape = z
   .strictObject(
     {
       on: nodeName('The node'),
-      command: command('The command, run in the node’s own kernel'),
-      title: text('a sentence', 'What the command shows (default: the command itself)', (v) => v !== '').optional(),
+      command: command("The command, run under the node's kernel"),
+      title: text('a sentence', 'Title of the check (default: the command)', (v) => v !== '').optional(),
       exit_code: whole('Expected exit code (default 0)', 0, 255).optional(),
       matches: text('a regular expression', 'Expected output', isRegExp).optional(),
-      within: duration('Time limit; the command is repeated until it is as expected', ...WAIT).optional(),
+      within: duration('Timeout; the command is retried until its result matches', ...WAIT).optional(),
     },
     mapping('{ on: NODE, command: COMMAND }'),
   )
@@ -34,30 +34,32 @@ export const expectationShape = z
     {
       master: oneOrMore(nodeName('A director'), 'a director', 'The only director that sends adverts').optional(),
       instance: freeName('The VRRP instance (default: all)').optional(),
-      responds: serviceName('The service must answer every connection').optional(),
-      by: oneOrMore(nodeName('A real server'), 'a real server', 'The only real servers that answer').optional(),
+      responds: serviceName('The service must respond to every connection').optional(),
+      by: oneOrMore(nodeName('A real server'), 'a real server', 'The only real servers that respond').optional(),
       from: z
-        .union([z.literal('one-port'), whole('That many client addresses', 2, SOURCES)], {
-          error: `expected one-port, or a whole number from 2 to ${SOURCES}`,
+        .union([z.literal('one-port'), whole('Number of client addresses', 2, SOURCES)], {
+          error: `expected one-port, or an integer from 2 to ${SOURCES}`,
         })
         .meta({
-          description: `Who asks (default: the client, each time from a new port): \`one-port\`, a client that sends all datagrams from one port, which one real server then answers unless the service has \`ops\`; or that many client addresses, one after the other, 2 to ${SOURCES}`,
+          description: `Source of the requests (default: one client, with a new port each time). \`one-port\` sends all datagrams from one port, so a single real server responds unless the service has \`ops\`. A number from 2 to ${SOURCES} uses that many client addresses in turn`,
         })
         .optional(),
-      unreachable: serviceName('The service must answer no connection').optional(),
+      unreachable: serviceName('The service must not respond to any connection').optional(),
       weight: z
         .union([whole('A weight', 0, 65535), z.literal('none')], {
           error: 'expected a weight from 0 to 65535, or none',
         })
-        .meta({ description: 'Expected weight of `real` on every director, or `none`: it is not in the table' })
+        .meta({
+          description: 'Expected weight of `real` on every director, or `none` if it must be absent from the table',
+        })
         .optional(),
       real: realServer('The real server that `weight` refers to').optional(),
       service: serviceName('The service that `weight` refers to (default: the first)').optional(),
       run: runShape.optional(),
       output: shownShape.optional(),
-      within: duration('Time limit (default: derived from the lab’s timers)', ...WAIT).optional(),
+      within: duration("Timeout (default: derived from the lab's timers)", ...WAIT).optional(),
       interval: duration('Polling interval (default 50ms)', '10ms', '60m').optional(),
-      for: duration('How long it must hold from then on', ...WAIT).optional(),
+      for: duration('How long the condition must keep holding', ...WAIT).optional(),
     },
     mapping(`what must hold: one of ${EXPECTATIONS.join(', ')}, with within, interval, for`),
   )
@@ -78,9 +80,9 @@ const BELONGS = { instance: 'master', by: 'responds', from: 'responds', real: 'w
 function reportStrays(r: StepResolver, raw: RawExpectation, path: Path): void {
   for (const [key, owner] of Object.entries(BELONGS) as [keyof typeof BELONGS, 'master' | 'responds' | 'weight'][])
     if (raw[key] !== undefined && raw[owner] === undefined)
-      r.wrong([...path, key], `"${key}" belongs to ${owner}, and has no effect here`, 'key');
+      r.wrong([...path, key], `"${key}" applies only to ${owner} and has no effect here`, 'key');
   if (raw.within !== undefined && raw.run?.within !== undefined)
-    r.wrong([...path, 'within'], 'the run sets within already; leave out one of the two', 'key');
+    r.wrong([...path, 'within'], '"within" is already set inside run; specify it only once', 'key');
 }
 
 const LOOK_EVERY = '50ms';
@@ -106,7 +108,7 @@ export function expectation(r: StepResolver, known: Known, raw: RawExpectation, 
     if (service && from === 'one-port' && service.protocol !== 'udp')
       r.wrong(
         [...path, 'from'],
-        `"${service.name}" is no UDP service; a client cannot use a port of TCP or SCTP again at once`,
+        `"${service.name}" is not a UDP service; a client cannot immediately reuse a TCP or SCTP port`,
       );
     if (service && typeof from === 'number') needsClients(r, known, service, from, [...path, 'from']);
     return (
@@ -181,7 +183,7 @@ function mastersExpected(
   for (const name of nodes) {
     const director = r.lookup(known.nodes, name, 'director', [...path, 'master']);
     if (director && instances.some((v) => !v.members.some((m) => m.node === name)))
-      r.wrong([...path, 'master'], `"${name}" does not take part in ${instances.map((v) => v.name).join(' and ')}`);
+      r.wrong([...path, 'master'], `"${name}" is not a member of ${instances.map((v) => v.name).join(' and ')}`);
   }
   const longest = Math.max(0, ...instances.map(changeOf));
   return {

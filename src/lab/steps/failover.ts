@@ -33,7 +33,7 @@ export function resolve(r: StepResolver, known: Known, raw: z.infer<typeof shape
     const director = r.lookup(known.nodes, name, 'director', [...path, key]);
     if (!director) named = false;
     else if (!r.incomplete('vrrp') && !vrrp?.members.some((m) => m.node === name)) {
-      r.wrong([...path, key], `"${name}" is in no vrrp instance that moves service "${service}"`);
+      r.wrong([...path, key], `"${name}" is not a member of a vrrp instance for service "${service}"`);
       named = false;
     }
   }
@@ -41,15 +41,15 @@ export function resolve(r: StepResolver, known: Known, raw: z.infer<typeof shape
   const best = vrrp ? bestOf(vrrp) : [];
   const [successor, ...rest] = (vrrp?.members ?? []).filter((m) => m.node !== kill);
   const equal = successor && rest.find((m) => m.priority === successor.priority);
-  if (kill === to) r.wrong([...path, 'to'], `"${to}" is the director that is killed`);
+  if (kill === to) r.wrong([...path, 'to'], `"${to}" cannot take over: it is the director being killed`);
   else if (best[0] && !best.some((m) => m.node === kill))
     r.wrong([...path, 'kill'], `"${kill}" is not the master: "${best[0].node}" has the highest priority`);
   else if (successor && equal)
     r.wrong(
       [...path, 'to'],
-      `"${successor.node}" and "${equal.node}" have the same priority, and either takes over; write fault: kill:${kill}`,
+      `"${successor.node}" and "${equal.node}" have the same priority, so either may take over; use fault: kill:${kill}`,
     );
   else if (successor && successor.node !== to)
-    r.wrong([...path, 'to'], `"${to}" does not take over: "${successor.node}" has the next priority`);
+    r.wrong([...path, 'to'], `"${to}" will not take over: "${successor.node}" has the next highest priority`);
   return resolveFault(r, known, { inject: `kill:${kill}`, service }, path);
 }

@@ -31,7 +31,7 @@ const faultText = text('a fault such as kill:lb1', 'The fault; `lab fault` lists
 /** The mode that delivers packets unmodified, which also describes a director that responds itself. */
 const AS_SENT = found(
   MODES.find((mode) => modes[mode].wire.target === 'vip' && modes[mode].wire.outer === 'none'),
-  'mode that changes no packet',
+  'mode that leaves packets unmodified',
 );
 
 /** Minimum number of clients needed to verify that clients stay on their real servers. */
@@ -43,13 +43,13 @@ export const shape = z
       faultText,
       z.strictObject({
         inject: faultText,
-        with: filePath('The other configuration that a reload brings (default: the same again)').optional(),
+        with: filePath('The new configuration for a reload fault (default: the current one)').optional(),
         service: serviceName('The service that is probed (default: the first)').optional(),
         vip: address(
-          'An address that VRRP moves, probed in place of a service: its directors answer there themselves, as a proxy or a router does (`serve`)',
+          'A VRRP address to probe instead of a service. The directors respond on it themselves (`serve`), as a proxy or router would',
         ).optional(),
         outage: z
-          .union([z.literal('until-healed'), duration('At most', ...WAIT)], {
+          .union([z.literal('until-healed'), duration('Maximum outage', ...WAIT)], {
             error: `expected ${within(...WAIT)}, or until-healed`,
           })
           .meta({
@@ -60,21 +60,18 @@ export const shape = z
         clients: oneOrMore(
           nodeName('A client'),
           'a client',
-          'The clients that probe it (default: the first)',
+          'The clients that probe the service (default: the first)',
         ).optional(),
         flows: whole('Connections that each client holds open (default 1)', 1, MOST_FLOWS).optional(),
-        flow: oneOf(
-          'What happens to connections that were open before: all survive, or some break',
-          FLOW_FATES,
-        ).optional(),
-        sticky: yes('Clients keep their real servers while the fault is active').optional(),
+        flow: oneOf('Expected effect on established connections: all survive, or some break', FLOW_FATES).optional(),
+        sticky: yes('Clients must stay on the same real servers while the fault is active').optional(),
         during: z
-          .array(expectationShape, mapping('a list of what must hold'))
+          .array(expectationShape, mapping('a list of expectations'))
           .meta({ description: 'Expectations while the fault is active, in this order' })
           .optional(),
         healed: z
-          .array(expectationShape, mapping('a list of what must hold'))
-          .meta({ description: 'Expectations after it is healed, in this order' })
+          .array(expectationShape, mapping('a list of expectations'))
+          .meta({ description: 'Expectations after the fault is healed, in this order' })
           .optional(),
         repeat: whole('Number of repetitions (default 1)', 1, 1000).optional(),
       }),
@@ -90,13 +87,13 @@ export function resolve(r: StepResolver, known: Known, raw: z.infer<typeof shape
   if (!parsed.ok && !r.incomplete('nodes')) r.wrong(at, parsed.error);
   const held = whole.vip === undefined ? undefined : heldAt(r, known, whole.vip, [...path, 'vip']);
   if (whole.vip !== undefined && whole.service !== undefined)
-    r.wrong([...path, 'vip'], 'it is probed in place of a service; leave out service, or vip', 'key');
+    r.wrong([...path, 'vip'], 'vip and service are mutually exclusive; remove one of them', 'key');
   const name = whole.vip === undefined ? (whole.service ?? known.services[0]?.name) : undefined;
   const service = name === undefined ? held : serviceNamed(r, known, name, [...path, 'service']);
   if (name === undefined && whole.vip === undefined && !r.incomplete('services'))
     r.wrong(
       at,
-      'the lab has no service, so no impact on clients can be measured; name an address that VRRP moves: { inject: ..., vip: ADDRESS }',
+      'the lab has no service to measure the impact on; specify a VRRP address: { inject: ..., vip: ADDRESS }',
     );
   const clients = whole.clients === undefined ? undefined : [whole.clients].flat();
   for (const client of clients ?? []) r.lookup(known.nodes, client, 'client', [...path, 'clients']);
@@ -104,7 +101,7 @@ export function resolve(r: StepResolver, known: Known, raw: z.infer<typeof shape
   if (whole.sticky && service && !keeps)
     r.wrong(
       [...path, 'sticky'],
-      `service "${service.name}" has neither persistence nor a hashing scheduler, so clients do not stay at their real servers`,
+      `service "${service.name}" has neither persistence nor a hashing scheduler, so clients do not stay on the same real server`,
     );
   if (whole.sticky && service) needsClients(r, known, service, LEAST_CLIENTS, [...path, 'sticky']);
   if (!parsed.ok || !service) return undefined;
@@ -112,7 +109,7 @@ export function resolve(r: StepResolver, known: Known, raw: z.infer<typeof shape
   if (whole.flow !== undefined && outage === 'lasts')
     r.wrong(
       [...path, 'flow'],
-      'the outage lasts until the fault is healed, and open connections are not looked at; leave out flow',
+      'established connections are not checked when the outage lasts until the fault is healed; remove flow',
       'key',
     );
   const brings = whole.with === undefined ? undefined : r.file(whole.with, [...path, 'with']);
@@ -150,7 +147,10 @@ function heldAt(r: StepResolver, known: Known, text: string, path: Path): Servic
   if (!vrrp) {
     const moved = known.vrrp.flatMap((v) => v.addresses.map((a) => a.address));
     if (!r.incomplete('vrrp'))
-      r.wrong(path, `no VRRP instance moves ${vip}${moved.length > 0 ? `; they move ${moved.join(', ')}` : ''}`);
+      r.wrong(
+        path,
+        `no VRRP instance manages ${vip}${moved.length > 0 ? `; the VRRP addresses are ${moved.join(', ')}` : ''}`,
+      );
     return undefined;
   }
   const members = known.nodes.filter((n) => vrrp.members.some((m) => m.node === n.name));
@@ -167,8 +167,8 @@ function heldAt(r: StepResolver, known: Known, text: string, path: Path): Servic
     r.wrong(
       path,
       service === undefined
-        ? `${names} serve no TCP port in common, so nobody answers at ${vip}; add serve: [80/tcp] to each`
-        : `real servers of "${service}" answer at ${vip}, not its directors; write service: ${service}`,
+        ? `${names} serve no common TCP port, so nothing responds on ${vip}; add serve: [80/tcp] to each`
+        : `${vip} is served by the real servers of "${service}", not by the directors; use service: ${service}`,
     );
     return undefined;
   }

@@ -28,20 +28,20 @@ export function resolve(r: StepResolver, known: Known, raw: z.infer<typeof shape
     const names = [...new Set(service.reals.map((real) => real.node))];
     r.wrong(
       [...path, 'stop'],
-      `"${raw.stop}" is no real server of "${service.name}"${didYouMean(raw.stop, names) || `; it has ${names.join(', ')}`}`,
+      `"${raw.stop}" is not a real server of "${service.name}"${didYouMean(raw.stop, names) || `; it has ${names.join(', ')}`}`,
     );
   }
   if (service && !service.health) r.wrong([...path, 'service'], `service "${service.name}" has no health check`);
   if (service?.health?.probe.kind === 'ping')
     r.wrong(
       [...path, 'service'],
-      `service "${service.name}" is checked by ping, which a node answers without its program; use fault: kill:${raw.stop}, or another health check`,
+      `service "${service.name}" uses a ping check, which still passes when the server program is stopped; use fault: kill:${raw.stop}, or another health check`,
     );
   const other = service && otherAsked(known, service, raw.stop);
   if (service && other !== undefined)
     r.wrong(
       [...path, 'stop'],
-      `the health check of "${service.name}" asks port ${service.health?.port}, where ${other} answers on ${raw.stop} also without ${appOf(service).program}; use fault: kill:${raw.stop}, or let the check ask the service’s own port`,
+      `the health check of "${service.name}" probes port ${service.health?.port}, where ${other} keeps responding on ${raw.stop} after ${appOf(service).program} stops; use fault: kill:${raw.stop}, or check the service port`,
     );
   return service && { kind: 'health', ...raw };
 }

@@ -17,7 +17,7 @@ export function resolve(r: StepResolver, known: Known, name: string, path: Path)
   if (service && (!turns || new Set(service.reals.map((s) => s.weight)).size > 1))
     r.wrong(
       path,
-      `a client is sure to move only with scheduler rr, or wrr with equal weights; service "${name}" has ${service.scheduler}`,
+      `a client is guaranteed to move only with scheduler rr, or wrr with equal weights; service "${name}" uses ${service.scheduler}`,
     );
   if (service?.persistence)
     for (const driver of carriers(known.nodes)) {
@@ -28,11 +28,11 @@ export function resolve(r: StepResolver, known: Known, name: string, path: Path)
         raw ? { tcp: seconds(raw.tcp), fin: seconds(raw.fin), udp: seconds(raw.udp) } : driver.timeouts,
       );
       const lasting = driver.lingers(service, { tcp: 0, fin: 0, udp: 0 }) > service.persistence.time;
-      const others = lasting ? `, and ${modesThat((m) => m.wire.reply === 'others', 'or')}` : '';
+      const others = lasting ? ` and mode ${modesThat((m) => m.wire.reply === 'others', 'or')}` : '';
       if (lingers > service.persistence.time)
         r.wrong(
           path,
-          `driver ${driver.name} keeps ended connections of ${service.mode} for ${formatMs(lingers)}, and the client's template with them, longer than the persistence of ${formatMs(service.persistence.time)}; this step needs shorter ones (\`timeouts:\`)${others}`,
+          `driver ${driver.name} retains closed ${service.mode} connections and their persistence template for ${formatMs(lingers)}, longer than the persistence timeout of ${formatMs(service.persistence.time)}; this step needs shorter \`timeouts:\`${others}`,
         );
     }
   if (service && service.reals.length < 2)

@@ -18,23 +18,23 @@ export const shownShape = z
   .strictObject(
     {
       on: nodeName('The node'),
-      command: command('The command, run in the node’s own kernel; it only reads'),
-      file: path('What the document shows as its output'),
+      command: command("A read-only command, run under the node's kernel"),
+      file: path('File containing the documented output'),
       rename: z
-        .record(name('What the document calls it'), name('What the lab calls it'), mapping('names: { DOCUMENT: LAB }'))
-        .meta({ description: 'Names in the document, each with that of the same thing in the lab' })
+        .record(name('Name in the document'), name('Name in the lab'), mapping('names: { DOCUMENT: LAB }'))
+        .meta({ description: 'Maps names in the document to their equivalents in the lab' })
         .optional(),
-      missing_lines: lines('What the document shows and the lab does not print, as in the document').optional(),
+      missing_lines: lines('Documented lines that the lab does not print, as they appear in the document').optional(),
       extra_lines: lines(
-        'What the lab prints and the document does not show, as in the lab; an indented line stands below the one that it belongs to',
+        'Extra lines that the lab prints, as they appear in the lab; put an indented line below its parent line',
       ).optional(),
-      driver: oneOf('Only if `on` runs this driver; otherwise the check is left out', DRIVERS).optional(),
+      driver: oneOf('Run the check only if the node in `on` uses this driver', DRIVERS).optional(),
     },
     mapping('{ on: NODE, command: COMMAND, file: FILE }'),
   )
   .meta({
     description:
-      'A command must print the same lines as a document, in any order; spacing, counters and link-local addresses do not count',
+      'A command must print the same lines as a document, in any order; spacing, counters and link-local addresses are ignored',
   });
 
 type RawShown = z.infer<typeof shownShape>;
@@ -52,7 +52,7 @@ export function shownOutput(r: StepResolver, known: Known, raw: RawShown, path: 
   const names = raw.rename ?? {};
   for (const name of Object.keys(names))
     if (renamed(document.value, { [name]: '' }) === document.value)
-      r.wrong([...path, 'rename', name], `the file "${raw.file}" has no name "${name}"`, 'key');
+      r.wrong([...path, 'rename', name], `the file "${raw.file}" does not contain the name "${name}"`, 'key');
   const shown = printedLines(renamed(document.value, names));
   const without = printedLines(renamed(raw.missing_lines ?? '', names));
   for (const line of missingFrom(without, shown))
@@ -62,7 +62,7 @@ export function shownOutput(r: StepResolver, known: Known, raw: RawShown, path: 
   // A documented line may be repeated here as the parent of extra lines.
   const besides = added.filter((line) => !(kept.includes(line) && added.some((other) => isAbove(line, other))));
   for (const line of missingFrom(besides, missingFrom(besides, kept)))
-    r.wrong([...path, 'extra_lines'], `the file "${raw.file}" has this line, too: "${line}"`);
+    r.wrong([...path, 'extra_lines'], `the file "${raw.file}" already contains the line "${line}"`);
   if (raw.driver !== undefined && node?.driver !== raw.driver) return undefined;
   return {
     node: raw.on,
@@ -78,7 +78,7 @@ function textOf({ base64 }: UserFile): Result<string, string> {
   try {
     text = new TextDecoder('utf-8', { fatal: true }).decode(Buffer.from(base64, 'base64'));
   } catch {
-    return fail('is no text in UTF-8');
+    return fail('is not UTF-8 text');
   }
-  return printedLines(text).length > 0 ? ok(text) : fail('has no line to compare');
+  return printedLines(text).length > 0 ? ok(text) : fail('has no lines to compare');
 }

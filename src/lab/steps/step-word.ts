@@ -34,7 +34,7 @@ export interface StepWordOf<S extends z.ZodType> {
 /** A step can wait for up to one day. */
 export const WAIT = ['0s', '1440m'] as const;
 
-export const serviceName = (description: string) => text('a service’s name', description, () => true);
+export const serviceName = (description: string) => text('a service name', description, () => true);
 
 /** Finds a service by name, or reports an error. */
 export function serviceNamed(r: StepResolver, known: Known, name: string, path: Path): Service | undefined {
@@ -51,6 +51,6 @@ export function needsClients(r: StepResolver, known: Known, service: Service, wa
   if (room !== undefined && room < wanted)
     r.wrong(
       path,
-      `this takes ${wanted} more addresses of the client, and its subnet has room for ${room}; give its segment a larger one`,
+      `this step needs ${wanted} extra client addresses, but the subnet has room for ${room}; use a larger subnet`,
     );
 }
