@@ -1,13 +1,13 @@
 import { render } from 'preact-render-to-string';
-import type { Walk } from '../src/graph/packet-path.ts';
+import type { PacketWalkthrough } from '../src/graph/packet-path.ts';
 import { snatWalk, walksOf } from '../src/graph/walk.ts';
 import type { Lab } from '../src/model/lab.ts';
-import type { Picture } from '../src/page/data.ts';
+import type { Diagram } from '../src/page/data.ts';
 import { pictureOf } from '../src/page/picture.ts';
 import { Topology } from '../web/components/Topology.tsx';
 import { checkPage } from './page.ts';
 
-interface WayProps {
+interface PacketPathProps {
   readonly lab: Lab;
   /** If set, only the hops that this check verifies are explained. */
   readonly only?: string | undefined;
@@ -16,11 +16,11 @@ interface WayProps {
 }
 
 /** Renders the topology diagram used in reports, followed by the hop descriptions of `lab explain`. */
-export function way(props: WayProps): string {
+export function way(props: PacketPathProps): string {
   return render(<Way {...props} />);
 }
 
-function Way({ lab, only, explained = true }: WayProps) {
+function Way({ lab, only, explained = true }: PacketPathProps) {
   const walks = [...lab.services.flatMap((s) => walksOf(lab, s)), ...lab.snat.map((rule) => snatWalk(lab, rule))];
   return (
     <div class="walked">
@@ -31,7 +31,7 @@ function Way({ lab, only, explained = true }: WayProps) {
 }
 
 /** Embeds the diagram data so that client.tsx can hydrate it. */
-function Drawing({ picture, name }: { picture: Picture; name: string }) {
+function Drawing({ picture, name }: { picture: Diagram; name: string }) {
   return (
     <div class="drawing" data-name={name} data-picture={JSON.stringify(picture)}>
       <Topology picture={picture} name={name} chosen={picture.ways.length > 0 ? 0 : undefined} />
@@ -39,7 +39,7 @@ function Drawing({ picture, name }: { picture: Picture; name: string }) {
   );
 }
 
-function Hops({ walk, only }: { walk: Walk; only: string | undefined }) {
+function Hops({ walk, only }: { walk: PacketWalkthrough; only: string | undefined }) {
   const legs = walk.legs.filter((leg) => only === undefined || leg.checks.some((p) => p.id === only));
   if (legs.length === 0) return null;
   return (

@@ -2,16 +2,16 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisesOf } from '../src/scenario/run.ts';
 import { catalogue, labLinks } from './labs.ts';
-import { checkPage, escaped, type Page } from './page.ts';
+import { checkPage, escaped, type ManualPage } from './page.ts';
 import { way } from './Way.tsx';
 
-interface Known {
+interface CheckUsage {
   readonly promises: readonly string[];
   readonly labs: readonly string[];
 }
 
 /** Returns every check used in the catalogue, with its expectation in each lab. */
-function known(): ReadonlyMap<string, Known> {
+function known(): ReadonlyMap<string, CheckUsage> {
   const all = new Map<string, { promises: string[]; labs: string[] }>();
   for (const [name, lab] of catalogue)
     for (const { id, expected: promised } of lab.scenario.flatMap((step) => promisesOf(lab, step))) {
@@ -38,7 +38,7 @@ function controls(): ReadonlyMap<string, readonly string[]> {
 }
 
 /** Builds a page per check: what it expects, which hops it inspects, and what makes it fail. */
-export function checkPages(): readonly Page[] {
+export function checkPages(): readonly ManualPage[] {
   const broken = controls();
   return [...known()].map(([id, { promises, labs }]) => {
     const lab = catalogue.get(labs[0] ?? '');

@@ -1,9 +1,9 @@
 // Client-side script of the manual: search and interactive topology diagrams.
 import MiniSearch from 'minisearch';
 import { hydrate } from 'preact';
-import type { Picture } from '../src/page/data.ts';
+import type { Diagram } from '../src/page/data.ts';
 import { Topology } from '../web/components/Topology.tsx';
-import { SEARCHED, type Searched } from './searched.ts';
+import { SEARCHED, type SearchDocument } from './searched.ts';
 
 declare global {
   interface Window {
@@ -15,18 +15,18 @@ declare global {
 const MOST_FOUND = 12;
 
 for (const drawing of document.querySelectorAll<HTMLElement>('.drawing')) {
-  const picture = JSON.parse(drawing.dataset['picture'] ?? '') as Picture;
+  const picture = JSON.parse(drawing.dataset['picture'] ?? '') as Diagram;
   const chosen = picture.ways.length > 0 ? 0 : undefined;
   hydrate(<Topology picture={picture} name={drawing.dataset['name'] ?? ''} chosen={chosen} />, drawing);
 }
 
 const input = document.querySelector<HTMLInputElement>('input[type=search]');
 const list = document.querySelector<HTMLElement>('.found');
-let index: MiniSearch<Searched> | undefined;
+let index: MiniSearch<SearchDocument> | undefined;
 
 function search(): void {
   if (!input || !list) return;
-  index ??= MiniSearch.loadJSON<Searched>(window.manual ?? '{}', SEARCHED);
+  index ??= MiniSearch.loadJSON<SearchDocument>(window.manual ?? '{}', SEARCHED);
   const found = input.value.trim() === '' ? [] : index.search(input.value).slice(0, MOST_FOUND);
   list.replaceChildren(
     ...found.map(({ id, title, part }) => {

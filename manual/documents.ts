@@ -1,10 +1,10 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { parse } from 'yaml';
 import { catalogue } from './labs.ts';
-import { escaped, type Page } from './page.ts';
+import { escaped, type ManualPage } from './page.ts';
 import { way } from './Way.tsx';
 
-interface Replayed {
+interface SourceDocument {
   readonly name: string;
   readonly title: string;
   readonly about: string;
@@ -13,8 +13,8 @@ interface Replayed {
 }
 
 /** Builds a page per source document, comparing its commands with the lab file and the recorded output. */
-export function documentPages(): readonly Page[] {
-  const all = parse(readFileSync('docs/documents.yaml', 'utf8')) as readonly Replayed[];
+export function documentPages(): readonly ManualPage[] {
+  const all = parse(readFileSync('docs/documents.yaml', 'utf8')) as readonly SourceDocument[];
   return all.map(({ name, title, about, labs }) => ({
     name: `document-${name}`,
     title,

@@ -1,4 +1,4 @@
-import type { FaultStory } from '../src/faults/fault.ts';
+import type { FaultDefinition } from '../src/faults/fault.ts';
 import { faults } from '../src/faults/index.ts';
 import { formOf, parseFault } from '../src/faults/parse.ts';
 import { stepOf } from '../src/library/measurement.ts';
@@ -6,7 +6,7 @@ import type { Lab } from '../src/model/lab.ts';
 import type { FaultKind } from '../src/model/words.ts';
 import { promisesOf } from '../src/scenario/run.ts';
 import { catalogue, catalogueOf, labLinks } from './labs.ts';
-import { checkPage, escaped, type Page } from './page.ts';
+import { checkPage, escaped, type ManualPage } from './page.ts';
 import { way } from './Way.tsx';
 
 const ADVERTS = {
@@ -27,7 +27,7 @@ const SERVING = {
 const SHOWN = ['fnat-keepalived', 'dr-ospf', 'faults', 'reload'];
 
 /** Builds a page per fault: what it does, how it is detected, and the maximum client impact. */
-export function faultPages(): readonly Page[] {
+export function faultPages(): readonly ManualPage[] {
   return (Object.keys(faults) as FaultKind[]).map((kind) => {
     const story = faults[kind];
     const labs = catalogueOf((lab) => lab.scenario.some((s) => s.kind === 'fault' && s.fault.kind === kind));
@@ -52,7 +52,7 @@ function sentence(text: string): string {
 }
 
 /** Renders commands, effects, expectations and the packet path for the first lab that supports the fault. */
-function exampleOf(kind: FaultKind, story: FaultStory, names: readonly string[]): string {
+function exampleOf(kind: FaultKind, story: FaultDefinition, names: readonly string[]): string {
   for (const name of names) {
     const lab = catalogue.get(name);
     const fault =

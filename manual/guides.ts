@@ -2,10 +2,10 @@ import { existsSync, readFileSync } from 'node:fs';
 import { basename, dirname, join, normalize } from 'node:path';
 import MarkdownIt from 'markdown-it';
 import anchor from 'markdown-it-anchor';
-import type { Page } from './page.ts';
+import type { ManualPage } from './page.ts';
 
 /** The Markdown files included in the manual, in navigation order. */
-const GUIDES: Readonly<Record<string, Page['part']>> = {
+const GUIDES: Readonly<Record<string, ManualPage['part']>> = {
   'docs/tutorial.md': 'Start',
   'README.md': 'Start',
   'docs/writing.md': 'Guides',
@@ -34,7 +34,7 @@ const GUIDES: Readonly<Record<string, Page['part']>> = {
   'CHANGELOG.md': 'About lvslab',
 };
 
-export function guidePages(): readonly Page[] {
+export function guidePages(): readonly ManualPage[] {
   return Object.entries(GUIDES).map(([path, part]) => {
     const text = readFileSync(path, 'utf8');
     const [, title = path] = /^# (.+)$/m.exec(text) ?? [];

@@ -2,7 +2,7 @@ import { labNames } from '../src/lab/names.ts';
 import { findLabFile, readLab } from '../src/lab/read.ts';
 import { checkLab } from '../src/lab/resolve.ts';
 import { readSource } from '../src/lab/source.ts';
-import { fromTemplate, refusal, type Template } from '../src/lab/template.ts';
+import { fromTemplate, type LabTemplate, refusal } from '../src/lab/template.ts';
 import type { Lab } from '../src/model/lab.ts';
 import { fail, type Result } from '../src/result.ts';
 
@@ -12,8 +12,8 @@ function mustBe<T>(what: string, result: Result<T, unknown>): T {
 }
 
 /** Returns the lab that `lab init` would generate, or undefined if the combination is unsupported. */
-export function madeLab(choices: Partial<Template>): Lab | undefined {
-  const template: Template = {
+export function madeLab(choices: Partial<LabTemplate>): Lab | undefined {
+  const template: LabTemplate = {
     ...{ name: 'mine', mode: 'fnat', arm: 'one', family: '4', protocol: 'tcp', ha: 'none' },
     ...choices,
   };

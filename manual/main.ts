@@ -8,10 +8,10 @@ import { faultPages } from './faults.ts';
 import { guidePages } from './guides.ts';
 import { labPages } from './labpages.ts';
 import { modePages } from './modes.ts';
-import { escaped, PARTS, type Page } from './page.ts';
+import { escaped, type ManualPage, PARTS } from './page.ts';
 import { commandPage, libraryPage } from './reference.ts';
 import { schedulerPages } from './schedulers.ts';
-import { SEARCHED, type Searched } from './searched.ts';
+import { SEARCHED, type SearchDocument } from './searched.ts';
 
 const OUT = 'site';
 /** Only the beginning of each page is indexed for search. */
@@ -30,10 +30,10 @@ const pages = [
 ];
 
 /** Lists all sections and expands the current one. */
-function navigation(now: Page): string {
+function navigation(now: ManualPage): string {
   const parts = PARTS.map((part) => {
     const own = pages.filter((page) => page.part === part);
-    const link = ({ name, title }: Page) =>
+    const link = ({ name, title }: ManualPage) =>
       `<li><a href="${name}.html"${name === now.name ? ' aria-current="page"' : ''}>${escaped(title)}</a></li>`;
     const below = part === now.part ? `<ul>${own.map(link).join('')}</ul>` : '';
     return `<li><a class="part" href="${own[0]?.name}.html">${part}</a>${below}</li>`;
@@ -41,7 +41,7 @@ function navigation(now: Page): string {
   return `<ul>${parts.join('\n')}</ul>`;
 }
 
-function html(page: Page): string {
+function html(page: ManualPage): string {
   return `<!doctype html>
 <html lang="en">
 <head>
@@ -68,7 +68,7 @@ ${page.body}
 }
 
 /** Returns a page's plain text for the search index. */
-function wordsOf({ body }: Page): string {
+function wordsOf({ body }: ManualPage): string {
   const text = body.replaceAll(/<svg[\s\S]*?<\/svg>|data-picture="[^"]*"|<[^>]+>/g, ' ');
   return text.replaceAll(/&\w+;/g, ' ').replaceAll(/\s+/g, ' ').slice(0, SEARCHED_TEXT);
 }
@@ -80,7 +80,7 @@ const [first] = pages;
 if (first) writeFileSync(join(OUT, 'index.html'), html(first));
 for (const picture of readdirSync('docs').filter((file) => file.endsWith('.png')))
   copyFileSync(join('docs', picture), join(OUT, picture));
-const index = new MiniSearch<Searched>(SEARCHED);
+const index = new MiniSearch<SearchDocument>(SEARCHED);
 index.addAll(pages.map((page) => ({ id: page.name, title: page.title, part: page.part, text: wordsOf(page) })));
 // Write the index as a script because file:// pages cannot fetch other files.
 writeFileSync(join(OUT, 'index.js'), `window.manual=${JSON.stringify(JSON.stringify(index))};\n`);

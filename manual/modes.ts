@@ -1,9 +1,9 @@
-import type { Template } from '../src/lab/template.ts';
+import type { LabTemplate } from '../src/lab/template.ts';
 import { catalogueOf, labLinks, madeLab } from './labs.ts';
-import type { Page } from './page.ts';
+import type { ManualPage } from './page.ts';
 import { way } from './Way.tsx';
 
-const WORDS: Readonly<Record<Template['mode'], string>> = {
+const WORDS: Readonly<Record<LabTemplate['mode'], string>> = {
   nat: 'The director rewrites the destination from the VIP to the selected real server and preserves the client address. Real servers must use the director as their gateway so that it can restore the VIP in replies.',
   fnat: 'The director rewrites both addresses: the destination to the real server, and the source to one of its local addresses (LIPs). Replies are addressed to the director, so real servers do not need it as their gateway. DPVS passes the client address in a TCP option (TOA).',
   dr: 'Direct routing: the director rewrites the destination MAC address and leaves the IP packet unchanged. Real servers also have the VIP, do not answer ARP for it, and reply directly to the client. The director and real servers must share a segment.',
@@ -17,8 +17,8 @@ const ARMS = [
 ] as const;
 
 /** Builds a page per forwarding mode, showing the packet path in one-arm and two-arm topologies. */
-export function modePages(): readonly Page[] {
-  return (Object.keys(WORDS) as Template['mode'][]).map((mode) => ({
+export function modePages(): readonly ManualPage[] {
+  return (Object.keys(WORDS) as LabTemplate['mode'][]).map((mode) => ({
     name: `mode-${mode}`,
     title: mode,
     part: 'Forwarding modes',

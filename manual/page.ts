@@ -13,7 +13,7 @@ export const PARTS = [
 ] as const;
 
 /** A manual page. All pages share one folder, so links also work without a web server. */
-export interface Page {
+export interface ManualPage {
   /** File name without `.html`. */
   readonly name: string;
   readonly title: string;

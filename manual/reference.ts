@@ -1,20 +1,20 @@
 import { readFileSync } from 'node:fs';
-import type { Verb } from '../src/commands/verb.ts';
-import { type Group, verbs } from '../src/commands/verbs.ts';
+import type { CliCommand } from '../src/commands/verb.ts';
+import { type CommandGroup, verbs } from '../src/commands/verbs.ts';
 import { rendered } from './guides.ts';
-import { escaped, type Page } from './page.ts';
+import { escaped, type ManualPage } from './page.ts';
 
 /** Builds the CLI reference from the command definitions. */
-export function commandPage(): Page {
+export function commandPage(): ManualPage {
   const all = verbs.flatMap((one) => ('verbs' in one ? inGroup(one) : [section(one.name, one)]));
   return { name: 'commands', title: 'Commands', part: 'Reference', body: all.join('\n') };
 }
 
-function inGroup({ name, verbs: own }: Group): readonly string[] {
+function inGroup({ name, verbs: own }: CommandGroup): readonly string[] {
   return own.map((verb) => section(`${name} ${verb.name}`, verb));
 }
 
-function section(name: string, verb: Verb): string {
+function section(name: string, verb: CliCommand): string {
   const rows = [
     ...Object.values(verb.arguments).map((a) => [a.form, a.help]),
     ...Object.values(verb.flags).map(({ option }) => [option.flags, option.description]),
@@ -44,7 +44,7 @@ const ENTRIES = {
 } as const;
 
 /** Builds the library reference from the API snapshot, which a test keeps up to date. */
-export function libraryPage(): Page {
+export function libraryPage(): ManualPage {
   const surface = readFileSync('test/cli/library.txt', 'utf8');
   const [, ...files] = surface.split(/^\/\/ (?=[\w./-]+\.d\.ts$)/m);
   const textOf = (name: string) => files.find((file) => file.startsWith(name)) ?? '';

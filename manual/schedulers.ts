@@ -2,7 +2,7 @@ import type { Lab } from '../src/model/lab.ts';
 import { SCHEDULERS, type Scheduler } from '../src/model/words.ts';
 import { promisesOf } from '../src/scenario/run.ts';
 import { catalogueOf, labLinks, madeLab } from './labs.ts';
-import { checkPage, escaped, type Page } from './page.ts';
+import { checkPage, escaped, type ManualPage } from './page.ts';
 import { way } from './Way.tsx';
 
 const WORDS: Readonly<Record<Scheduler, string>> = {
@@ -24,7 +24,7 @@ const WORDS: Readonly<Record<Scheduler, string>> = {
 };
 
 /** Builds a page per scheduler: how it selects a real server and how that is verified. */
-export function schedulerPages(): readonly Page[] {
+export function schedulerPages(): readonly ManualPage[] {
   return SCHEDULERS.map((scheduler) => {
     const labs = catalogueOf((lab) => lab.services.some((s) => s.scheduler === scheduler));
     const made = madeLab({ mode: 'dr', name: scheduler });

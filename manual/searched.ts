@@ -1,7 +1,7 @@
 import type { Options } from 'minisearch';
 
 /** A page's entry in the search index. */
-export interface Searched {
+export interface SearchDocument {
   /** The page's name. */
   readonly id: string;
   readonly title: string;
@@ -10,7 +10,7 @@ export interface Searched {
 }
 
 /** The index must be built and loaded with the same options. */
-export const SEARCHED: Options<Searched> = {
+export const SEARCHED: Options<SearchDocument> = {
   fields: ['title', 'part', 'text'],
   storeFields: ['title', 'part'],
   searchOptions: { boost: { title: 5, part: 2 }, prefix: true, fuzzy: 0.15 },

@@ -1,11 +1,11 @@
 import { Failure } from './failure.ts';
 
 /** An observation or action in the lab failed. A check that depends on it is inconclusive. */
-export class CannotObserve extends Failure<'not-observed'> {
+export class ObservationError extends Failure<'not-observed'> {
   constructor(message: string, hint?: string) {
     super('not-observed', { what: message, hint });
   }
 }
 
 /** The machine was too busy to make an observation in time. A re-run may reach a verdict. */
-export class Outpaced extends CannotObserve {}
+export class MissedObservationError extends ObservationError {}

@@ -1,5 +1,5 @@
 import { Command, CommanderError, Option } from 'commander';
-import type { Verb } from './commands/verb.ts';
+import type { CliCommand } from './commands/verb.ts';
 import { verbs } from './commands/verbs.ts';
 import { useSettings } from './config.ts';
 import { describeAliasConflict, getAliases } from './deprecations.ts';
@@ -14,7 +14,7 @@ function examples(command: Command, lines: readonly string[]): Command {
   return command.addHelpText('after', `\nExamples:\n${lines.map((l) => `  $ ${l}`).join('\n')}`);
 }
 
-function register(under: Command, verb: Verb): void {
+function register(under: Command, verb: CliCommand): void {
   const command = under.command(verb.name).description(verb.summary).passThroughOptions(verb.passThrough);
   for (const { form, help } of Object.values(verb.arguments)) command.argument(form, help);
   for (const { option, required } of Object.values(verb.flags))

@@ -59,7 +59,7 @@ export type NodeProgress =
   | 'removed';
 
 /** Receives events as they happen. `at` is added by the code that stores them. */
-export type Emit = (event: Event) => void;
+export type EventSink = (event: Event) => void;
 
 export type Verdict = 'passed' | 'failed' | 'inconclusive' | 'skipped';
 

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
-export interface EventuallyOptions {
+export interface PollUntilOptions {
   readonly within: number;
   readonly every: number;
   readonly signal?: AbortSignal | undefined;
@@ -12,7 +12,7 @@ export interface EventuallyOptions {
  */
 export async function eventually<T>(
   look: () => T | undefined | Promise<T | undefined>,
-  options: EventuallyOptions,
+  options: PollUntilOptions,
 ): Promise<T | undefined> {
   const deadline = performance.now() + options.within;
   for (;;) {

@@ -1,9 +1,9 @@
-import { type Ending, environment, type FailureWords, usage } from './failure-kinds.ts';
+import { environment, type FailureCategory, type FailureDescription, usage } from './failure-kinds.ts';
 import { JOB_WORDS } from './job-words.ts';
 import { didYouMean } from './nearest.ts';
 
 /** The lab and node that a container belongs to. */
-export interface Owner {
+export interface ContainerOwner {
   readonly lab: string;
   /** Undefined for the lab's fabric. */
   readonly node: string | undefined;
@@ -11,12 +11,12 @@ export interface Owner {
 
 const ALLOWS_HINT = 'run `lab doctor` to see what the engine supports';
 
-const whose = ({ lab, node }: Owner) =>
+const whose = ({ lab, node }: ContainerOwner) =>
   node === undefined ? `the fabric of lab "${lab}"` : `node "${node}" of lab "${lab}"`;
-const wiresOf = ({ node }: Owner) => (node === undefined ? ', so all links are down' : '');
-const back = ({ node }: Owner) =>
+const wiresOf = ({ node }: ContainerOwner) => (node === undefined ? ', so all links are down' : '');
+const back = ({ node }: ContainerOwner) =>
   node === undefined ? 'run `lab up` to recreate the lab' : 'run `lab up` to restart it';
-const logsOf = ({ lab, node }: Owner) => `\`lab logs ${[lab, node ?? []].flat().join(' ')}\``;
+const logsOf = ({ lab, node }: ContainerOwner) => `\`lab logs ${[lab, node ?? []].flat().join(' ')}\``;
 
 /** The message and hint for every failure reason. All failure text is defined here. */
 const WORDS = {
@@ -208,12 +208,16 @@ const WORDS = {
   'not-removed': (f: { lab: string }) =>
     environment(`cannot remove lab "${f.lab}": its containers keep reappearing`, 'another `lab up` may be running'),
   'fabric-ended': () => environment("the lab's fabric container exited", '`lab inspect` shows what is left of the lab'),
-  'not-undone': (f: { lab: string; left: readonly string[]; beside?: { message: string; ending: Ending } }) => ({
+  'not-undone': (f: {
+    lab: string;
+    left: readonly string[];
+    beside?: { message: string; ending: FailureCategory };
+  }) => ({
     ending: f.beside?.ending ?? 'environment',
     message: `${f.beside === undefined ? '' : `${f.beside.message}; `}could not undo changes in ${f.lab}: ${f.left.join('; ')}`,
     hint: `run \`lab heal ${f.lab}\` to undo them, or \`lab fault ${f.lab}\` to list them`,
   }),
-  'nodes-not-up': (f: { nodes: readonly string[]; output: string; why?: string | undefined }): FailureWords => ({
+  'nodes-not-up': (f: { nodes: readonly string[]; output: string; why?: string | undefined }): FailureDescription => ({
     ending: 'failed',
     message: `nodes failed to start: ${f.nodes.join('; ')}\n${f.output}`,
     hint: f.why ?? "see the output above, fix the node's setup script or configuration, and try again",
@@ -333,43 +337,44 @@ const WORDS = {
   ...JOB_WORDS,
 
   // Engine errors, described in terms of the lab.
-  'container-gone': (f: { owner: Owner }) =>
+  'container-gone': (f: { owner: ContainerOwner }) =>
     environment(
       `${whose(f.owner)} no longer exists: its container was removed${wiresOf(f.owner)}`,
       `${back(f.owner)}; \`lab ls\` lists running labs`,
     ),
-  'container-ended': (f: { owner: Owner }) =>
+  'container-ended': (f: { owner: ContainerOwner }) =>
     environment(
       `${whose(f.owner)} is not running: its container has exited${wiresOf(f.owner)}`,
       `${back(f.owner)}; ${logsOf(f.owner)} shows its last output`,
     ),
-  'container-paused': (f: { owner: Owner }) =>
+  'container-paused': (f: { owner: ContainerOwner }) =>
     environment(
       `${whose(f.owner)} is paused`,
       `run \`lab heal ${f.owner.lab}\` if a fault paused it, or \`docker unpause\` if it was paused manually`,
     ),
-  'container-going': (f: { owner: Owner }) =>
+  'container-going': (f: { owner: ContainerOwner }) =>
     environment(`${whose(f.owner)} is being removed`, 'the lab may be shutting down; `lab ls` lists running labs'),
-  'engine-forbids': (f: { said: string; owner?: Owner | undefined }) =>
+  'engine-forbids': (f: { said: string; owner?: ContainerOwner | undefined }) =>
     environment(
       `the container engine denied a request${f.owner === undefined ? '' : ` for ${whose(f.owner)}`}: ${f.said}`,
       'ask its administrator for permission to create, start, exec into and remove containers, or point DOCKER_HOST at another engine',
     ),
-  'engine-refuses': (f: { status: number; said: string; owner?: Owner | undefined }) =>
+  'engine-refuses': (f: { status: number; said: string; owner?: ContainerOwner | undefined }) =>
     f.owner === undefined
       ? environment(`the container engine returned status ${f.status}: ${f.said}`)
       : environment(`the container engine returned status ${f.status} for ${whose(f.owner)}: ${f.said}`, ALLOWS_HINT),
 
-  interrupted: (): FailureWords => ({ ending: 'interrupted', message: 'interrupted' }),
-} satisfies Record<string, (facts: never) => FailureWords>;
+  interrupted: (): FailureDescription => ({ ending: 'interrupted', message: 'interrupted' }),
+} satisfies Record<string, (facts: never) => FailureDescription>;
 
 /** Identifies why a command failed. */
 export type FailureReason = keyof typeof WORDS;
 
 /** The values interpolated into the message for a reason. */
-export type Facts<R extends FailureReason> = Parameters<(typeof WORDS)[R]> extends [infer F] ? F : Record<never, never>;
+export type FailureFacts<R extends FailureReason> =
+  Parameters<(typeof WORDS)[R]> extends [infer F] ? F : Record<never, never>;
 
 /** Returns the message of a failure. */
-export function failureWords<R extends FailureReason>(reason: R, facts: Facts<R>): FailureWords {
-  return (WORDS[reason] as (facts: Facts<R>) => FailureWords)(facts);
+export function failureWords<R extends FailureReason>(reason: R, facts: FailureFacts<R>): FailureDescription {
+  return (WORDS[reason] as (facts: FailureFacts<R>) => FailureDescription)(facts);
 }

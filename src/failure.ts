@@ -1,9 +1,9 @@
-import type { Ending } from './failure-kinds.ts';
-import { type Facts, type FailureReason, failureWords } from './failure-words.ts';
+import type { FailureCategory } from './failure-kinds.ts';
+import { type FailureFacts, type FailureReason, failureWords } from './failure-words.ts';
 
 /** Exit codes of `lab`. */
 export const EXIT = { ok: 0, failed: 1, usage: 2, environment: 3, interrupted: 130 } as const satisfies Record<
-  'ok' | Ending,
+  'ok' | FailureCategory,
   number
 >;
 
@@ -14,16 +14,16 @@ export const EXIT = { ok: 0, failed: 1, usage: 2, environment: 3, interrupted: 1
 export class Failure<R extends FailureReason = FailureReason> extends Error {
   override readonly name = 'Failure';
   readonly reason: R;
-  readonly details: Facts<R>;
+  readonly details: FailureFacts<R>;
   /**
    * Determines the exit code. `usage` means that the command or lab file is wrong, and `environment` that the machine
    * is the cause.
    */
-  readonly kind: Ending;
+  readonly kind: FailureCategory;
   /** A one-line suggestion for fixing the problem. */
   readonly hint: string | undefined;
 
-  constructor(reason: R, facts: Facts<R>) {
+  constructor(reason: R, facts: FailureFacts<R>) {
     const { ending, message, hint } = failureWords(reason, facts);
     super(message);
     this.reason = reason;

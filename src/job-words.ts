@@ -1,4 +1,4 @@
-import { environment, type FailureWords, usage } from './failure-kinds.ts';
+import { environment, type FailureDescription, usage } from './failure-kinds.ts';
 import { didYouMean } from './nearest.ts';
 
 /** Hints for S3 error codes. */
@@ -118,4 +118,4 @@ export const JOB_WORDS = {
       `some machines cannot run tasks, so nothing was started\n${f.troubles.join('\n')}`,
       `set LAB_REGISTRY and run \`lab images push\`, or copy ${f.image} and the other images to each machine with \`lab images save\` and \`load\`; to exclude a machine, run \`docker node update --availability drain NODE\``,
     ),
-} satisfies Record<string, (facts: never) => FailureWords>;
+} satisfies Record<string, (facts: never) => FailureDescription>;

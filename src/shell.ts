@@ -2,13 +2,16 @@
  * Accepts only string literal types, and is `never` for interpolated strings. This works because only a literal key is
  * required in a Record.
  */
-type Fixed<S extends string> = Record<never, never> extends Record<S, 1> ? never : S;
+type StringLiteral<S extends string> = Record<never, never> extends Record<S, 1> ? never : S;
 
 /**
  * Builds the argv for a shell snippet that exits on the first error. Data must be passed as arguments ($1, $2, ...).
  * The type rejects interpolation to prevent shell injection.
  */
-export function shell<const S extends string>(program: S & Fixed<S>, ...args: readonly string[]): readonly string[] {
+export function shell<const S extends string>(
+  program: S & StringLiteral<S>,
+  ...args: readonly string[]
+): readonly string[] {
   return ['sh', '-ec', program, 'sh', ...args];
 }
 

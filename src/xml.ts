@@ -1,17 +1,17 @@
 import { DOMImplementation, type Document, type Node, XMLSerializer } from '@xmldom/xmldom';
 
 /** An XML element. Attribute values and text may contain any characters. */
-export interface Element {
+export interface XmlElement {
   readonly name: string;
   readonly attributes: Readonly<Record<string, string | number>>;
-  readonly content: string | readonly Element[];
+  readonly content: string | readonly XmlElement[];
 }
 
 export function element(
   name: string,
   attributes: Readonly<Record<string, string | number>>,
-  content: string | readonly Element[] = [],
-): Element {
+  content: string | readonly XmlElement[] = [],
+): XmlElement {
   return { name, attributes, content };
 }
 
@@ -19,7 +19,7 @@ export function element(
  * Returns an element as an XML 1.0 document, without a declaration. Characters that XML does not allow (most control
  * characters, lone surrogates, U+FFFE, U+FFFF) become U+FFFD, the replacement character.
  */
-export function writeXml(root: Element): string {
+export function writeXml(root: XmlElement): string {
   const document = new DOMImplementation().createDocument(null, '');
   add(document, document, root, '\n');
   // Throws if the document would not be well-formed.
@@ -27,7 +27,7 @@ export function writeXml(root: Element): string {
 }
 
 /** Appends an element. `indent` is a newline followed by the element's indentation. */
-function add(document: Document, to: Node, { name, attributes, content }: Element, line: string): void {
+function add(document: Document, to: Node, { name, attributes, content }: XmlElement, line: string): void {
   const made = document.createElement(name);
   to.appendChild(made);
   for (const [key, value] of Object.entries(attributes)) made.setAttribute(key, allowed(String(value)));

@@ -17,7 +17,7 @@ const checklist = z.record(
 );
 
 /** An item of DPVS's release checklist (docs/dpvs-checklist.yaml). */
-export interface Item {
+export interface ChecklistItem {
   readonly id: string;
   readonly group: string;
   readonly priority: number;
@@ -26,7 +26,7 @@ export interface Item {
   readonly open?: string | undefined;
 }
 
-export function checklistItems(): readonly Item[] {
+export function checklistItems(): readonly ChecklistItem[] {
   const groups = checklist.parse(parse(readFileSync('docs/dpvs-checklist.yaml', 'utf8')));
   return Object.entries(groups).flatMap(([group, items]) =>
     Object.entries(items).map(([id, item]) => ({ id, group, ...item })),
@@ -34,7 +34,7 @@ export function checklistItems(): readonly Item[] {
 }
 
 /** A scenario step that declares which checklist items it covers. */
-export interface Cover {
+export interface CoveringStep {
   readonly lab: string;
   readonly title: string;
   readonly covers: readonly string[];
@@ -43,7 +43,7 @@ export interface Cover {
 }
 
 /** Returns the steps that cover checklist items, from all labs that are tested with DPVS. */
-export function coversOfLabs(): readonly Cover[] {
+export function coversOfLabs(): readonly CoveringStep[] {
   return readdirSync('labs').flatMap((name) => {
     const lab = dpvsLab(name);
     return (lab?.scenario ?? []).flatMap((step) =>
@@ -66,7 +66,7 @@ function dpvsLab(name: string): Lab | undefined {
   return lab.ok && lab.value.nodes.some((n) => n.driver === 'dpvs') ? lab.value : undefined;
 }
 
-function row({ id, shows, priority, open }: Item, covers: readonly Cover[]): string {
+function row({ id, shows, priority, open }: ChecklistItem, covers: readonly CoveringStep[]): string {
   const by = covers
     .filter((c) => c.covers.includes(id))
     .map((c) => `[${c.lab}](../labs/${c.lab}): ${c.title} (${counted(c.checks, 'check')})`);
@@ -74,15 +74,15 @@ function row({ id, shows, priority, open }: Item, covers: readonly Cover[]): str
 }
 
 /** Describes how many items the labs cover. */
-function summary(items: readonly Item[], covers: readonly Cover[]): string {
+function summary(items: readonly ChecklistItem[], covers: readonly CoveringStep[]): string {
   const shown = items.filter((i) => covers.some((c) => c.covers.includes(i.id)));
-  const first = (of: readonly Item[]) => of.filter((i) => i.priority === 1).length;
+  const first = (of: readonly ChecklistItem[]) => of.filter((i) => i.priority === 1).length;
   return `${shown.length} of its ${items.length} items are shown by a lab (of those with priority 1, ${first(shown)} of ${first(items)})`;
 }
 
 /** Returns the README with an updated table of covered items per group. */
-export function withCounts(readme: string, items: readonly Item[], covers: readonly Cover[]): string {
-  const of = (some: readonly Item[]) =>
+export function withCounts(readme: string, items: readonly ChecklistItem[], covers: readonly CoveringStep[]): string {
+  const of = (some: readonly ChecklistItem[]) =>
     `${some.filter((i) => covers.some((c) => c.covers.includes(i.id))).length} of ${some.length}`;
   const groups = [...new Set(items.map((i) => i.group))];
   const counts = groups.map((group) => of(items.filter((i) => i.group === group)));
@@ -97,7 +97,7 @@ export function withCounts(readme: string, items: readonly Item[], covers: reado
 }
 
 /** Renders the full checklist as Markdown. */
-export function checklistTable(items: readonly Item[], covers: readonly Cover[]): string {
+export function checklistTable(items: readonly ChecklistItem[], covers: readonly CoveringStep[]): string {
   const groups = [...new Set(items.map((i) => i.group))];
   return `# DPVS's release checklist
 

@@ -3,14 +3,14 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { parse, stringify } from 'yaml';
 
-export interface Outcome {
+export interface CliResult {
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
   readonly stdout: string;
   readonly stderr: string;
 }
 
-export interface RunOptions {
+export interface CliRunOptions {
   readonly cwd?: string;
   readonly input?: string | Buffer;
   readonly env?: Readonly<Record<string, string>>;
@@ -23,8 +23,8 @@ const LAB = resolve('bin/lab');
 /** Starts the built CLI. `npm test` builds it first. */
 export function startLab(
   args: readonly string[],
-  options: RunOptions = {},
-): { child: ChildProcess; done: Promise<Outcome> } {
+  options: CliRunOptions = {},
+): { child: ChildProcess; done: Promise<CliResult> } {
   if (!existsSync('dist/main.js')) throw new Error('dist/ is missing: npm run build');
   const child = spawn(process.execPath, [LAB, ...args], {
     cwd: options.cwd ?? process.cwd(),
@@ -38,7 +38,7 @@ export function startLab(
   child.stderr.on('data', (chunk: Buffer) => (stderr += chunk.toString()));
   child.stdin.on('error', () => undefined); // the process may exit before reading all its input
   child.stdin.end(options.input ?? '');
-  const done = new Promise<Outcome>((resolved) =>
+  const done = new Promise<CliResult>((resolved) =>
     child.once('close', (code, signal) => resolved({ code, signal, stdout, stderr })),
   );
   return { child, done };
@@ -61,7 +61,7 @@ export function eachCommand(child: ChildProcess, tell: (command: string) => void
 }
 
 /** Runs the CLI and waits for it to exit. */
-export async function lab(args: readonly string[], options: RunOptions = {}): Promise<Outcome> {
+export async function lab(args: readonly string[], options: CliRunOptions = {}): Promise<CliResult> {
   return startLab(args, options).done;
 }
 
@@ -69,13 +69,13 @@ export async function lab(args: readonly string[], options: RunOptions = {}): Pr
  * Returns the result unchanged.
  * @throws Error with the output if the exit code is not 0.
  */
-export function succeeded(args: readonly string[], outcome: Outcome): Outcome {
+export function succeeded(args: readonly string[], outcome: CliResult): CliResult {
   if (outcome.code === 0) return outcome;
   throw new Error(`lab ${args.join(' ')} exited with code ${outcome.code}\n${outcome.stdout}\n${outcome.stderr}`);
 }
 
 /** Like `runLab`, but throws with the output if the exit code is not 0. */
-export async function labOk(args: readonly string[], options: RunOptions = {}): Promise<Outcome> {
+export async function labOk(args: readonly string[], options: CliRunOptions = {}): Promise<CliResult> {
   return succeeded(args, await lab(args, options));
 }
 

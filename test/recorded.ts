@@ -2,7 +2,7 @@ import { copyFileSync, cpSync, existsSync, mkdirSync, readdirSync, readFileSync,
 import { basename, dirname, join } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { z } from 'zod';
-import type { Bed } from '../src/checks/bed.ts';
+import type { Testbed } from '../src/checks/bed.ts';
 import type { CheckSpec } from '../src/checks/check.ts';
 import { modeChecks } from '../src/checks/mode.ts';
 import { quietChecks } from '../src/checks/quiet.ts';
@@ -78,13 +78,13 @@ export function record(report: string, labFile: string, serviceName: string, nam
 }
 
 /** The original verdicts of a recorded contract, and a function that evaluates it again. */
-export interface Recorded {
+export interface RecordedContract {
   readonly verdicts: Verdicts;
   readonly judge: () => Promise<Verdicts>;
 }
 
 /** Reads a recorded contract. Throws if its lab file is no longer valid. */
-export function recorded(name: string): Recorded {
+export function recorded(name: string): RecordedContract {
   const folder = join(RECORDED, name);
   const made = readLab(join(folder, 'lab.yaml'));
   if (!made.ok) throw new Error(`${folder}: the lab file is invalid`);
@@ -116,7 +116,7 @@ export function recorded(name: string): Recorded {
     nameOfMac: (mac: string) => nameOfMac(lab, mac),
     wire: { newest: 0 },
     stalls: { since: () => Promise.resolve(undefined) },
-  } as unknown as Bed;
+  } as unknown as Testbed;
   const ids = verdicts.map((v) => v.id);
   return {
     verdicts,

@@ -1,7 +1,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { resolve } from 'node:path';
-import { type Outcome, type RunOptions, succeeded } from './lab.ts';
+import { type CliResult, type CliRunOptions, succeeded } from './lab.ts';
 
 const PROGRAM = resolve('test/warm-lab.mjs');
 
@@ -19,14 +19,14 @@ function started(): ChildProcess {
   return child;
 }
 
-async function call(args: readonly string[], { cwd, env, deadline }: RunOptions): Promise<Outcome> {
+async function call(args: readonly string[], { cwd, env, deadline }: CliRunOptions): Promise<CliResult> {
   const child = started();
   const over = new AbortController();
   const timer = deadline === undefined ? undefined : setTimeout(() => child.kill('SIGKILL'), deadline);
   child.send({ args, cwd: cwd ?? process.cwd(), env: { ...process.env, NO_COLOR: '1', ...env } });
   try {
     return await Promise.race([
-      once(child, 'message', over).then(([outcome]) => outcome as Outcome),
+      once(child, 'message', over).then(([outcome]) => outcome as CliResult),
       once(child, 'exit', over).then(([code, signal]) => ({ code, signal, stdout: '', stderr: '' })),
     ]);
   } finally {
@@ -40,13 +40,13 @@ async function call(args: readonly string[], { cwd, env, deadline }: RunOptions)
  * more than most calls need.
  * Use it to test arguments, files and messages, but not signals, stdin or cleanup on exit.
  */
-export function lab(args: readonly string[], options: Omit<RunOptions, 'input'> = {}): Promise<Outcome> {
+export function lab(args: readonly string[], options: Omit<CliRunOptions, 'input'> = {}): Promise<CliResult> {
   const outcome = earlier.then(() => call(args, options));
   earlier = outcome.catch(() => undefined);
   return outcome;
 }
 
 /** Like `runLab`, but throws with the output if the exit code is not 0. */
-export async function labOk(args: readonly string[], options: Omit<RunOptions, 'input'> = {}): Promise<Outcome> {
+export async function labOk(args: readonly string[], options: Omit<CliRunOptions, 'input'> = {}): Promise<CliResult> {
   return succeeded(args, await lab(args, options));
 }

@@ -20,7 +20,7 @@ const FAULTS = [
 const LOSSES = ['kill:rs1', 'stop:rs1', 'pause:rs1', 'cut:rs1', 'drain:rs1', 'reset:rs1', 'halfopen:rs1', 'slow:rs1'];
 
 /** The source of random choices for one lab. */
-class Chance {
+class Random {
   #gen;
   constructor(gen) {
     this.#gen = gen;
@@ -248,7 +248,7 @@ function vrrpOf(chance, { six, twoArms, local, moves, moved }) {
 /** Generates a lab deterministically from a seed. */
 export function strangerOf(number) {
   const [made] = fc.sample(
-    fc.gen().map((gen) => labOf(new Chance(gen), number)),
+    fc.gen().map((gen) => labOf(new Random(gen), number)),
     { seed: number, numRuns: 1 },
   );
   return made;

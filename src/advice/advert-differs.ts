@@ -1,8 +1,8 @@
 import { formatMs } from '../net/duration.ts';
 import { electionsOf } from './elections.ts';
-import type { Rule } from './rule.ts';
+import type { LintRule } from './rule.ts';
 
-export const advertDiffers: Rule = {
+export const advertDiffers: LintRule = {
   id: 'advert-interval-mismatch',
   title: 'mismatched advert intervals',
   why: "In VRRP version 2, a director discards adverts whose interval differs from its own (RFC 3768 §7.1), so both become master. In version 3, a backup adopts the master's interval (RFC 5798 §6.4.2), so the failover time depends on which director is master.",

@@ -1,8 +1,8 @@
 import { addressesOf, nodeOf } from '../model/lookup.ts';
-import { type Candidate, electionsOf } from './elections.ts';
-import type { Finding, Rule, Subject } from './rule.ts';
+import { type ElectionCandidate, electionsOf } from './elections.ts';
+import type { LintFinding, LintRule, LintSubject } from './rule.ts';
 
-export const advertsRefused: Rule = {
+export const advertsRefused: LintRule = {
   id: 'adverts-rejected',
   title: "directors that reject each other's adverts",
   why: "keepalived accepts adverts only from a director with the same virtual_router_id, version and (in version 2) auth_pass, and only if all directors use unicast or all use the same multicast group (vrrp_check_packet in keepalived's vrrp.c). Otherwise each director assumes it is alone, becomes master and claims the addresses.",
@@ -20,7 +20,7 @@ export const advertsRefused: Rule = {
 };
 
 /** Finds the first setting that must match between two directors but does not. */
-function differing(name: string, best: Candidate, other: Candidate): Finding | undefined {
+function differing(name: string, best: ElectionCandidate, other: ElectionCandidate): LintFinding | undefined {
   for (const [i, { what, value, secret, at }] of other.claims.entries()) {
     const right = best.claims[i]?.value;
     if (value === right) continue;
@@ -34,7 +34,12 @@ function differing(name: string, best: Candidate, other: Candidate): Finding | u
 }
 
 /** Finds a director whose unicast peers do not include the other director. */
-function unheard({ lab }: Subject, name: string, one: Candidate, two: Candidate): Finding | undefined {
+function unheard(
+  { lab }: LintSubject,
+  name: string,
+  one: ElectionCandidate,
+  two: ElectionCandidate,
+): LintFinding | undefined {
   for (const [from, to] of [
     [one, two],
     [two, one],

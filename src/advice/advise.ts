@@ -1,17 +1,17 @@
 import { describeDeprecation, getAliases, getOldNames } from '../deprecations.ts';
-import { type Place, shownPath } from '../import/source-location.ts';
+import { type ConfigLocation, shownPath } from '../import/source-location.ts';
 import { type Diagnostic, redactDiagnostic } from '../lab/diagnostic.ts';
 import type { LabFile } from '../lab/read.ts';
 import { collectLabSecrets } from '../model/lab-secrets.ts';
-import { ADVICE, type AdviceId } from '../model/words.ts';
-import { type Confs, confsOf } from './confs.ts';
+import { ADVICE, type LintRuleId } from '../model/words.ts';
+import { type CustomConfigs, confsOf } from './confs.ts';
 import { rules } from './index.ts';
 
 const IGNORE_DIRECTIVES = ['lint_ignore', ...getOldNames('lintComment', 'lint_ignore')].join('|');
 
 /** A lint finding, with an explanation, a suggested fix and a way to suppress it. */
-export interface Advice extends Diagnostic {
-  readonly id: AdviceId;
+export interface LintWarning extends Diagnostic {
+  readonly id: LintRuleId;
   readonly reason: string;
   readonly fix: string;
   /** The top-level lab file entry that suppresses the rule. */
@@ -22,7 +22,7 @@ export interface Advice extends Diagnostic {
  * Returns a lab's lint warnings, except those suppressed globally or inline. Ordered by rule, then by position in the
  * lab.
  */
-export function adviceOn({ lab, source, folder }: LabFile): readonly Advice[] {
+export function adviceOn({ lab, source, folder }: LabFile): readonly LintWarning[] {
   const confs = confsOf(lab, folder);
   const subject = { lab, confs: confs.directors, refused: confs.refused };
   const redactor = collectLabSecrets(lab);
@@ -38,13 +38,13 @@ export function adviceOn({ lab, source, folder }: LabFile): readonly Advice[] {
         : [{ ...redactDiagnostic(diagnostic, redactor), id, reason: why, fix: instead, suppression: off }];
     });
     // Members of a virtual_server_group share source lines, so remove duplicates.
-    const key = ({ file, place, message }: Advice) => `${file}:${place?.line}:${place?.column} ${message}`;
+    const key = ({ file, place, message }: LintWarning) => `${file}:${place?.line}:${place?.column} ${message}`;
     return all.filter((a, i) => all.findIndex((b) => key(a) === key(b)) === i);
   });
 }
 
 /** Returns whether a suppression comment with a reason is on the line, or in the comment block above it. */
-function isOffAt(lines: readonly string[], line: number, id: AdviceId): boolean {
+function isOffAt(lines: readonly string[], line: number, id: LintRuleId): boolean {
   const ids = [id, ...getOldNames('lintRule', id)].join('|');
   const reason = new RegExp(`[#!]\\s*(?:${IGNORE_DIRECTIVES}) (?:${ids}):\\s*\\S`);
   let above = line - 1;
@@ -52,7 +52,7 @@ function isOffAt(lines: readonly string[], line: number, id: AdviceId): boolean 
   return lines.slice(above, line).some((text) => reason.test(text));
 }
 
-function linesOf({ files }: Confs, file: string): readonly string[] {
+function linesOf({ files }: CustomConfigs, file: string): readonly string[] {
   return (
     files
       .find((f) => f.local === file)
@@ -62,7 +62,7 @@ function linesOf({ files }: Confs, file: string): readonly string[] {
 }
 
 /** Creates a diagnostic that spans one line of a keepalived configuration. */
-function atLine(confs: Confs, { file, line }: Place, message: string): Diagnostic {
+function atLine(confs: CustomConfigs, { file, line }: ConfigLocation, message: string): Diagnostic {
   const text = linesOf(confs, file)[line - 1]?.trimEnd() ?? '';
   const indent = text.length - text.trimStart().length;
   return {

@@ -1,14 +1,14 @@
-import type { Director } from '../import/conf.ts';
+import type { DirectorConfig } from '../import/conf.ts';
 import { nodeOf, serviceOf } from '../model/lookup.ts';
 import { instancesBalancedTwice } from '../nodes/realserver.ts';
-import { keyAt, type Rule } from './rule.ts';
+import { keyAt, type LintRule } from './rule.ts';
 
 /** Returns whether keepalived runs a script on state changes, which might disable balancing on a backup. */
-function notifies({ programs }: Director): boolean {
+function notifies({ programs }: DirectorConfig): boolean {
   return programs.some(({ at }) => /^(vrrp_)?notify/.test(at.words[0] ?? ''));
 }
 
-export const balancedTwice: Rule = {
+export const balancedTwice: LintRule = {
   id: 'balanced-twice',
   title: 'a backup director that is also a real server and balances packets again',
   why: 'In DR and TUN a packet arrives at a real server with the VIP in it. A director has the same service in its table, and balances the packet once more while it is backup: it may go back to the master, and again, until its hop limit ends it (ipvs-sysctl.rst, backup_only). *Evidence:* lab dr-localnode with a keepalived.conf that does nothing about it: `dr.localnode` shows a connection that goes to and fro 60 times.',

@@ -1,10 +1,10 @@
 import type { CheckerKind } from '../import/conf.ts';
-import type { Rule } from './rule.ts';
+import type { LintRule } from './rule.ts';
 
 /** Checkers that connect to a port. */
 const CONNECTS: readonly CheckerKind[] = ['tcp', 'http', 'ssl', 'udp', 'dns'];
 
-export const checkedPort: Rule = {
+export const checkedPort: LintRule = {
   id: 'health-port-zero',
   title: 'a health check on port 0',
   why: 'A check without connect_port uses the port on the real_server line. If that is missing or 0, it connects to port 0, where nothing listens. The real server is removed even though it would receive traffic on the service port. *Evidence:* keepalived 2.3.3 lists such a check with `Dest = [10.20.0.2]:0`.',

@@ -1,16 +1,16 @@
 import { silentBudget } from '../faults/health-budget.ts';
-import type { RealServer, Virtual } from '../import/conf.ts';
+import type { RealServerConfig, VirtualServerConfig } from '../import/conf.ts';
 import { timeText } from '../import/time-format.ts';
 import { bestOf, modeOf } from '../model/lookup.ts';
-import type { Real, Service } from '../model/service.ts';
+import type { RealServer, Service } from '../model/service.ts';
 import { modes } from '../modes/index.ts';
 import { endpoint } from '../net/cidr.ts';
 import { formatMs } from '../net/duration.ts';
 import { isOf } from './confs.ts';
-import { type Election, electionsOf, fromLab } from './elections.ts';
-import type { Finding, Rule, Subject } from './rule.ts';
+import { electionsOf, fromLab, type VrrpElection } from './elections.ts';
+import type { LintFinding, LintRule, LintSubject } from './rule.ts';
 
-export const confDiffers: Rule = {
+export const confDiffers: LintRule = {
   id: 'config-mismatch',
   title: 'keepalived.conf does not match the lab file',
   why: 'A director with a custom keepalived.conf runs the services and instances defined there, but contracts verify them against the lab file and fail on any difference. If two directors have different tables, clients reach different real servers after a failover. If they have different addresses, some become unreachable (and keepalived before 2.3.3 rejects adverts whose addresses differ from its own).',
@@ -37,7 +37,7 @@ export const confDiffers: Rule = {
 /**
  * Compares the highest-priority director's settings with the lab file. Other rules cover differences between directors.
  */
-function ofInstance({ name, vrrp, candidates: [best] }: Election): readonly Finding[] {
+function ofInstance({ name, vrrp, candidates: [best] }: VrrpElection): readonly LintFinding[] {
   const member = vrrp.members.find((m) => m.node === best?.node);
   if (!best || !member) return [];
   const meant = fromLab(vrrp, member);
@@ -88,7 +88,7 @@ function ofInstance({ name, vrrp, candidates: [best] }: Election): readonly Find
 }
 
 /** Finds virtual addresses that appear only in keepalived.conf or only in the lab file. */
-function ofAddresses({ name, vrrp, candidates }: Election): readonly Finding[] {
+function ofAddresses({ name, vrrp, candidates }: VrrpElection): readonly LintFinding[] {
   const meant = vrrp.addresses.map((a) => a.address);
   return candidates.flatMap(({ node, addresses, at }) => {
     const more = [...new Set(addresses)].filter((a) => !meant.includes(a));
@@ -104,7 +104,7 @@ function ofAddresses({ name, vrrp, candidates }: Election): readonly Finding[] {
 }
 
 /** Finds directors with a longer startup delay than the lab file declares. A contract would then find no master. */
-function ofStart({ lab, confs }: Subject): readonly Finding[] {
+function ofStart({ lab, confs }: LintSubject): readonly LintFinding[] {
   // All instances share the same startup delay.
   const [vrrp] = lab.vrrp;
   return [...confs].flatMap(([node, { instances }]) => {
@@ -115,7 +115,7 @@ function ofStart({ lab, confs }: Subject): readonly Finding[] {
   });
 }
 
-function ofServices({ lab, confs }: Subject): readonly Finding[] {
+function ofServices({ lab, confs }: LintSubject): readonly LintFinding[] {
   return [...confs].flatMap(([node, { services }]) =>
     lab.services.flatMap((service) => {
       const own = services.find((s) => isOf(s, service));
@@ -128,7 +128,7 @@ function ofServices({ lab, confs }: Subject): readonly Finding[] {
 }
 
 /** Describes how a virtual_server differs from the service in the lab file. */
-function differencesOf(own: Virtual, service: Service): readonly string[] {
+function differencesOf(own: VirtualServerConfig, service: Service): readonly string[] {
   const { scheduler, persistence } = service;
   // Real server ports matter only if the director rewrites ports.
   const byPort = service.entry === undefined && modes[service.mode].mapsPorts;
@@ -154,7 +154,7 @@ function differencesOf(own: Virtual, service: Service): readonly string[] {
 }
 
 /** Finds health and quorum options in the lab file that the configuration does not match. */
-function ofSupervision(own: Virtual, { health, quorum, alpha, omega, sorry }: Service): readonly string[] {
+function ofSupervision(own: VirtualServerConfig, { health, quorum, alpha, omega, sorry }: Service): readonly string[] {
   if (!health) return [];
   const weight = own.quorum?.weight ?? 1;
   const words: readonly (readonly [string, unknown, unknown])[] = [
@@ -173,7 +173,7 @@ function ofSupervision(own: Virtual, { health, quorum, alpha, omega, sorry }: Se
 }
 
 /** Returns how the flags of a service differ. */
-function ofFlags(own: Virtual, service: Service): readonly string[] {
+function ofFlags(own: VirtualServerConfig, service: Service): readonly string[] {
   const words = [
     [`${service.scheduler}-port`, service.hashesPort, own.hashesPort],
     [`${service.scheduler}-fallback`, service.fallsBack === true, own.fallsBack],
@@ -185,7 +185,7 @@ function ofFlags(own: Virtual, service: Service): readonly string[] {
 }
 
 /** Reports a configuration whose first checks start later than the lab file declares. */
-function ofWarmup({ reals, every }: Virtual, { health }: Service): readonly string[] {
+function ofWarmup({ reals, every }: VirtualServerConfig, { health }: Service): readonly string[] {
   if (!health) return [];
   const waits = Math.max(0, ...reals.flatMap((r) => r.checkers.map((c) => c.warmup ?? c.every ?? every)));
   if (waits <= Math.max(health.every, health.warmup ?? 0)) return [];
@@ -195,7 +195,7 @@ function ofWarmup({ reals, every }: Virtual, { health }: Service): readonly stri
 }
 
 /** Reports a configuration that detects a failed real server later than the lab file declares, or never. */
-function ofHealth({ reals, every }: Virtual, { health }: Service): readonly string[] {
+function ofHealth({ reals, every }: VirtualServerConfig, { health }: Service): readonly string[] {
   if (!health) return [];
   const promised = silentBudget(health).ms;
   const noticed = reals.map(({ checkers }) =>
@@ -207,7 +207,12 @@ function ofHealth({ reals, every }: Virtual, { health }: Service): readonly stri
   return [`it ${takes} an unresponsive real server, but the lab file allows ${formatMs(promised)}`];
 }
 
-function ofReal(name: string, own: RealServer | undefined, real: Real, service: Service): readonly string[] {
+function ofReal(
+  name: string,
+  own: RealServerConfig | undefined,
+  real: RealServer,
+  service: Service,
+): readonly string[] {
   if (!own) return [];
   const mode = modeOf(service, real);
   return [

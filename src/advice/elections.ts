@@ -1,28 +1,28 @@
-import type { Director, Instance, Tracked } from '../import/conf.ts';
+import type { DirectorConfig, TrackedItemConfig, VrrpInstanceConfig } from '../import/conf.ts';
 import { plainDevice } from '../import/device-name.ts';
 import { familyOf } from '../model/lookup.ts';
 import { OWNER, type VrrpInstance, type VrrpMember, type VrrpTrack } from '../model/vrrp.ts';
-import { type At, keyAt, type Subject, valueAt } from './rule.ts';
+import { keyAt, type LintLocation, type LintSubject, valueAt } from './rule.ts';
 
 /** A tracked script or interface that changes a director's priority. */
-export interface Weighed {
+export interface WeightedTrack {
   readonly what: string;
   /** How much lower the priority is when it fails. */
   readonly drop: number;
-  readonly at: At;
+  readonly at: LintLocation;
 }
 
 /** A setting that must match between directors for them to accept each other's adverts. */
-export interface Claim {
+export interface AdvertSetting {
   readonly what: string;
   readonly value: string;
   /** Whether the value must be kept out of messages. */
   readonly secret?: true;
-  readonly at: At;
+  readonly at: LintLocation;
 }
 
 /** A director's VRRP settings, from its custom keepalived.conf or else from the lab file. */
-export interface Candidate {
+export interface ElectionCandidate {
   readonly node: string;
   /** The effective priority while all tracked items are healthy. */
   readonly priority: number;
@@ -31,9 +31,9 @@ export interface Candidate {
   readonly preempt: boolean;
   /** Whether its configuration starts it as master. */
   readonly startsAsMaster: boolean;
-  readonly weighed: readonly Weighed[];
+  readonly weighed: readonly WeightedTrack[];
   /** Listed in the same order for every director. */
-  readonly claims: readonly Claim[];
+  readonly claims: readonly AdvertSetting[];
   /** The virtual addresses. */
   readonly addresses: readonly string[];
   /** keepalived.conf keywords that the lab file implies but this director's configuration omits. */
@@ -41,18 +41,18 @@ export interface Candidate {
   /** Unicast peer addresses. Empty for multicast. */
   readonly peers: readonly string[];
   /** Where each setting is defined. */
-  readonly at: Readonly<Record<'instance' | 'priority' | 'advert' | 'preempt' | 'peers' | 'addresses', At>>;
+  readonly at: Readonly<Record<'instance' | 'priority' | 'advert' | 'preempt' | 'peers' | 'addresses', LintLocation>>;
 }
 
 /** The directors of an instance, the highest priority first. */
-export interface Election {
+export interface VrrpElection {
   readonly name: string;
   readonly vrrp: VrrpInstance;
-  readonly candidates: readonly Candidate[];
+  readonly candidates: readonly ElectionCandidate[];
 }
 
 /** Returns one election per VRRP instance. */
-export function electionsOf({ lab, confs }: Subject): readonly Election[] {
+export function electionsOf({ lab, confs }: LintSubject): readonly VrrpElection[] {
   return lab.vrrp.map((vrrp) => ({
     name: vrrp.name,
     vrrp,
@@ -63,7 +63,7 @@ export function electionsOf({ lab, confs }: Subject): readonly Election[] {
         const onDevice = conf?.instances.filter((i) => plainDevice(i.device ?? '') === member.device) ?? [];
         // An IPv4 and an IPv6 instance may have the same id.
         const family = familyOf(vrrp.addresses[0]?.address ?? '');
-        const same = (i: Instance) => i.id === vrrp.id && i.vips[0]?.address.family === family;
+        const same = (i: VrrpInstanceConfig) => i.id === vrrp.id && i.vips[0]?.address.family === family;
         const own = [...named, ...onDevice].find(same) ?? named[0];
         return conf && own
           ? { ...fromConf(member.node, own, conf), lacks: lackingIn(own, vrrp) }
@@ -74,7 +74,7 @@ export function electionsOf({ lab, confs }: Subject): readonly Election[] {
 }
 
 /** Builds a candidate from the lab file alone. */
-export function fromLab(vrrp: VrrpInstance, { node, priority }: VrrpMember): Candidate {
+export function fromLab(vrrp: VrrpInstance, { node, priority }: VrrpMember): ElectionCandidate {
   const { name, advert, version, preempt, track } = vrrp;
   const path = ['vrrp', name];
   const addresses = vrrp.addresses.map((a) => a.address);
@@ -115,8 +115,8 @@ function claimsOf(
     readonly group?: string | undefined;
     readonly family: 4 | 6;
   },
-  at: (word: string) => At,
-): readonly Claim[] {
+  at: (word: string) => LintLocation,
+): readonly AdvertSetting[] {
   const { id, version, password, unicast, family } = said;
   // A custom group applies only to IPv4 (vrrp_mcast_group4).
   const group = family === 6 ? 'ff02::12' : (said.group ?? '224.0.0.18');
@@ -134,7 +134,7 @@ function claimsOf(
 }
 
 /** Lists the keywords that the lab file implies but the configuration omits. */
-function lackingIn(own: Instance, vrrp: VrrpInstance): readonly string[] {
+function lackingIn(own: VrrpInstanceConfig, vrrp: VrrpInstance): readonly string[] {
   const words: readonly (readonly [string, unknown, unknown])[] = [
     ['use_vmac', vrrp.vmac, own.vmac],
     ['lvs_sync_daemon', vrrp.syncDaemon, own.syncDaemon],
@@ -148,12 +148,16 @@ function lackingIn(own: Instance, vrrp: VrrpInstance): readonly string[] {
   return words.flatMap(([word, meant, there]) => (meant && !there ? [word] : []));
 }
 
-function fromConf(node: string, own: Instance, { scripts }: Director): Omit<Candidate, 'lacks'> {
-  const at = (word: string): At => ({ place: own.places.get(word) ?? own.place });
+function fromConf(
+  node: string,
+  own: VrrpInstanceConfig,
+  { scripts }: DirectorConfig,
+): Omit<ElectionCandidate, 'lacks'> {
+  const at = (word: string): LintLocation => ({ place: own.places.get(word) ?? own.place });
   const family = own.vips[0]?.address.family ?? 4;
   // keepalived automatically uses version 3 for IPv6.
   const version = family === 6 ? 3 : (own.version ?? 2);
-  const weightOf = ({ kind, name, weight }: Tracked) =>
+  const weightOf = ({ kind, name, weight }: TrackedItemConfig) =>
     weight ?? (kind === 'script' ? (scripts.get(name)?.weight ?? 0) : 0);
   const gained = own.tracked.reduce((sum, t) => sum + Math.max(0, weightOf(t)), 0);
   return {

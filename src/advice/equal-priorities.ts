@@ -1,7 +1,7 @@
 import { electionsOf } from './elections.ts';
-import type { Rule } from './rule.ts';
+import type { LintRule } from './rule.ts';
 
-export const equalPriorities: Rule = {
+export const equalPriorities: LintRule = {
   id: 'equal-priorities',
   title: 'directors with equal priorities',
   why: 'A backup preempts a running master only if its priority is higher. With equal priorities, the first master keeps the role; the higher address breaks the tie only between two masters (RFC 5798 §6.4.3). Backups with equal priorities take over simultaneously, and both announce the addresses.',

@@ -1,10 +1,10 @@
 import { takers } from '../model/turn.ts';
-import { keyAt, type Rule } from './rule.ts';
+import { keyAt, type LintRule } from './rule.ts';
 
 /** Warn below this capacity, which a single busy client can exhaust. */
 const FEW = 32;
 
-export const fewConnections: Rule = {
+export const fewConnections: LintRule = {
   id: 'ovf-low-weights',
   title: 'ovf weights that allow only a few connections',
   why: 'With ovf, the weight is the number of active connections above which traffic overflows to the next real server. When all servers exceed their weight, the kernel rejects new connections with "no destination available" (ip_vs_ovf.c).',

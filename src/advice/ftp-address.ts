@@ -1,9 +1,9 @@
 import { modesUsed } from '../drivers/entry.ts';
 import { isFtp } from '../model/lookup.ts';
 import { modes } from '../modes/index.ts';
-import { keyAt, type Rule } from './rule.ts';
+import { keyAt, type LintRule } from './rule.ts';
 
-export const ftpAddress: Rule = {
+export const ftpAddress: LintRule = {
   id: 'ftp-address',
   title: 'FTP servers behind NAT',
   why: 'An FTP server tells the client over the control connection where to open the data connection. By default it advertises its own address. A NAT director rewrites that address only if the ip_vs_ftp module is loaded.',

@@ -1,12 +1,12 @@
 import { HASH_ENTRIES, leastShares } from '../model/hash-shares.ts';
 import { realName } from '../model/lookup.ts';
 import { strandsClients, takers } from '../model/turn.ts';
-import { keyAt, type Rule } from './rule.ts';
+import { keyAt, type LintRule } from './rule.ts';
 
 /** Warn if a server may get less than this fraction of the share that its weight implies. */
 const TOO_SMALL = 0.5;
 
-export const hashDrained: Rule = {
+export const hashDrained: LintRule = {
   id: 'hash-drained',
   title: 'a drained real server with sh, dh or mh',
   why: 'The sh and dh hash tables include every real server, even those with weight 0. Traffic that hashes to such a server gets no response, because the kernel does not try another one (ip_vs_sh.c and ip_vs_dh.c). The mh table omits servers that are added with weight 0, but keeps those whose weight later drops to 0 (`last_weight` in ip_vs_ctl.c).',
@@ -28,7 +28,7 @@ export const hashDrained: Rule = {
   },
 };
 
-export const hashWeights: Rule = {
+export const hashWeights: LintRule = {
   id: 'hash-weights',
   title: 'weights too large for the sh hash table',
   why: `The kernel fills a table of ${HASH_ENTRIES} buckets by giving each real server in turn as many buckets as its weight (ip_vs_sh.c). If the weights add up to more than that, the last servers get few buckets or none.`,

@@ -1,4 +1,4 @@
-import type { AdviceId } from '../model/words.ts';
+import type { LintRuleId } from '../model/words.ts';
 import { ADVICE } from '../model/words.ts';
 import { advertDiffers } from './advert-differs.ts';
 import { advertsRefused } from './adverts-refused.ts';
@@ -16,7 +16,7 @@ import { noRoute } from './no-route.ts';
 import { nopreemptMaster, nopreemptWeight, preemptDelay } from './nopreempt.ts';
 import { notServed } from './not-served.ts';
 import { quorumUnreached } from './quorum-unreached.ts';
-import type { Rule } from './rule.ts';
+import type { LintRule } from './rule.ts';
 import { silenceUnnoticed } from './silence-unnoticed.ts';
 import { slowHealth } from './slow-health.ts';
 import { sorryUnreached } from './sorry-unreached.ts';
@@ -31,7 +31,7 @@ import { natClientSegment, replyDropped, routeAround } from './way-back.ts';
 import { secondWord, unknownWord } from './words-refused.ts';
 
 /** Every rule by its ID. */
-export const rules: Readonly<Record<AdviceId, Rule>> = {
+export const rules: Readonly<Record<LintRuleId, LintRule>> = {
   'equal-priorities': equalPriorities,
   'track-weight': trackWeight,
   'tracked-peer-link': trackedCable,

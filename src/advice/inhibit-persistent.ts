@@ -1,7 +1,7 @@
 import { keepsDeadClients } from '../faults/health-budget.ts';
-import { keyAt, type Rule } from './rule.ts';
+import { keyAt, type LintRule } from './rule.ts';
 
-export const inhibitPersistent: Rule = {
+export const inhibitPersistent: LintRule = {
   id: 'inhibit-persistent',
   title: 'a failed real server that keeps its persistent clients',
   why: 'With inhibit_on_failure (`inhibit: true`), a failed server stays in the table with weight 0. The kernel keeps sending its persistent clients to it, and every retry renews the persistence template. They move to another server only with `net.ipv4.vs.expire_quiescent_template: 1` (ipvs-sysctl.rst).',

@@ -1,12 +1,12 @@
 import { lingersIn } from '../drivers/timeouts.ts';
 import { realName } from '../model/lookup.ts';
 import { formatMs } from '../net/duration.ts';
-import { keyAt, type Rule } from './rule.ts';
+import { keyAt, type LintRule } from './rule.ts';
 
 /** Warn if the limit allows a lower rate of new connections than this. */
 const FEW = 10;
 
-export const limitClosed: Rule = {
+export const limitClosed: LintRule = {
   id: 'limit-counts-inactive',
   title: 'a connection limit exhausted by closed connections',
   why: "Closed connections count towards a real server's limit until they expire (ip_vs_conn.c): after two minutes in nat mode, otherwise after `timeouts.fin`. A connection limit is therefore also a rate limit.",

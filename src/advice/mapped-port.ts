@@ -1,8 +1,8 @@
 import { modes } from '../modes/index.ts';
 import { endpoint } from '../net/cidr.ts';
-import type { Rule } from './rule.ts';
+import type { LintRule } from './rule.ts';
 
-export const mappedPort: Rule = {
+export const mappedPort: LintRule = {
   id: 'mapped-port',
   title: 'port mapping in a mode that does not rewrite ports',
   why: 'In DR and TUN modes the director does not modify the packet, so it arrives with its original destination port. A real_server port that differs from the virtual_server port affects only health checks (ipvsadm(8), -r).',

@@ -1,7 +1,7 @@
 import { walksByMode } from '../graph/packet-path.ts';
 import type { Lab } from '../model/lab.ts';
 import { addressesOf, domainsIn, familyOf, idleClients, nodeOf } from '../model/lookup.ts';
-import { keyAt, type Rule } from './rule.ts';
+import { keyAt, type LintRule } from './rule.ts';
 
 /**
  * Returns whether the lab file is the only source of a node's routes. Routers learn VIP routes through OSPF or BGP;
@@ -27,7 +27,7 @@ function withoutWay(lab: Lab): readonly { readonly node: string; readonly to: st
   });
 }
 
-export const noRoute: Rule = {
+export const noRoute: LintRule = {
   id: 'no-route',
   title: 'a node without a route',
   why: 'A node drops packets whose destination matches neither a connected subnet nor a route. A /32 address does not create a connected subnet.',

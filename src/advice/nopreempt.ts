@@ -1,8 +1,8 @@
 import { formatMs } from '../net/duration.ts';
 import { electionsOf } from './elections.ts';
-import { type Rule, valueAt } from './rule.ts';
+import { type LintRule, valueAt } from './rule.ts';
 
-export const nopreemptWeight: Rule = {
+export const nopreemptWeight: LintRule = {
   id: 'nopreempt-weight',
   title: 'a track weight combined with nopreempt',
   why: "With nopreempt (`preempt: false`), a backup never takes over from a running master, however low the master's priority falls. A weight therefore has no effect (keepalived.conf(5), nopreempt).",
@@ -18,7 +18,7 @@ export const nopreemptWeight: Rule = {
     ),
 };
 
-export const nopreemptMaster: Rule = {
+export const nopreemptMaster: LintRule = {
   id: 'nopreempt-master',
   title: 'nopreempt with state MASTER',
   why: 'keepalived logs a message and ignores nopreempt if the instance starts with state MASTER. The director takes the addresses back as soon as it recovers (keepalived.conf(5), nopreempt).',
@@ -34,7 +34,7 @@ export const nopreemptMaster: Rule = {
     ),
 };
 
-export const preemptDelay: Rule = {
+export const preemptDelay: LintRule = {
   id: 'preempt-delay',
   title: 'a track weight combined with preempt_delay',
   why: "preempt_delay (`preempt: 30s`) delays every preemption, even when the master's priority has dropped because a tracked item failed. Clients stay on the unhealthy master until the delay expires. *Evidence:* with a delay of 10 seconds, keepalived 2.3.3 takes over 10 seconds after a track script fails.",

@@ -2,10 +2,10 @@ import { appOf } from '../apps/index.ts';
 import { isAsMade } from '../model/customization.ts';
 import type { Lab } from '../model/lab.ts';
 import { checkedPort, nodeOf, realName, servedPorts } from '../model/lookup.ts';
-import type { Real, Service } from '../model/service.ts';
-import { type Finding, type Rule, valueAt } from './rule.ts';
+import type { RealServer, Service } from '../model/service.ts';
+import { type LintFinding, type LintRule, valueAt } from './rule.ts';
 
-export const notServed: Rule = {
+export const notServed: LintRule = {
   id: 'not-served',
   title: 'a port or a page that nothing serves',
   why: "The built-in servers listen on service ports and on the ports in a node's `serve` list; `app: banner` requires a custom server. Connections to any other port are refused, so a health check on that port removes every real server and the service stops responding. The built-in web servers return status 200 for every path, so a check that expects another status, such as a redirect, also fails.",
@@ -18,13 +18,13 @@ export const notServed: Rule = {
     }),
 };
 
-function isBare(lab: Lab, { node }: Real): boolean {
+function isBare(lab: Lab, { node }: RealServer): boolean {
   const own = nodeOf(lab, node);
   return own.container === undefined && isAsMade(own, lab.scenario);
 }
 
 /** Finds a health check on a port that no built-in server listens on. */
-function asked(lab: Lab, { name, health }: Service, bare: readonly Real[]): readonly Finding[] {
+function asked(lab: Lab, { name, health }: Service, bare: readonly RealServer[]): readonly LintFinding[] {
   const { port } = health ?? {};
   if (!health || port === undefined) return [];
   const silent = bare.filter((real) => !answers(lab, real, checkedPort(health, real)));
@@ -38,7 +38,7 @@ function asked(lab: Lab, { name, health }: Service, bare: readonly Real[]): read
 }
 
 /** Finds a health check that expects a status the built-in web servers never return. */
-function unanswered(lab: Lab, { name, health }: Service, bare: readonly Real[]): readonly Finding[] {
+function unanswered(lab: Lab, { name, health }: Service, bare: readonly RealServer[]): readonly LintFinding[] {
   const probe = health?.probe;
   if (probe?.kind !== 'http' && probe?.kind !== 'ssl') return [];
   const other = probe.pages.find((page) => page.status !== undefined && page.status !== 200);
@@ -53,7 +53,7 @@ function unanswered(lab: Lab, { name, health }: Service, bare: readonly Real[]):
   ];
 }
 
-function answers(lab: Lab, { node }: Real, port: number): boolean {
+function answers(lab: Lab, { node }: RealServer, port: number): boolean {
   return (
     nodeOf(lab, node).serve.some((s) => s.port === port) ||
     lab.services.some(
@@ -63,7 +63,7 @@ function answers(lab: Lab, { node }: Real, port: number): boolean {
 }
 
 /** Finds an app that needs a custom server which no script starts. */
-function unserved(service: Service, bare: readonly Real[]): readonly Finding[] {
+function unserved(service: Service, bare: readonly RealServer[]): readonly LintFinding[] {
   if (appOf(service).program !== undefined || bare.length === 0) return [];
   return [
     {

@@ -1,8 +1,8 @@
-import type { Virtual } from '../import/conf.ts';
+import type { VirtualServerConfig } from '../import/conf.ts';
 import { endpoint } from '../net/cidr.ts';
-import type { Rule } from './rule.ts';
+import type { LintRule } from './rule.ts';
 
-export const quorumUnreached: Rule = {
+export const quorumUnreached: LintRule = {
   id: 'quorum-unreachable',
   title: 'a quorum that real servers cannot reach',
   why: 'keepalived adds real servers to the table once the total weight of the healthy ones reaches `quorum` plus `hysteresis` (keepalived.conf(5)). If all servers together weigh less, only the sorry server ever responds, if there is one. *Evidence:* with two servers of weight 1, `quorum 2` and `hysteresis 1`, keepalived 2.3.3 lists only the sorry server.',
@@ -29,7 +29,7 @@ export const quorumUnreached: Rule = {
  * Returns the weight needed to gain quorum. keepalived caps the quorum at the total weight, and the hysteresis below
  * the quorum (validate_check_config in check/check_data.c).
  */
-function neededBy({ quorum, hysteresis }: Virtual, whole: number): number {
+function neededBy({ quorum, hysteresis }: VirtualServerConfig, whole: number): number {
   const weight = Math.min(quorum?.weight ?? 1, whole);
   return weight + Math.min(hysteresis?.weight ?? 0, weight - 1);
 }

@@ -1,12 +1,12 @@
 import { silentBudget } from '../faults/health-budget.ts';
-import type { HealthTimes } from '../model/health.ts';
+import type { HealthTimers } from '../model/health.ts';
 import { moverOf } from '../model/lookup.ts';
 import type { Service } from '../model/service.ts';
 import { masterDownInterval, masterDownWords } from '../model/vrrp-timers.ts';
 import { formatMs } from '../net/duration.ts';
-import { type At, keyAt, type Rule, type Subject } from './rule.ts';
+import { keyAt, type LintLocation, type LintRule, type LintSubject } from './rule.ts';
 
-export const slowHealth: Rule = {
+export const slowHealth: LintRule = {
   id: 'slow-health',
   title: 'a health check slower than the failover',
   why: 'An unresponsive real server stays in the table for the check interval, plus the retries and the timeout of each attempt. If that exceeds the VRRP failover time, losing one server disrupts its clients for longer than losing a director.',
@@ -36,8 +36,8 @@ export const slowHealth: Rule = {
  */
 function checksOf(
   { name, health, vip, port, protocol }: Service,
-  confs: Subject['confs'],
-): readonly { readonly at: At; readonly times: HealthTimes }[] {
+  confs: LintSubject['confs'],
+): readonly { readonly at: LintLocation; readonly times: HealthTimers }[] {
   // A UDP check never detects an unresponsive server; see `undetectedFailureRule`.
   if (health?.probe.kind === 'udp') return [];
   if (health) return [{ at: keyAt('services', name, 'health'), times: health }];

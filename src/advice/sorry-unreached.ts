@@ -1,11 +1,11 @@
-import { keyAt, type Rule } from './rule.ts';
+import { keyAt, type LintRule } from './rule.ts';
 
 /** Returns whether a command contains an address as a complete token. */
 function names(command = '', address: string): boolean {
   return command.split(/[^\da-f.:]/i).includes(address);
 }
 
-export const sorryUnreached: Rule = {
+export const sorryUnreached: LintRule = {
   id: 'sorry-unreachable',
   title: 'a sorry server behind a VIP that quorum_down removes',
   why: 'When quorum is lost, keepalived adds the sorry server to the table and runs quorum_down. If that command removes the VIP from the director, traffic stops arriving and the sorry server is unreachable.',

@@ -1,8 +1,8 @@
 import { endpoint } from '../net/cidr.ts';
 import { isOf } from './confs.ts';
-import type { Rule } from './rule.ts';
+import type { LintRule } from './rule.ts';
 
-export const suspendedChecks: Rule = {
+export const suspendedChecks: LintRule = {
   id: 'suspended-checks',
   title: 'backups that run no health checks',
   why: 'With `ha_suspend`, a director checks real servers only while it has their VIP (keepalived.conf(5)), so its table is stale after a takeover. A server that failed in the meantime receives traffic until its checks fail, and with `alpha` no server is available until the checks pass. Contracts expect health checks from every director unless the service has `suspend: true`.',

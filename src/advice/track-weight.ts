@@ -1,7 +1,7 @@
 import { electionsOf } from './elections.ts';
-import type { Rule } from './rule.ts';
+import type { LintRule } from './rule.ts';
 
-export const trackWeight: Rule = {
+export const trackWeight: LintRule = {
   id: 'track-weight',
   title: 'a track weight too small to cause a failover',
   why: "When a tracked item fails, the master's priority drops by its weight. A backup takes over only if the result is below its own priority (keepalived.conf(5), vrrp_script and track_interface).",

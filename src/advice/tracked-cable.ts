@@ -1,7 +1,7 @@
 import { isCable } from '../model/lookup.ts';
-import { type Rule, valueAt } from './rule.ts';
+import { type LintRule, valueAt } from './rule.ts';
 
-export const trackedCable: Rule = {
+export const trackedCable: LintRule = {
   id: 'tracked-peer-link',
   title: 'a direct link between two directors that both depend on',
   why: 'When two directors are connected back to back, both lose carrier if either loses power or the link breaks. An instance that runs on that link, or tracks it without a weight, enters the FAULT state on both (keepalived.conf(5), track_interface), so neither has the addresses. *Evidence:* keepalived 2.3.3 tracking such a segment has no master until the link is restored.',

@@ -1,20 +1,20 @@
-import { type Leg, walksByMode } from '../graph/packet-path.ts';
+import { type PathLeg, walksByMode } from '../graph/packet-path.ts';
 import type { Lab } from '../model/lab.ts';
 import { byMode, familyOf } from '../model/lookup.ts';
 import { segmentMtu } from '../model/mtu.ts';
 import type { Service } from '../model/service.ts';
 import { modes } from '../modes/index.ts';
-import { keyAt, type Rule } from './rule.ts';
+import { keyAt, type LintRule } from './rule.ts';
 
 /** The minimum overhead of a tunnel over IPv6. */
 const HEADER = 40;
 
 /** Returns the smallest segment MTU along a path. */
-function narrowest(lab: Lab, hops: Leg['hops']): number {
+function narrowest(lab: Lab, hops: PathLeg['hops']): number {
   return Math.min(...hops.map((h) => segmentMtu(lab, h.segment)));
 }
 
-export const tunnelMtu: Rule = {
+export const tunnelMtu: LintRule = {
   id: 'tunnel-mtu',
   title: 'an IPv6 tunnel with a smaller MTU beyond the director',
   why: 'A director tells clients the packet size that fits its own link after encapsulation. If a later link has a smaller MTU, a router notifies the director, but over IPv6 the kernel does not relay that to the client (ip_vs_in_icmp_v6 in ip_vs_core.c does not handle tunnels). Small requests work and large ones hang.',

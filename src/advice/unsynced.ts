@@ -2,7 +2,7 @@ import { movesOf, successorsOf } from '../faults/moves.ts';
 import { turnsOn } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { Service } from '../model/service.ts';
-import { type Finding, keyAt, type Rule } from './rule.ts';
+import { keyAt, type LintFinding, type LintRule } from './rule.ts';
 
 /** Schedulers with which every director picks the same real server for a connection. */
 const ALIKE = ['sh', 'mh'];
@@ -15,7 +15,7 @@ function carriesOn(director: LabNode, service: Service): boolean {
   return schedules && (ALIKE.includes(service.scheduler) || service.reals.length === 1);
 }
 
-export const unsynced: Rule = {
+export const unsynced: LintRule = {
   id: 'unsynced',
   title: 'connections that are not synchronized between directors',
   why: 'A director knows only the connections it scheduled. Unless the sync daemon replicates them (ipvsadm(8), --start-daemon), the new master resets established connections after a failover, and persistent clients may reach a different real server. Without the daemon, connections survive only with a hashing scheduler and `net.ipv4.vs.sloppy_tcp: 1` (ipvs-sysctl.rst).',
@@ -24,7 +24,7 @@ export const unsynced: Rule = {
   find: ({ lab }) =>
     lab.vrrp.some((v) => v.syncDaemon)
       ? []
-      : lab.scenario.flatMap((step, i): readonly Finding[] => {
+      : lab.scenario.flatMap((step, i): readonly LintFinding[] => {
           if (step.kind !== 'fault') return [];
           const service = lab.services.find((s) => s.name === step.service);
           const lasts = step.flow === 'survives' ? 'flow' : step.sticks && service?.persistence ? 'sticky' : undefined;

@@ -1,9 +1,9 @@
-import type { Rule } from './rule.ts';
+import type { LintRule } from './rule.ts';
 
 /** The address owner always accepts packets for its addresses (RFC 5798 §5.2.4). */
 const OWNER = 255;
 
-export const vipDropped: Rule = {
+export const vipDropped: LintRule = {
   id: 'vip-dropped',
   title: 'a VIP whose packets keepalived drops',
   why: 'With `vrrp_strict` or `no_accept`, the master installs nftables or iptables rules that drop packets to the virtual addresses. It does not respond to pings or clients, and forwards nothing (keepalived.conf(5), accept). *Evidence:* in a contract on a kernel with netfilter, no request gets a response.',

@@ -5,10 +5,10 @@ import type { LabNode } from '../model/node.ts';
 import type { Service } from '../model/service.ts';
 import { askingAddress, directorsBetween, gatewaysOf } from '../model/way.ts';
 import { routesBack, wireOf } from '../modes/index.ts';
-import { type Finding, keyAt, type Rule, valueAt } from './rule.ts';
+import { keyAt, type LintFinding, type LintRule, valueAt } from './rule.ts';
 
 /** The path from a real server to a client's source address, on which a director must translate replies. */
-interface Reply {
+interface ReturnPath {
   readonly service: Service;
   readonly real: LabNode;
   readonly client: string;
@@ -16,7 +16,7 @@ interface Reply {
 }
 
 /** Returns the return paths that need translation. Skips real servers with a setup script, which may add routes. */
-function repliesOf(lab: Lab): readonly Reply[] {
+function repliesOf(lab: Lab): readonly ReturnPath[] {
   return lab.services.flatMap(byMode).flatMap((service) => {
     const wire = wireOf(service);
     if (!routesBack(wire)) return [];
@@ -33,7 +33,7 @@ function repliesOf(lab: Lab): readonly Reply[] {
 }
 
 /** Keeps the first finding for each real server. */
-function oncePerNode(found: readonly (Finding & { readonly node: string })[]): readonly Finding[] {
+function oncePerNode(found: readonly (LintFinding & { readonly node: string })[]): readonly LintFinding[] {
   return found.filter((f, i) => found.findIndex((other) => other.node === f.node) === i);
 }
 
@@ -43,7 +43,7 @@ function isLedAway(node: LabNode, to: string): boolean {
   return route?.via !== undefined && route.to !== 'default' && !route.to.endsWith('/0');
 }
 
-export const natClientSegment: Rule = {
+export const natClientSegment: LintRule = {
   id: 'nat-client-segment',
   title: "NAT with real servers on the client's segment",
   why: "A NAT director can translate only the replies that pass through it. A real server on the client's subnet replies directly, from an address that the client never contacted, so the connection is reset.",
@@ -60,7 +60,7 @@ export const natClientSegment: Rule = {
     ),
 };
 
-export const routeAround: Rule = {
+export const routeAround: LintRule = {
   id: 'asymmetric-route',
   title: 'a default route that bypasses the director',
   why: "A NAT director can translate only the replies that pass through it. If a real server has no route to the client through the director, its replies keep the real server's address and the client discards them. The same problem occurs when routers spread connections over several directors (`ospf`, `bgp`), or when VRRP moves the VIP but not the gateway address.",
@@ -119,7 +119,7 @@ function lacking(lab: Lab, director: LabNode, family: 4 | 6): readonly string[] 
   return PASSING[family].filter(({ set }) => !sysctls.some((key) => set.test(key))).map(({ name }) => name);
 }
 
-export const replyDropped: Rule = {
+export const replyDropped: LintRule = {
   id: 'reply-dropped',
   title: 'replies from the VIP routed through the director that has it',
   why: 'In DR and TUN modes, a real server replies from the VIP. If its gateway is the director, IP forwarding must be enabled there explicitly. Because the director also has the VIP, it drops such IPv4 packets as martians unless `accept_local` is set (ip-sysctl).',

@@ -2,15 +2,15 @@ import type { Image } from '../engine/images.ts';
 import type { LabNode } from '../model/node.ts';
 import type { Service } from '../model/service.ts';
 import type { App as AppWord, Protocol, ServedProtocol } from '../model/words.ts';
-import { type NodePart, nothing } from '../nodes/part.ts';
+import { type NodeConfig, nothing } from '../nodes/part.ts';
 
 /** What a port serves: a protocol from the node's `serve` list (`443/tls`), or the app of a service. */
-export type PortWord = ServedProtocol | AppWord;
+export type PortKind = ServedProtocol | AppWord;
 
 /** A port that a server listens on. */
 export interface ServerPort {
   readonly port: number;
-  readonly word: PortWord;
+  readonly word: PortKind;
   /**
    * The destination addresses of service traffic. Empty for a port from the `serve` list, which accepts any address.
    */
@@ -21,12 +21,12 @@ export interface ServerPort {
  * Limits a server's ports on one node, either to a maximum or (`alone`) to a single port. `label` is used in the error
  * message.
  */
-export type Bound =
-  | { readonly most: number; readonly words: readonly PortWord[]; readonly called: string }
-  | { readonly alone: PortWord; readonly called: string };
+export type PortLimit =
+  | { readonly most: number; readonly words: readonly PortKind[]; readonly called: string }
+  | { readonly alone: PortKind; readonly called: string };
 
 /** Server software that listens on a node's service ports and the ports in its `serve` list. */
-export interface Server {
+export interface ServerDefinition {
   /** The transports it listens on. The first is used for the readiness check. */
   readonly transports: readonly [Protocol, ...Protocol[]];
   /** The program name in `svc`. Absent if a user script starts the server. */
@@ -34,14 +34,14 @@ export interface Server {
   /** Adds the server to a node's image. Absent if the image already includes it. */
   image?(on: Image): Image;
   /** Builds the node configuration for serving one or more ports. */
-  part(node: LabNode, ports: readonly ServerPort[]): NodePart;
-  readonly bounds: readonly Bound[];
+  part(node: LabNode, ports: readonly ServerPort[]): NodeConfig;
+  readonly bounds: readonly PortLimit[];
   /** Set for servers that are slow to start listening. */
   readonly startMs?: number;
 }
 
 /** How the client tools talk to an app: by HTTP request, DNS query or datagram, or by just reading its banner. */
-export interface Asked {
+export interface AppClientOptions {
   /** Arguments for `ask` (images/node/src/request/request.c). */
   readonly ask: readonly string[];
   /** Mode argument for `probe` (images/node/src/probe/probe.c). */
@@ -61,14 +61,14 @@ export interface Asked {
 }
 
 /** An application behind a service: its server, and how clients use it. */
-export interface App extends Server {
+export interface AppDefinition extends ServerDefinition {
   /** Set if the app shares its server with another app or port kind. */
-  readonly by?: Server;
+  readonly by?: ServerDefinition;
   /** The scheme of its URL (default http). */
   readonly scheme?: string;
   /** The kind of port that it uses on real servers. */
-  readonly word: PortWord;
-  readonly asked: Asked;
+  readonly word: PortKind;
+  readonly asked: AppClientOptions;
   /** Interval between new connections during an outage measurement, for servers that cannot handle 40 per second. */
   readonly pace?: number;
   /** The server never responds. A request succeeds when the capture shows that a real server received it. */
@@ -95,10 +95,10 @@ export interface App extends Server {
 
 /** Builds the node configuration that runs one of lvslab's built-in servers. */
 export function ownProgram(
-  server: Server & { readonly program: string },
+  server: ServerDefinition & { readonly program: string },
   command: readonly string[],
   ports: readonly ServerPort[],
-): NodePart {
+): NodeConfig {
   return {
     ...nothing,
     capabilities: ['NET_BIND_SERVICE'],
@@ -109,6 +109,6 @@ export function ownProgram(
 }
 
 /** Returns the `nodectl await` condition for a listening port. */
-export function listening({ transports: [first] }: Server, port: number): string {
+export function listening({ transports: [first] }: ServerDefinition, port: number): string {
   return `${first}:${port}`;
 }

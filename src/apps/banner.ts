@@ -1,8 +1,8 @@
 import { nothing } from '../nodes/part.ts';
-import type { App } from './app.ts';
+import type { AppDefinition } from './app.ts';
 
 /** Any user-supplied server that sends a banner on connect. Clients only read the banner. */
-export const banner: App = {
+export const banner: AppDefinition = {
   transports: ['tcp'],
   word: 'banner',
   part: () => nothing,

@@ -1,5 +1,5 @@
 import { nothing } from '../nodes/part.ts';
-import { type App, listening } from './app.ts';
+import { type AppDefinition, listening } from './app.ts';
 
 const PROGRAM = 'dnsmasq';
 
@@ -8,7 +8,7 @@ const PROGRAM = 'dnsmasq';
  * real one has; names in .invalid do not exist (RFC 2606). It tells its own name as the text of server.lab, by which clients know
  * who answered (images/node/src/common/dns.h).
  */
-const server: Omit<App, 'asked'> = {
+const server: Omit<AppDefinition, 'asked'> = {
   transports: ['udp', 'tcp'],
   word: 'dns',
   scheme: 'dns',
@@ -43,7 +43,7 @@ const server: Omit<App, 'asked'> = {
  * DNS over TCP. dnsmasq forks for each connection, so at the default probe rate a slow machine would never clear a
  * backlog.
  */
-export const dns: App = { ...server, asked: { ask: ['-d'], probe: 'dns-tcp' }, pace: 100 };
+export const dns: AppDefinition = { ...server, asked: { ask: ['-d'], probe: 'dns-tcp' }, pace: 100 };
 
 /** The same server, queried over UDP. */
-export const dnsOverUdp: App = { ...server, by: dns, asked: { ask: ['-u', '-d'], probe: 'dns-udp' } };
+export const dnsOverUdp: AppDefinition = { ...server, by: dns, asked: { ask: ['-u', '-d'], probe: 'dns-udp' } };

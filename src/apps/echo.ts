@@ -1,11 +1,11 @@
-import { type App, ownProgram } from './app.ts';
+import { type AppDefinition, ownProgram } from './app.ts';
 
 const PROGRAM = 'answer';
 /** Maximum number of ports on one node (images/node/src/udp-server/udp-server.c). */
 const MOST_PORTS = 64;
 
 /** A built-in UDP server that responds with the same information as the HTTP app. */
-export const echo: App & { readonly program: string } = {
+export const echo: AppDefinition & { readonly program: string } = {
   transports: ['udp'],
   word: 'udp',
   program: PROGRAM,

@@ -1,7 +1,7 @@
-import type { App, Asked } from './app.ts';
+import type { AppClientOptions, AppDefinition } from './app.ts';
 
 /** Probe modes for servers that may not have the URL paths of the built-in ones. */
-const ANY: Readonly<Partial<Record<Asked['probe'], Asked['probe']>>> = {
+const ANY: Readonly<Partial<Record<AppClientOptions['probe'], AppClientOptions['probe']>>> = {
   http: 'any-http',
   https: 'any-https',
   websocket: 'any-http',
@@ -13,7 +13,7 @@ const ANY: Readonly<Partial<Record<Asked['probe'], Asked['probe']>>> = {
  * clients neither read it all nor keep the connection open. For one-way apps, the capture still identifies the
  * receiver. Built-in real servers of the same service are unchanged.
  */
-export function foreign(ours: App): App {
+export function foreign(ours: AppDefinition): AppDefinition {
   const { show: _show, big: _big, hold: _hold, ...app } = ours;
   const probe = ANY[app.asked.probe];
   const asked = probe ? { ask: [...app.asked.ask, '-a'], probe } : app.asked;

@@ -1,7 +1,7 @@
 import { endpoint } from '../net/cidr.ts';
 import { nothing } from '../nodes/part.ts';
 import { shell } from '../shell.ts';
-import { type App, listening } from './app.ts';
+import { type AppDefinition, listening } from './app.ts';
 
 const PROGRAM = 'nginx';
 /** A lab file can replace the generated configuration by providing a file at this path. */
@@ -14,7 +14,7 @@ const BIG = 60_000;
 /**
  * HTTP served by nginx. Responses show the client address, as text in the DPVS tutorial's format or as JSON for checks.
  */
-export const http: App = {
+export const http: AppDefinition = {
   transports: ['tcp'],
   word: 'tcp',
   program: PROGRAM,
@@ -47,7 +47,7 @@ export const http: App = {
 };
 
 /** The same server with TLS and HTTP/2. Clients do not verify its certificate. */
-export const https: App = {
+export const https: AppDefinition = {
   ...http,
   by: http,
   scheme: 'https',

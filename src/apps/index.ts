@@ -1,6 +1,6 @@
 import type { Service } from '../model/service.ts';
 import type { App as AppWord, Protocol, ServedProtocol } from '../model/words.ts';
-import type { App, Server } from './app.ts';
+import type { AppDefinition, ServerDefinition } from './app.ts';
 import { banner } from './banner.ts';
 import { dns, dnsOverUdp } from './dns.ts';
 import { download } from './download.ts';
@@ -15,25 +15,31 @@ import { uoa } from './uoa.ts';
 import { websocket } from './websocket.ts';
 
 /** Apps by their name in the lab file. */
-const OF_SERVICE: Readonly<Record<AppWord, App>> = {
+const OF_SERVICE: Readonly<Record<AppWord, AppDefinition>> = {
   ...{ http, https, dns, banner, mysql, toa },
   ...{ websocket, download, syslog },
 };
 /** Variants of the apps for transports other than TCP. */
-const OVER: Readonly<Record<Exclude<Protocol, 'tcp'>, Readonly<Partial<Record<AppWord, App>>>>> = {
+const OVER: Readonly<Record<Exclude<Protocol, 'tcp'>, Readonly<Partial<Record<AppWord, AppDefinition>>>>> = {
   udp: { http: echo, dns: dnsOverUdp, toa: uoa },
   sctp: { http: sctp },
 };
 
 /** The server for each protocol in a node's `serve` list. */
-export const serverOf: Readonly<Record<ServedProtocol, Server>> = { tcp: http, udp: echo, sctp, tls: http, dns };
+export const serverOf: Readonly<Record<ServedProtocol, ServerDefinition>> = {
+  tcp: http,
+  udp: echo,
+  sctp,
+  tls: http,
+  dns,
+};
 
 /** Returns the server that implements an app. */
-export function serverBehind(app: App): Server {
+export function serverBehind(app: AppDefinition): ServerDefinition {
   return app.by ?? app;
 }
 
-export const servers: readonly Server[] = [
+export const servers: readonly ServerDefinition[] = [
   ...new Set([
     ...[...Object.values(OF_SERVICE), ...Object.values(OVER).flatMap((apps) => Object.values(apps))].map(serverBehind),
     ...Object.values(serverOf),
@@ -41,7 +47,11 @@ export const servers: readonly Server[] = [
 ];
 
 /** Returns the app behind a service. */
-export function appOf({ app, protocol, foreign: theirs }: Pick<Service, 'app' | 'protocol' | 'foreign'>): App {
+export function appOf({
+  app,
+  protocol,
+  foreign: theirs,
+}: Pick<Service, 'app' | 'protocol' | 'foreign'>): AppDefinition {
   const ours = (protocol === 'tcp' ? undefined : OVER[protocol][app]) ?? OF_SERVICE[app];
   return theirs ? foreign(ours) : ours;
 }

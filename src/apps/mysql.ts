@@ -1,12 +1,12 @@
 import { LABEL } from '../model/docker-labels.ts';
 import { nothing } from '../nodes/part.ts';
 import { script } from '../shell.ts';
-import { type App, listening } from './app.ts';
+import { type AppDefinition, listening } from './app.ts';
 
 const PROGRAM = 'mariadbd';
 
 /** A MariaDB server that identifies itself as @@report_host; its account is `lab`, without a password. */
-export const mysql: App = {
+export const mysql: AppDefinition = {
   transports: ['tcp'],
   word: 'mysql',
   program: PROGRAM,

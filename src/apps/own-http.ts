@@ -1,17 +1,17 @@
-import { type App, type Asked, ownProgram, type PortWord } from './app.ts';
+import { type AppClientOptions, type AppDefinition, ownProgram, type PortKind } from './app.ts';
 import { http } from './http.ts';
 
 /** Maximum number of ports: each is looked at for every request (images/node/src/toa/toa.c). */
 const MOST_PORTS = 64;
 
-type OwnHttp = App & { readonly program: string };
+type BuiltInHttpApp = AppDefinition & { readonly program: string };
 
 /**
  * Returns an app that the lab's own HTTP server answers (images/node/src/toa/toa.c): `called` names its ports, `probe` is how
  * clients hold connections to it. New connections are asked as those of `http`.
  */
-export function ownHttp(word: PortWord, called: string, probe: Asked['probe']): OwnHttp {
-  const app: OwnHttp = {
+export function ownHttp(word: PortKind, called: string, probe: AppClientOptions['probe']): BuiltInHttpApp {
+  const app: BuiltInHttpApp = {
     ...http,
     word,
     program: word,

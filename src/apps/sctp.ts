@@ -1,11 +1,11 @@
-import { type App, ownProgram } from './app.ts';
+import { type AppDefinition, ownProgram } from './app.ts';
 import { ownHttp } from './own-http.ts';
 
 /**
  * HTTP over SCTP (RFC 9260), using the built-in server. An SCTP server advertises every address it listens on, which
  * would let clients bypass the director, so it binds only to the address that receives the service's traffic.
  */
-export const sctp: App & { readonly program: string } = {
+export const sctp: AppDefinition & { readonly program: string } = {
   ...ownHttp('sctp', 'SCTP', 'sctp'),
   transports: ['sctp'],
   scheme: 'sctp',

@@ -1,8 +1,8 @@
-import { type App, ownProgram } from './app.ts';
+import { type AppDefinition, ownProgram } from './app.ts';
 import { echo } from './echo.ts';
 
 /** Syslog over UDP (RFC 5424, RFC 5426). The server never responds. */
-export const syslog: App & { readonly program: string } = {
+export const syslog: AppDefinition & { readonly program: string } = {
   ...echo,
   word: 'syslog',
   program: 'syslog',

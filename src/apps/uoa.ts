@@ -1,10 +1,10 @@
-import { type App, ownProgram } from './app.ts';
+import { type AppDefinition, ownProgram } from './app.ts';
 import { echo } from './echo.ts';
 
 const PROGRAM = 'uoa';
 
 /** The UDP counterpart of `toaApp`: the echo server with UOA support. Its ports count towards the TOA limit. */
-export const uoa: App & { readonly program: string } = {
+export const uoa: AppDefinition & { readonly program: string } = {
   ...echo,
   word: 'toa',
   program: PROGRAM,

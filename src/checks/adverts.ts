@@ -8,11 +8,11 @@ import { JITTER_MS, masterDownInterval } from '../model/vrrp-timers.ts';
 import { notAHost, parseAddress } from '../net/cidr.ts';
 import { formatMs } from '../net/duration.ts';
 import type { Packet, VrrpPacket } from '../net/packet.ts';
-import type { Bed } from './bed.ts';
+import type { Testbed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
 import { droppedBy } from './dropped.ts';
 import { framesOf } from './frames.ts';
-import { newestAdverts, type Sender, senders, sends } from './sender.ts';
+import { type AdvertSender, newestAdverts, senders, sends } from './sender.ts';
 import { keepalivedStarts } from './starting.ts';
 
 /**
@@ -45,7 +45,7 @@ export function lookBack(lab: Lab): number {
 }
 
 /** Returns the members that sent adverts in the last `windowMs`, most recent first. */
-function heardIn(bed: Bed, vrrp: VrrpInstance, ms: number): readonly Sender[] {
+function heardIn(bed: Testbed, vrrp: VrrpInstance, ms: number): readonly AdvertSender[] {
   return senders(bed.lab, vrrp, bed.wire.since(bed.wire.newest - ms * 1000));
 }
 
@@ -58,14 +58,14 @@ function freshness(vrrp: VrrpInstance): number {
  * Returns the current senders of an instance's adverts: the sender of the newest advert, and each sender of an advert
  * within one and a half intervals before it. Two masters that alternate both send within that time.
  */
-function heardLately(bed: Bed, vrrp: VrrpInstance): readonly Sender[] {
+function heardLately(bed: Testbed, vrrp: VrrpInstance): readonly AdvertSender[] {
   const heard = heardIn(bed, vrrp, freshness(vrrp));
   const turn = (1.5 * vrrp.advert + JITTER_MS) * 1000;
   return heard.filter((s) => s.newest.at >= (heard[0]?.newest.at ?? 0) - turn);
 }
 
 /** Returns the time span of the captured packets. */
-export function watched(bed: Bed): number {
+export function watched(bed: Testbed): number {
   return (bed.wire.newest - (bed.wire.since(0)[0]?.at ?? bed.wire.newest)) / 1000;
 }
 
@@ -73,7 +73,7 @@ export function watched(bed: Bed): number {
  * Returns whether there is exactly one sender and it is a valid master: a member with the highest priority, or any
  * member if preemption is off.
  */
-function isRightAlone(vrrp: VrrpInstance, heard: readonly Sender[]): boolean {
+function isRightAlone(vrrp: VrrpInstance, heard: readonly AdvertSender[]): boolean {
   const may = vrrp.preempt ? bestOf(vrrp) : vrrp.members;
   return heard.length === 1 && may.some((m) => m.node === heard[0]?.node.name);
 }
@@ -89,12 +89,12 @@ function masterWords(vrrp: VrrpInstance): string {
 }
 
 /** Returns the directors that send adverts of an instance now: one in a healthy lab. */
-export function mastersOf(bed: Bed, vrrp: VrrpInstance): readonly string[] {
+export function mastersOf(bed: Testbed, vrrp: VrrpInstance): readonly string[] {
   return heardLately(bed, vrrp).map((s) => s.node.name);
 }
 
 /** Returns whether this director, and no other, sends adverts of an instance now. */
-export function isMasterAlone(bed: Bed, vrrp: VrrpInstance, node: string): boolean {
+export function isMasterAlone(bed: Testbed, vrrp: VrrpInstance, node: string): boolean {
   const [master, rival] = mastersOf(bed, vrrp);
   return master === node && rival === undefined;
 }
@@ -103,7 +103,7 @@ export function isMasterAlone(bed: Bed, vrrp: VrrpInstance, node: string): boole
  * Waits until `node` (by default, the expected master) is the only director sending adverts. Returns silently on
  * timeout; the `vrrp.master` check reports the problem.
  */
-export async function masterSettles(bed: Bed, vrrp: VrrpInstance, node?: string): Promise<void> {
+export async function masterSettles(bed: Testbed, vrrp: VrrpInstance, node?: string): Promise<void> {
   const settled = () =>
     node === undefined ? isRightAlone(vrrp, heardLately(bed, vrrp)) : isMasterAlone(bed, vrrp, node);
   if (settled()) return;
@@ -119,7 +119,7 @@ export async function masterSettles(bed: Bed, vrrp: VrrpInstance, node?: string)
  * Returns the configured priority if the director advertises a different one, as it does when keepalived is running a
  * stale configuration. Skips directors with custom configurations, scripts or commands, which may change the priority.
  */
-function unmeant(lab: Lab, vrrp: VrrpInstance, { node, newest: { priority } }: Sender): number | undefined {
+function unmeant(lab: Lab, vrrp: VrrpInstance, { node, newest: { priority } }: AdvertSender): number | undefined {
   const meant = memberOf(vrrp, node.name).priority;
   return node.keepalived || !isAsMade(node, lab.scenario) || priority === meant ? undefined : meant;
 }
@@ -139,7 +139,7 @@ export function masterCheck(vrrp: VrrpInstance): CheckSpec {
     every: 50,
     look: async (bed) => {
       const heard = heardIn(bed, vrrp, election(vrrp));
-      const words = (sender: Sender) => {
+      const words = (sender: AdvertSender) => {
         const other = unmeant(bed.lab, vrrp, sender);
         return `${sender.node.name} (priority ${sender.newest.priority}${other === undefined ? '' : `, expected ${other}`})`;
       };
@@ -165,7 +165,7 @@ export function namesIn({ members }: VrrpInstance): readonly string[] {
 }
 
 /** Searches the directors' keepalived logs and firewall counters for the cause of a wrong or missing master. */
-export async function whyNotMaster(bed: Bed, nodes: readonly string[]): Promise<string | undefined> {
+export async function whyNotMaster(bed: Testbed, nodes: readonly string[]): Promise<string | undefined> {
   const said = nodes.map(async (node) => {
     const log = await bed.logOf(node, { timestamps: false });
     const words = [failingScripts(log), faultyInstances(log), refusedAdvert(log) ?? []].flat();
@@ -253,18 +253,18 @@ export function mastersCheck(vrrp: VrrpInstance, nodes: readonly string[]): Chec
 }
 
 /** A period in which a director sent adverts, in microseconds. */
-export interface Reign {
+export interface MasterInterval {
   readonly node: string;
   readonly from: number;
   readonly to: number;
 }
 
 /** Returns the intervals in which each director was master, sorted by start time. */
-export function reigns(lab: Lab, vrrp: VrrpInstance, packets: readonly Packet[]): readonly Reign[] {
-  const all: Reign[] = [];
+export function reigns(lab: Lab, vrrp: VrrpInstance, packets: readonly Packet[]): readonly MasterInterval[] {
+  const all: MasterInterval[] = [];
   for (const { node: name } of vrrp.members) {
     const node = nodeOf(lab, name);
-    let open: Reign | undefined;
+    let open: MasterInterval | undefined;
     for (const p of packets) {
       if (p.kind !== 'vrrp' || p.id !== vrrp.id || p.segment !== vrrp.segment || !sends(vrrp, node, p)) continue;
       if (p.priority === 0) continue;
@@ -281,7 +281,7 @@ export function reigns(lab: Lab, vrrp: VrrpInstance, packets: readonly Packet[])
 }
 
 /** Returns for how many milliseconds more than one director sent adverts. */
-export function twoMasters(stretches: readonly Reign[]): number {
+export function twoMasters(stretches: readonly MasterInterval[]): number {
   let overlap = 0;
   for (const [i, a] of stretches.entries())
     for (const b of stretches.slice(i + 1))

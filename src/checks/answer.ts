@@ -1,12 +1,12 @@
 import { appOf } from '../apps/index.ts';
 import type { Engine } from '../engine/engine.ts';
-import type { Emit } from '../events.ts';
+import type { EventSink } from '../events.ts';
 import type { Lab } from '../model/lab.ts';
 import { clientOf, domainOf, found, moverOf } from '../model/lookup.ts';
 import type { Service } from '../model/service.ts';
 import { masterDownInterval } from '../model/vrrp-timers.ts';
 import { formatMs } from '../net/duration.ts';
-import { Hand } from '../plan/hand.ts';
+import { LabExecutor } from '../plan/hand.ts';
 import type { RunningLab } from '../plan/lab-state.ts';
 import { script, shell } from '../shell.ts';
 import { SCHEDULING_MARGIN_MS } from './adverts.ts';
@@ -31,7 +31,7 @@ const ANSWER_MS = 2000;
 export async function firstAnswers(
   engine: Engine,
   running: RunningLab,
-  emit: Emit,
+  emit: EventSink,
   signal: AbortSignal,
 ): Promise<void> {
   const { lab } = running;
@@ -39,7 +39,7 @@ export async function firstAnswers(
   if (services.length === 0) return;
   const began = performance.now();
   const members = lab.vrrp.flatMap((vrrp) => vrrp.members.map((m) => m.node));
-  await keepalivedStarts(new Hand(engine, running, signal), [...new Set(members)]);
+  await keepalivedStarts(new LabExecutor(engine, running, signal), [...new Set(members)]);
   const tell = (service: Service, code: number, printed: string) => {
     const answered = `responded at ${url(service)} after ${formatMs(performance.now() - began)}: ${printed.trim().replaceAll('\r', ' / ')}`;
     const silent = `did not respond at ${url(service)} within ${waitOf(lab, service)} s; run \`lab inspect ${lab.name}\` or \`lab logs ${lab.name}\` for details`;

@@ -1,25 +1,25 @@
 import { findEntry, rowOf } from '../drivers/entry.ts';
 import { realName } from '../model/lookup.ts';
-import type { Real, Service } from '../model/service.ts';
+import type { RealServer, Service } from '../model/service.ts';
 import { byCommand } from '../plan/changes.ts';
-import { CannotObserve } from '../plan/hand.ts';
-import type { Bed } from './bed.ts';
+import { ObservationError } from '../plan/hand.ts';
+import type { Testbed } from './bed.ts';
 
 /**
  * How a real server is taken out of service. `removed` deletes it from the table, which also invalidates its
  * persistence templates. `drained` sets its weight to 0, so it gets no new connections.
  */
-export type Aside = 'removed' | 'drained';
+export type ServerExclusion = 'removed' | 'drained';
 
 /**
  * Runs `work` with real servers excluded on every active director, then restores them with their previous weights.
  * @throws ObservationError if a server is not in the table.
  */
 export async function without<T>(
-  bed: Bed,
+  bed: Testbed,
   service: Service,
-  reals: readonly Real[],
-  how: Aside,
+  reals: readonly RealServer[],
+  how: ServerExclusion,
   work: () => Promise<T>,
 ): Promise<T> {
   const changes = await Promise.all(
@@ -28,7 +28,7 @@ export async function without<T>(
       return reals.map((own) => {
         const real = found?.service.reals.find((r) => realName(r) === realName(own));
         const row = found && real && rowOf(found.entry, real);
-        if (!row) throw new CannotObserve(`${realName(own)} is not in the table of ${name}`);
+        if (!row) throw new ObservationError(`${realName(own)} is not in the table of ${name}`);
         return { director: name, service: found.service, real, weight: row.weight };
       });
     }),

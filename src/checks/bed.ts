@@ -1,9 +1,9 @@
-import type { Control } from '../drivers/driver.ts';
+import type { BalancerAdmin } from '../drivers/driver.ts';
 import { driverOf } from '../drivers/index.ts';
 import type { ServiceTable } from '../drivers/service-table.ts';
 import type { Engine } from '../engine/engine.ts';
 import { logText } from '../engine/streams.ts';
-import type { Wire } from '../fabric/capture.ts';
+import type { PacketCapture } from '../fabric/capture.ts';
 import {
   domainOf,
   found,
@@ -22,13 +22,13 @@ import type { Service } from '../model/service.ts';
 import type { VrrpInstance } from '../model/vrrp.ts';
 import { masterDownInterval } from '../model/vrrp-timers.ts';
 import type { Packet } from '../net/packet.ts';
-import { CannotObserve, Hand, type HandOptions } from '../plan/hand.ts';
+import { LabExecutor, type LabExecutorOptions, ObservationError } from '../plan/hand.ts';
 import type { RunningLab } from '../plan/lab-state.ts';
 import type { Evidence } from '../report/evidence.ts';
 import { visibleJson } from '../visible.ts';
 import type { Observation } from './observation.ts';
 import { senders } from './sender.ts';
-import { Stalls } from './stalls.ts';
+import { StallMonitor } from './stalls.ts';
 
 const TABLE_FRESH_MS = 250;
 
@@ -36,7 +36,7 @@ const TABLE_FRESH_MS = 250;
 const HOLDS = 10;
 
 /** A pending or completed read of a director's table. */
-interface ReadTable {
+interface CachedTable {
   readonly at: number;
   readonly table: Promise<ServiceTable>;
   /** Undefined while the read is pending. */
@@ -44,11 +44,11 @@ interface ReadTable {
 }
 
 /** A running lab under test: its nodes, its packet capture and its evidence folder. */
-export class Bed extends Hand {
-  readonly wire: Wire;
+export class Testbed extends LabExecutor {
+  readonly wire: PacketCapture;
   readonly evidence: Evidence;
-  readonly stalls: Stalls;
-  readonly #tables = new Map<string, ReadTable>();
+  readonly stalls: StallMonitor;
+  readonly #tables = new Map<string, CachedTable>();
   readonly #right = new Map<string, { readonly until: number; readonly seen: Observation }>();
   /**
    * When the current sequence of contract steps began (`performance.now()`). Contracts do not change the lab. Infinity
@@ -59,14 +59,14 @@ export class Bed extends Hand {
   constructor(
     engine: Engine,
     running: RunningLab,
-    { wire, evidence }: { readonly wire: Wire; readonly evidence: Evidence },
+    { wire, evidence }: { readonly wire: PacketCapture; readonly evidence: Evidence },
     signal: AbortSignal,
-    options?: HandOptions,
+    options?: LabExecutorOptions,
   ) {
     super(engine, running, signal, options);
     this.wire = wire;
     this.evidence = evidence;
-    this.stalls = new Stalls(this, evidence);
+    this.stalls = new StallMonitor(this, evidence);
   }
 
   /**
@@ -85,12 +85,12 @@ export class Bed extends Hand {
    */
   async newestPacket(): Promise<number> {
     const trouble = await this.wire.catchUp(this.engine, this.running.fabric.id, this.signal);
-    if (trouble !== undefined) throw new CannotObserve(trouble);
+    if (trouble !== undefined) throw new ObservationError(trouble);
     return this.wire.newest;
   }
 
   /** Returns the admin interface of a director's load balancer. */
-  control(director: string): Control {
+  control(director: string): BalancerAdmin {
     const node = nodeOf(this.lab, director);
     return driverOf(node).control((command) => this.run(director, command), node);
   }
@@ -125,7 +125,7 @@ export class Bed extends Hand {
     const now = performance.now();
     const holds = shared && known && known.at >= this.#calm ? HOLDS * (known.took ?? 0) : 0;
     if (known && now - known.at < Math.max(TABLE_FRESH_MS, holds)) return known.table;
-    const read: ReadTable = { at: now, table: this.control(director).table() };
+    const read: CachedTable = { at: now, table: this.control(director).table() };
     this.#tables.set(director, read);
     const written = read.table.then((table) => {
       read.took = performance.now() - now;

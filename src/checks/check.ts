@@ -1,12 +1,12 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { CheckResult } from '../events.ts';
-import type { Promised } from '../model/check-summary.ts';
-import { CannotObserve, Outpaced } from '../plan/hand.ts';
-import type { Bed } from './bed.ts';
+import type { CheckExpectation } from '../model/check-summary.ts';
+import { MissedObservationError, ObservationError } from '../plan/hand.ts';
+import type { Testbed } from './bed.ts';
 import type { Observation } from './observation.ts';
-import type { Excusable } from './stalls.ts';
+import type { StallCriteria } from './stalls.ts';
 
-export function promisedBy({ id, subject, promise }: CheckSpec): Promised {
+export function promisedBy({ id, subject, promise }: CheckSpec): CheckExpectation {
   return { id, subject, expected: promise };
 }
 
@@ -24,14 +24,14 @@ export interface CheckSpec {
    */
   readonly lasting?: boolean;
   /** Restricts which stalls can explain a failure, by length and start time. */
-  readonly excusable?: Excusable;
-  look(bed: Bed): Promise<Observation>;
+  readonly excusable?: StallCriteria;
+  look(bed: Testbed): Promise<Observation>;
   /** Looks for the cause of a failure, for example in logs. */
-  why?(bed: Bed): Promise<string | undefined>;
+  why?(bed: Testbed): Promise<string | undefined>;
 }
 
 /** Polls a check until it has a verdict. Throws only on abort or an internal error. */
-export async function runCheck(spec: CheckSpec, bed: Bed, step: string): Promise<CheckResult> {
+export async function runCheck(spec: CheckSpec, bed: Testbed, step: string): Promise<CheckResult> {
   const began = performance.now();
   const result = (verdict: CheckResult['verdict'], o: Omit<Observation, 'ok'>): CheckResult => ({
     id: spec.id,
@@ -50,7 +50,7 @@ export async function runCheck(spec: CheckSpec, bed: Bed, step: string): Promise
     bed.signal.throwIfAborted();
     const looked = performance.now() - began;
     let last: Observation | undefined;
-    let trouble = new CannotObserve('');
+    let trouble = new ObservationError('');
     try {
       // On a busy machine the timer can fire before packets that arrived in time are read, so flush before the last
       // poll.
@@ -58,7 +58,7 @@ export async function runCheck(spec: CheckSpec, bed: Bed, step: string): Promise
       last = await spec.look(bed);
       if (last.ok) return result('passed', last);
     } catch (error) {
-      if (!(error instanceof CannotObserve)) throw error;
+      if (!(error instanceof ObservationError)) throw error;
       trouble = error;
     }
     // Observing takes time, so only a poll that started at or after the deadline proves a failure.
@@ -70,7 +70,7 @@ export async function runCheck(spec: CheckSpec, bed: Bed, step: string): Promise
     if (looked >= spec.within)
       return result('inconclusive', {
         seen: `could not be checked: ${trouble.message}`,
-        stall: trouble instanceof Outpaced ? trouble.message : undefined,
+        stall: trouble instanceof MissedObservationError ? trouble.message : undefined,
       });
     const left = spec.within - (performance.now() - began);
     await delay(Math.max(0, Math.min(spec.every, left)), undefined, { signal: bed.signal });

@@ -8,7 +8,7 @@ import type { Packet, TcpPacket } from '../net/packet.ts';
 import type { CheckSpec } from './check.ts';
 import { framesOf } from './frames.ts';
 import { judged, pcap } from './path.ts';
-import { arrivals, REQUESTS, type Segment, type Traffic } from './traffic.ts';
+import { arrivals, REQUESTS, type Traffic, type TransportPacket } from './traffic.ts';
 
 /** Message fragments for each option. */
 const WORDS: Readonly<Record<ClientOption, { name: string; whose: string; where: string }>> = {
@@ -23,32 +23,32 @@ export function clientOptionOf(lab: Lab, service: Service): ClientOption | undef
 }
 
 /** A TCP connection or UDP flow that reached a real server. */
-interface Arrived {
+interface ArrivedConnection {
   readonly from: string;
   readonly to: string;
   readonly node: string;
   /** The client endpoints found in its options. */
   readonly named: readonly string[];
   /** The packet that carries the option, or should have. */
-  readonly packet: Segment;
+  readonly packet: TransportPacket;
 }
 
 /** Identifies a connection by its endpoints and, for TCP, its initial sequence number. */
-function keyOf(p: Segment): string {
+function keyOf(p: TransportPacket): string {
   return `${endpoint(p.src, p.srcPort)} ${endpoint(p.dst, p.dstPort)} ${p.kind === 'tcp' ? p.seq : ''}`;
 }
 
 /** Returns the connections that reached the real servers, with the client option each one carried. */
-function arrived(lab: Lab, service: Service, t: Traffic): readonly Arrived[] {
+function arrived(lab: Lab, service: Service, t: Traffic): readonly ArrivedConnection[] {
   const inOrder = [...t.packets].sort((a, b) => a.at - b.at);
-  const opening = new Map<string, Segment>();
+  const opening = new Map<string, TransportPacket>();
   for (const p of arrivals(lab, service, inOrder)) if (!opening.has(keyOf(p))) opening.set(keyOf(p), p);
   return [...opening.values()].map((first) => {
     const node = service.reals.map((r) => nodeOf(lab, r.node)).find((n) => macsOf(n).includes(first.dstMac));
     const macs = node ? macsOf(node) : [];
     const carrying =
       first.kind === 'tcp'
-        ? inOrder.filter((p): p is Segment => macs.includes(p.dstMac) && follows(first, p))
+        ? inOrder.filter((p): p is TransportPacket => macs.includes(p.dstMac) && follows(first, p))
         : [first];
     const named = carrying.flatMap((p) => (p.kind === 'tcp' ? p.toa : p.kind === 'udp' ? p.uoa : undefined) ?? []);
     return {
@@ -96,7 +96,7 @@ export function clientOptionCheck(
     (_bed, t) => {
       const own = (r: Traffic['requests'][number]) => endpoint(r.source, r.port);
       const all = arrived(lab, service, t);
-      const clients = (a: Arrived) => {
+      const clients = (a: ArrivedConnection) => {
         const its = t.requests.filter((r) => r.seenClient === a.from && r.asked === a.to);
         return (its.length > 0 ? its : t.requests).map(own);
       };

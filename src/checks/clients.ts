@@ -5,7 +5,7 @@ import type { Service } from '../model/service.ts';
 import { takers } from '../model/turn.ts';
 import type { CheckSpec } from './check.ts';
 import { tally } from './path.ts';
-import { answersOf, type Request } from './requests.ts';
+import { answersOf, type RequestResult } from './requests.ts';
 import { askCommand, servers } from './traffic.ts';
 
 const ANSWERED_MS = 2000;
@@ -16,7 +16,7 @@ const MOST_REQUESTS = 8;
  * Describes how many requests succeeded and which real servers handled them, if known. The client gives up after three
  * failures.
  */
-export function answeredWords(requests: readonly Request[], what: string): string {
+export function answeredWords(requests: readonly RequestResult[], what: string): string {
   const by = servers(requests);
   const named = by.filter((name) => name !== '');
   return `${by.length} of ${requests.length} ${what} succeeded${named.length === 0 ? '' : ` (${tally(named)})`}`;

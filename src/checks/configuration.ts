@@ -3,7 +3,7 @@ import type { Lab } from '../model/lab.ts';
 import { directors } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import { namedByLab } from '../plan/own-names.ts';
-import type { Bed } from './bed.ts';
+import type { Testbed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
 
 /** Time allowed for keepalived to log its startup warnings once its node is ready. */
@@ -43,7 +43,7 @@ export function configurationChecks(lab: Lab, subject: string): readonly CheckSp
 }
 
 /** Returns keepalived's startup warnings, each prefixed with the director's name. */
-async function wordsOf(bed: Bed, node: LabNode): Promise<{ complaints: readonly string[]; started: boolean }> {
+async function wordsOf(bed: Testbed, node: LabNode): Promise<{ complaints: readonly string[]; started: boolean }> {
   const log = await bed.logOf(node.name, { timestamps: false });
   const { complaints, started } = startWords(namedByLab(node, log));
   bed.evidence.write(`keepalived-${node.name}.txt`, `${complaints.join('\n') || 'no warnings'}\n`);

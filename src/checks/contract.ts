@@ -42,7 +42,7 @@ export function neighbourChecks(lab: Lab, service: Service): readonly CheckSpec[
 }
 
 /** Sends batches of requests to a service. */
-export interface Send {
+export interface TrafficSender {
   /** Sends a batch that reaches every real server. */
   readonly toEvery: () => Promise<Traffic>;
   /** Sends another default batch. */
@@ -54,7 +54,7 @@ export interface Send {
 }
 
 /** Builds the checks that share one batch of requests and the packets captured during it. */
-export function trafficChecks(lab: Lab, service: Service, send: Send): readonly CheckSpec[] {
+export function trafficChecks(lab: Lab, service: Service, send: TrafficSender): readonly CheckSpec[] {
   let driven: Promise<Traffic> | undefined;
   const traffic = () => {
     driven ??= send.toEvery();

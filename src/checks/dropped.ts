@@ -1,7 +1,7 @@
 import { isAsMade } from '../model/customization.ts';
 import type { LabNode } from '../model/node.ts';
-import { CannotObserve } from '../plan/hand.ts';
-import type { Bed } from './bed.ts';
+import { ObservationError } from '../plan/hand.ts';
+import type { Testbed } from './bed.ts';
 
 const SAVERS = ['iptables-save', 'ip6tables-save'];
 
@@ -9,7 +9,7 @@ const SAVERS = ['iptables-save', 'ip6tables-save'];
  * Describes why a node has dropped packets since it started: reverse path filtering (rp_filter in ip-sysctl), custom
  * firewall rules, or a network prefix on lo that makes the client's address local.
  */
-export async function droppedBy(bed: Bed, node: LabNode, client?: string): Promise<readonly string[]> {
+export async function droppedBy(bed: Testbed, node: LabNode, client?: string): Promise<readonly string[]> {
   const forged = forgedCount(await read(bed, node, ['cat', '/proc/net/netstat']));
   // Only a customized node can have unexpected local addresses.
   const free = !isAsMade(node, bed.lab.scenario);
@@ -30,12 +30,12 @@ export async function droppedBy(bed: Bed, node: LabNode, client?: string): Promi
 }
 
 /** Returns a command's output, or an empty string if it fails or the node is not running. */
-async function read(bed: Bed, node: LabNode, command: readonly string[]): Promise<string> {
+async function read(bed: Testbed, node: LabNode, command: readonly string[]): Promise<string> {
   try {
     const { code, stdout } = await bed.tryRun(node.name, command);
     return code === 0 ? stdout : '';
   } catch (error) {
-    if (error instanceof CannotObserve) return '';
+    if (error instanceof ObservationError) return '';
     throw error;
   }
 }
@@ -50,13 +50,13 @@ function forgedCount(netstat: string): number {
 }
 
 /** A firewall rule or chain policy that has dropped packets. */
-interface Dropping {
+interface DropCounter {
   readonly packets: number;
   readonly rule: string;
 }
 
 /** Returns the rules that have dropped or rejected packets, from the output of `iptables-save -c`. */
-function droppingRules(saved: string): readonly Dropping[] {
+function droppingRules(saved: string): readonly DropCounter[] {
   return saved.split('\n').flatMap((line) => {
     const [, chain, byPolicy] = /^:(\S+) DROP \[(\d+):/.exec(line) ?? [];
     const [, byRule, rule] = /^\[(\d+):\d+\] (-A .* -j (?:DROP|REJECT)\b.*)$/.exec(line) ?? [];

@@ -6,12 +6,12 @@ import type { Lab } from '../model/lab.ts';
 import { directors, marked } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { Service } from '../model/service.ts';
-import { CannotObserve } from '../plan/hand.ts';
-import type { Bed } from './bed.ts';
+import { ObservationError } from '../plan/hand.ts';
+import type { Testbed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
 import { hold } from './hold.ts';
 import { tally } from './path.ts';
-import type { Request } from './requests.ts';
+import type { RequestResult } from './requests.ts';
 import { ask, askedWords, servers } from './traffic.ts';
 
 /** Returns whether a director has no custom script or configuration. */
@@ -84,7 +84,7 @@ export function takerAmong(candidates: ReadonlySet<string>, taken: ReadonlyMap<s
 }
 
 /** Opens connections (or sends datagrams) and runs `whileOpen` while the director is tracking them. */
-async function opened(bed: Bed, service: Service, meanwhile: () => Promise<void>): Promise<void> {
+async function opened(bed: Testbed, service: Service, meanwhile: () => Promise<void>): Promise<void> {
   const asking = { count: COUNTED, timeout: 500 };
   if (service.protocol !== 'udp' && appOf(service).held(COUNTED) >= COUNTED)
     await hold(bed, service, asking, meanwhile);
@@ -104,7 +104,7 @@ function note({ vip, port, entry }: Service, taker: string): string {
 }
 
 /** Explains why none of a service's entries matched its connections. */
-function why({ lab }: Bed, { entry }: Service, candidates: ReadonlySet<string>): string {
+function why({ lab }: Testbed, { entry }: Service, candidates: ReadonlySet<string>): string {
   if (candidates.size === 0) return '; the tables have no entry for the service';
   const mark = [...candidates].some((c) => c.startsWith('fwm'));
   if (!mark) return '';
@@ -125,11 +125,11 @@ function togetherChecks(lab: Lab, service: Service): readonly CheckSpec[] {
       within: 0,
       every: 0,
       look: async (bed) => {
-        const each: (readonly Request[])[] = [];
+        const each: (readonly RequestResult[])[] = [];
         for (const { service: asked, port } of targets) each.push(await ask(bed, asked, { to: port, count: COUNTED }));
         const answered = each.map(servers);
         if (answered.some((s) => s.length === 0))
-          throw new CannotObserve(`${service.name} did not respond on all of its ports`);
+          throw new ObservationError(`${service.name} did not respond on all of its ports`);
         return {
           ok: new Set(answered.flat()).size === 1,
           seen: targets.map(({ port }, i) => `port ${port}: ${tally(answered[i] ?? [])}`).join('; '),

@@ -2,13 +2,13 @@ import type { FrameRef } from '../events.ts';
 import type { Packet } from '../net/packet.ts';
 
 /** Where a packet is in a report's captures. */
-type Place = Pick<Packet, 'segment' | 'at'>;
+type FrameLocation = Pick<Packet, 'segment' | 'at'>;
 
 /** Enough frames to show a pattern while staying readable. */
 const MOST = 16;
 
 /** Selects up to `MAX_FRAMES` frames as evidence, preferring the wrong ones, and sorts them by time. */
-export function framesOf(seen: readonly Place[], wrong: readonly Place[] = []): readonly FrameRef[] {
+export function framesOf(seen: readonly FrameLocation[], wrong: readonly FrameLocation[] = []): readonly FrameRef[] {
   const bad = new Set(wrong);
   const named = [...bad, ...seen.filter((p) => !bad.has(p))].slice(0, MOST);
   return named

@@ -1,6 +1,6 @@
 import type { Service } from '../model/service.ts';
 import { endpoint } from '../net/cidr.ts';
-import { CannotObserve } from '../plan/hand.ts';
+import { ObservationError } from '../plan/hand.ts';
 import type { CheckSpec } from './check.ts';
 import { hold } from './hold.ts';
 import { REQUESTS } from './traffic.ts';
@@ -24,7 +24,8 @@ export function freePorts(service: Service): CheckSpec {
       const requests = await hold(bed, service, { timeout: 300 });
       const dropped = (await all()) - before;
       const answered = requests.filter((r) => r.status === 200).length;
-      if (answered === 0 && dropped === 0) throw new CannotObserve(`${service.name} did not respond to any connection`);
+      if (answered === 0 && dropped === 0)
+        throw new ObservationError(`${service.name} did not respond to any connection`);
       return {
         ok: dropped === 0,
         seen: `${names.join(' and ')}: ${dropped} connections found no free port, ${answered} of ${REQUESTS} succeeded`,

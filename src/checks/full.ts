@@ -5,12 +5,12 @@ import { lingersIn } from '../drivers/timeouts.ts';
 import { eventually } from '../eventually.ts';
 import type { Lab } from '../model/lab.ts';
 import { domainOf, realName } from '../model/lookup.ts';
-import type { Real, Service } from '../model/service.ts';
+import type { RealServer, Service } from '../model/service.ts';
 import { roundOf, takers, turnOf } from '../model/turn.ts';
 import type { Scheduler } from '../model/words.ts';
-import { CannotObserve } from '../plan/hand.ts';
+import { ObservationError } from '../plan/hand.ts';
 import { without } from './aside.ts';
-import type { Bed } from './bed.ts';
+import type { Testbed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
 import { hashesTo } from './hashing.ts';
 import { hold, MOST_HELD } from './hold.ts';
@@ -42,10 +42,10 @@ const SHARING: Partial<Record<Scheduler, 'equally' | 'by weight'>> = {
 };
 
 /** A real server with a limit. */
-type Limited = Real & { readonly limit: NonNullable<Real['limit']> };
+type LimitedServer = RealServer & { readonly limit: NonNullable<RealServer['limit']> };
 
-function limited(service: Service): readonly Limited[] {
-  return takers(service).filter((r): r is Limited => r.limit !== undefined);
+function limited(service: Service): readonly LimitedServer[] {
+  return takers(service).filter((r): r is LimitedServer => r.limit !== undefined);
 }
 
 /**
@@ -56,13 +56,13 @@ function overLimit(service: Service): number {
   const own = limited(service);
   if (own.length === takers(service).length) return own.reduce((sum, r) => sum + r.limit.upper, MARGIN);
   const weighted = SHARING[service.scheduler] === 'by weight';
-  const turn = (r: Real) => (weighted ? (turnOf(service).get(realName(r)) ?? 1) : 1);
+  const turn = (r: RealServer) => (weighted ? (turnOf(service).get(realName(r)) ?? 1) : 1);
   const round = weighted ? roundOf(service) : takers(service).length;
   return Math.min(...own.map((r) => Math.ceil((r.limit.upper + MARGIN) / turn(r)) * round));
 }
 
 /** Waits until a service's connection entries have expired. Closed connections count towards a limit until then. */
-async function forgotten(bed: Bed, service: Service): Promise<void> {
+async function forgotten(bed: Testbed, service: Service): Promise<void> {
   const lingers = lingersIn(bed.lab, service);
   const late = Math.max(...driversOf(bed.lab).map((d) => d.forgetsLate(lingers)));
   const look = async () => {
@@ -71,7 +71,8 @@ async function forgotten(bed: Bed, service: Service): Promise<void> {
     return rows.every((r) => r.activeConnections + r.inactiveConnections === 0) || undefined;
   };
   const waiting = { within: lingers + late + FORGETS_MS, every: 250, signal: bed.signal };
-  if (!(await eventually(look, waiting))) throw new CannotObserve('closed connections did not expire on the directors');
+  if (!(await eventually(look, waiting)))
+    throw new ObservationError('closed connections did not expire on the directors');
 }
 
 /**
@@ -97,7 +98,7 @@ function limitTrials(lab: Lab, service: Service): readonly CheckSpec[] {
         await forgotten(bed, service);
         const seen = servers(await hold(bed, service, { count }));
         await forgotten(bed, service);
-        const got = (r: Real) => seen.filter((name) => name === realName(r)).length;
+        const got = (r: RealServer) => seen.filter((name) => name === realName(r)).length;
         const all = seen.length === count;
         return {
           ok: own.every((r) => got(r) <= r.limit.upper) && all === free.length > 0,
@@ -109,11 +110,11 @@ function limitTrials(lab: Lab, service: Service): readonly CheckSpec[] {
 }
 
 /** Sends requests from many clients before and after draining the busiest real server. */
-async function drained(bed: Bed, service: Service, clients: number): Promise<Observation> {
+async function drained(bed: Testbed, service: Service, clients: number): Promise<Observation> {
   const first = await askFrom(bed, service, clients, 1);
   const before = bySource(first);
   const names = servers(first);
-  const many = (r: Real) => names.filter((name) => name === realName(r)).length;
+  const many = (r: RealServer) => names.filter((name) => name === realName(r)).length;
   const gone = [...takers(service)].sort((a, b) => many(b) - many(a)).slice(0, 1);
   const name = gone.map(realName).join('');
   const after = bySource(await without(bed, service, gone, 'drained', () => askFrom(bed, service, clients, 1)));

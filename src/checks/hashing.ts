@@ -1,7 +1,7 @@
 import { leastShares } from '../model/hash-shares.ts';
 import type { Lab } from '../model/lab.ts';
 import { realName } from '../model/lookup.ts';
-import type { Real, Service } from '../model/service.ts';
+import type { RealServer, Service } from '../model/service.ts';
 import { takers } from '../model/turn.ts';
 import { endpoint } from '../net/cidr.ts';
 import { without } from './aside.ts';
@@ -9,7 +9,7 @@ import { CHANCE, enoughFor, mostOf } from './chance.ts';
 import { askFrom, bySource, clientsOf, eachOf, fromMany } from './many.ts';
 import { tally } from './path.ts';
 import { ask, REQUESTS, servers } from './traffic.ts';
-import type { Trial } from './trial.ts';
+import type { IsolatedCheck } from './trial.ts';
 
 /**
  * The probability that removing one server makes mh remap a client of another server (Maglev disruption is not
@@ -38,17 +38,17 @@ export function hashesTo(service: Service): number {
 }
 
 /** Returns the real servers that are practically certain to get at least one of `n` clients. */
-function reached(service: Service, n: number): readonly Real[] {
+function reached(service: Service, n: number): readonly RealServer[] {
   const shares = sharesOf(service);
   return service.reals.filter((r, i) => r.weight > 0 && (1 - (shares[i] ?? 0)) ** n <= CHANCE);
 }
 
-function namesOf(reals: readonly Real[]): string {
+function namesOf(reals: readonly RealServer[]): string {
   return reals.map(realName).join(', ');
 }
 
 /** For schedulers that also hash the source port: one client's connections spread over all servers. */
-export const byConnection: Trial = {
+export const byConnection: IsolatedCheck = {
   promise: (s) =>
     `the hash includes the source port: ${hashesTo(s)} connections from one client are spread over ${namesOf(reached(s, hashesTo(s)))}`,
   look: async (bed, service) => {
@@ -67,7 +67,7 @@ function hashed(lab: Lab, service: Service): number {
 }
 
 /** A scheduler that hashes the client's address: a client always gets the same server, and every server gets clients. */
-export const byClient: Trial = {
+export const byClient: IsolatedCheck = {
   promise: (s, lab) => {
     const n = hashed(lab, s);
     const names = namesOf(reached(s, n));
@@ -87,7 +87,7 @@ export const byClient: Trial = {
   },
 };
 
-export const byDestination: Trial = {
+export const byDestination: IsolatedCheck = {
   promise: (s) =>
     `the destination address selects the server: ${REQUESTS} connections to ${endpoint(s.vip, s.port)} all go to the same one`,
   look: async (bed, service) => {
@@ -97,13 +97,13 @@ export const byDestination: Trial = {
 };
 
 /** Picks the real server with the highest weight, unless it is the only one. */
-function removable(service: Service): Real | undefined {
+function removable(service: Service): RealServer | undefined {
   const all = takers(service);
   return all.length > 1 ? [...all].sort((a, b) => a.weight - b.weight).at(-1) : undefined;
 }
 
 /** Maglev hashing: a client keeps its server even when another server is removed. */
-export const maglev: Trial = {
+export const maglev: IsolatedCheck = {
   promise: (s, lab) => {
     const gone = removable(s);
     const stays = `${eachOf(clientsOf(lab, s, MH_CLIENTS))} keeps its server`;

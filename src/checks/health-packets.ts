@@ -1,18 +1,18 @@
-import type { HealthCheck, HealthProbe, Page } from '../model/health.ts';
+import type { HealthCheck, HealthCheckPage, HealthProbe } from '../model/health.ts';
 import { checkedPort } from '../model/lookup.ts';
-import type { Real } from '../model/service.ts';
+import type { RealServer } from '../model/service.ts';
 import { DNS_TYPE_CODES } from '../model/words.ts';
 import { endpoint } from '../net/cidr.ts';
 import type { Packet, TcpPacket } from '../net/packet.ts';
 
 /** How to recognize a type of health check in a capture. */
-export interface Sent {
+export interface HealthCheckSignature {
   /** Describes the action and its targets, such as `connect to 10.0.0.2:80`. */
-  readonly words: (reals: readonly Real[]) => string;
+  readonly words: (reals: readonly RealServer[]) => string;
   /** Wireshark display filter. */
   readonly filter: string;
   /** One matcher for each request that the health check makes. */
-  readonly asks: readonly ((p: Packet, real: Real) => boolean)[];
+  readonly asks: readonly ((p: Packet, real: RealServer) => boolean)[];
   /** The health check passes without a response. */
   readonly silent?: true;
   /** Describes the request in a packet. Omitted if the content is irrelevant. */
@@ -20,18 +20,18 @@ export interface Sent {
 }
 
 /** Returns whether a packet is one of the health check's requests to a real server. */
-export function asksAny({ asks }: Sent, p: Packet, real: Real): boolean {
+export function asksAny({ asks }: HealthCheckSignature, p: Packet, real: RealServer): boolean {
   return asks.some((ask) => ask(p, real));
 }
 
 /** Returns undefined for scripts and custom checks, whose traffic is unknown. */
-export function sentBy(health: HealthCheck): Sent | undefined {
+export function sentBy(health: HealthCheck): HealthCheckSignature | undefined {
   const { probe } = health;
-  const port = (real: Real) => checkedPort(health, real);
-  const at = (what: string) => (reals: readonly Real[]) =>
+  const port = (real: RealServer) => checkedPort(health, real);
+  const at = (what: string) => (reals: readonly RealServer[]) =>
     `${what} ${reals.map((r) => endpoint(r.address, port(r))).join(' and ')}`;
-  const opens = (p: Packet, real: Real) => p.kind === 'tcp' && p.syn && !p.ack && p.dstPort === port(real);
-  const datagram = (p: Packet, real: Real) => p.kind === 'udp' && p.dstPort === port(real);
+  const opens = (p: Packet, real: RealServer) => p.kind === 'tcp' && p.syn && !p.ack && p.dstPort === port(real);
+  const datagram = (p: Packet, real: RealServer) => p.kind === 'udp' && p.dstPort === port(real);
   switch (probe.kind) {
     case 'misc':
     case 'custom':
@@ -67,7 +67,7 @@ export function sentBy(health: HealthCheck): Sent | undefined {
   }
 }
 
-function requestWords({ path, host }: Page): string {
+function requestWords({ path, host }: HealthCheckPage): string {
   return host === undefined ? path : `${path} (Host: ${host})`;
 }
 
@@ -85,7 +85,7 @@ function shownRequest(p: TcpPacket): string {
 }
 
 /** Returns whether a packet requests the page. The Host header may include a port (RFC 9110 §7.2). */
-function isRequest(page: Page, p: TcpPacket): boolean {
+function isRequest(page: HealthCheckPage, p: TcpPacket): boolean {
   const { path, host = '' } = requestIn(p) ?? {};
   const named = page.host === undefined || plainHost(host) === plainHost(page.host);
   return path === page.path && named;

@@ -9,9 +9,9 @@ import { endpoint } from '../net/cidr.ts';
 import { formatMs } from '../net/duration.ts';
 import type { Packet } from '../net/packet.ts';
 import { mastersOf, SCHEDULING_MARGIN_MS, watched } from './adverts.ts';
-import type { Bed } from './bed.ts';
+import type { Testbed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
-import { asksAny, type Sent, sentBy } from './health-packets.ts';
+import { asksAny, type HealthCheckSignature, sentBy } from './health-packets.ts';
 import { tally } from './path.ts';
 
 /** Returns how many pages a health check (including a custom one) requests. Each page takes one interval. */
@@ -66,7 +66,7 @@ export function settleBudget(health: HealthCheck): number {
  * Returns the directors whose tables track the health of a service's real servers: all of them, or only the master if
  * backups suspend the service or its health checks.
  */
-export function checkersOf(bed: Bed, service: Service): readonly LabNode[] {
+export function checkersOf(bed: Testbed, service: Service): readonly LabNode[] {
   const vrrp = service.suspends && moverOf(bed.lab, service.vip);
   if (!vrrp) return directors(bed.lab);
   const masters = mastersOf(bed, vrrp);
@@ -173,10 +173,10 @@ function othersChecked({ services }: Lab, service: Service): ReadonlySet<string>
  * requests, except those to `ignoredTargets`.
  */
 function askedWords(
-  bed: Bed,
+  bed: Testbed,
   service: Service,
   packets: readonly Packet[],
-  sent: Sent,
+  sent: HealthCheckSignature,
   others: ReadonlySet<string>,
 ): readonly string[] {
   const { health, reals } = service;

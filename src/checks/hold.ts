@@ -1,10 +1,10 @@
 import { eventually } from '../eventually.ts';
 import { clientOf } from '../model/lookup.ts';
 import type { Service } from '../model/service.ts';
-import { CannotObserve } from '../plan/hand.ts';
-import type { Bed } from './bed.ts';
-import { answersOf, type Request } from './requests.ts';
-import { type Asking, askCommand } from './traffic.ts';
+import { ObservationError } from '../plan/hand.ts';
+import type { Testbed } from './bed.ts';
+import { answersOf, type RequestResult } from './requests.ts';
+import { askCommand, type RequestOptions } from './traffic.ts';
 
 /** Caps the connections opened to saturate a server or to observe a weighted scheduling cycle. */
 export const MOST_HELD = 500;
@@ -16,11 +16,11 @@ const OPEN_MS = 15_000;
  * @throws ObservationError if opening the connections times out.
  */
 export async function hold(
-  bed: Bed,
+  bed: Testbed,
   service: Service,
-  asking: Asking,
+  asking: RequestOptions,
   meanwhile: () => Promise<void> = async () => undefined,
-): Promise<readonly Request[]> {
+): Promise<readonly RequestResult[]> {
   const run = await bed.spawn(clientOf(bed.lab, service).name, askCommand(service, { ...asking, hold: true }));
   let output = '';
   let ended = false;
@@ -41,6 +41,6 @@ export async function hold(
   } finally {
     run.stdin.end();
   }
-  if (!open) throw new CannotObserve(`timed out after ${OPEN_MS / 1000} s opening connections to ${service.name}`);
+  if (!open) throw new ObservationError(`timed out after ${OPEN_MS / 1000} s opening connections to ${service.name}`);
   return answersOf(service, output);
 }

@@ -4,7 +4,7 @@ import type { Service } from '../model/service.ts';
 import type { CheckSpec } from './check.ts';
 import { type GetTraffic, judged, pcap } from './path.ts';
 import { clientEnd, kept } from './served.ts';
-import { asks, hidden, type Segment, sentByDirector } from './traffic.ts';
+import { asks, hidden, sentByDirector, type TransportPacket } from './traffic.ts';
 
 /**
  * Checks that each connection is balanced only once when directors are also real servers. A director that receives a
@@ -25,7 +25,7 @@ export function localChecks(lab: Lab, service: Service, traffic: GetTraffic): re
         const health = directors(lab).flatMap(addressesOf);
         const masked = hidden(lab, service, t.packets);
         const onward = t.packets.filter(
-          (p): p is Segment =>
+          (p): p is TransportPacket =>
             asks(service, p) && sentByDirector(lab, p) && (!health.includes(p.src) || masked.has(clientEnd(p))),
         );
         const by = new Map<string, string[]>();

@@ -3,10 +3,10 @@ import type { Lab } from '../model/lab.ts';
 import { clientOf, familyOf, linkOut } from '../model/lookup.ts';
 import type { Service } from '../model/service.ts';
 import { byCommand } from '../plan/changes.ts';
-import { CannotObserve, Outpaced } from '../plan/hand.ts';
+import { MissedObservationError, ObservationError } from '../plan/hand.ts';
 import { shell } from '../shell.ts';
-import type { Bed } from './bed.ts';
-import type { Request } from './requests.ts';
+import type { Testbed } from './bed.ts';
+import type { RequestResult } from './requests.ts';
 import { ask, REQUEST_TIMEOUT_MS, servers } from './traffic.ts';
 
 const ADD = 'prefix=$1 device=$2 flag=$3; shift 3; for a; do ip addr add $a/$prefix dev $device $flag; done';
@@ -14,7 +14,7 @@ const REMOVE = 'prefix=$1 device=$2; shift 3; for a; do ip addr del $a/$prefix d
 
 /** Runs `work` with `count` extra addresses on the client's interface towards the service, then removes them. */
 export async function withAddresses<T>(
-  bed: Bed,
+  bed: Testbed,
   service: Service,
   n: number,
   work: (sources: readonly string[]) => Promise<T>,
@@ -42,12 +42,12 @@ export function clientsOf(lab: Lab, service: Service, wanted: number): number {
 
 /** Sends requests from several client addresses. `order` sets the order in which they are used. */
 export async function askFrom(
-  bed: Bed,
+  bed: Testbed,
   service: Service,
   clients: number,
   times: number,
   order: (sources: readonly string[]) => readonly string[] = (sources) => sources,
-): Promise<readonly Request[]> {
+): Promise<readonly RequestResult[]> {
   return withAddresses(bed, service, clients, (sources) =>
     ask(bed, service, { sources: order(sources), count: clients * times }),
   );
@@ -65,13 +65,13 @@ export async function fromMany(...asked: Parameters<typeof askFrom>): Promise<Re
   if (answered.length < clients * times) {
     const seen = `only ${answered.length} of ${clients * times} connections succeeded`;
     const stall = await bed.stalls.since(from, { atOnce: REQUEST_TIMEOUT_MS / 2 });
-    throw stall === undefined ? new CannotObserve(seen) : new Outpaced(`${seen}; ${stall}`);
+    throw stall === undefined ? new ObservationError(seen) : new MissedObservationError(`${seen}; ${stall}`);
   }
   return bySource(answered);
 }
 
 /** Returns the servers that responded to each client address. */
-export function bySource(requests: readonly Request[]): ReadonlyMap<string, readonly string[]> {
+export function bySource(requests: readonly RequestResult[]): ReadonlyMap<string, readonly string[]> {
   const sources = new Set(requests.map((r) => r.source));
   return new Map([...sources].map((s) => [s, servers(requests.filter((r) => r.source === s))]));
 }

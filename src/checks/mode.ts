@@ -4,9 +4,9 @@ import { addressesOf, byMode, lipsOf, nodeOf } from '../model/lookup.ts';
 import { hasMtus } from '../model/mtu.ts';
 import type { Service } from '../model/service.ts';
 import { modes, wireOf } from '../modes/index.ts';
-import type { Wire } from '../modes/mode.ts';
+import type { ForwardingPath } from '../modes/mode.ts';
 import { without } from './aside.ts';
-import type { Bed } from './bed.ts';
+import type { Testbed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
 import { clientOptionCheck, clientOptionOf } from './client-option.ts';
 import { freePorts } from './free-ports.ts';
@@ -43,7 +43,7 @@ export function modeChecks(lab: Lab, service: Service, traffic: () => Promise<Tr
 /** Builds the checks that traffic follows a mode's forwarding path. */
 function wireChecks(lab: Lab, service: Service, traffic: () => Promise<Traffic>): readonly CheckSpec[] {
   const wire = wireOf(service);
-  const ends: Readonly<Record<Wire['source'], (t: Traffic) => readonly string[]>> = {
+  const ends: Readonly<Record<ForwardingPath['source'], (t: Traffic) => readonly string[]>> = {
     client: (t) => t.sources,
     lip: (t) => t.directors.flatMap((d) => lipsOf(d, service).map((l) => l.address)),
     director: (t) => t.directors.flatMap(addressesOf),
@@ -81,16 +81,20 @@ function wayBackChecks(
 }
 
 /** Labels for the source address that real servers see. */
-const CALLED: Readonly<Record<Wire['source'], string>> = { client: 'client', lip: 'LIP', director: 'addresses' };
+const CALLED: Readonly<Record<ForwardingPath['source'], string>> = {
+  client: 'client',
+  lip: 'LIP',
+  director: 'addresses',
+};
 
-const BACK: Readonly<Record<Wire['back'], string>> = {
+const BACK: Readonly<Record<ForwardingPath['back'], string>> = {
   client: 'to the client',
   lip: 'to the LIP',
   director: 'to the masquerading address',
 };
 
 /** Describes what arrives at real servers. */
-function arrivalWords({ vip, lips, tunnel }: Service, { source, target, outer }: Wire): string {
+function arrivalWords({ vip, lips, tunnel }: Service, { source, target, outer }: ForwardingPath): string {
   if (source === 'director') return `connections to ${vip} masqueraded behind an address of the active director`;
   const lip = lips === undefined ? 'a LIP' : `one of the service's LIPs (${lips.join(' or ')})`;
   const whose =
@@ -127,7 +131,7 @@ export function modeTrials(lab: Lab, service: Service): readonly CheckSpec[] {
     if (others.length === 0) return trials;
     return trials.map((trial) => ({
       ...trial,
-      look: (bed: Bed) => without(bed, service, others, 'removed', () => trial.look(bed)),
+      look: (bed: Testbed) => without(bed, service, others, 'removed', () => trial.look(bed)),
     }));
   });
 }

@@ -6,20 +6,20 @@ import type { Service } from '../model/service.ts';
 import { modes } from '../modes/index.ts';
 import { endpoint } from '../net/cidr.ts';
 import type { IcmpPacket, Packet } from '../net/packet.ts';
-import { CannotObserve } from '../plan/hand.ts';
-import type { Bed } from './bed.ts';
+import { ObservationError } from '../plan/hand.ts';
+import type { Testbed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
 import { tally } from './path.ts';
-import { departures, heard, type Segment } from './traffic.ts';
-import { exchangeLarge, isWhole, type Part } from './whole.ts';
+import { departures, heard, type TransportPacket } from './traffic.ts';
+import { exchangeLarge, isWhole, type PartialObservation } from './whole.ts';
 
 /** How far below the MTU a full-size packet may be, since TCP options vary in length. */
 const ALMOST = 100;
 
 /** ICMP "fragmentation needed" (RFC 1191) or ICMPv6 "packet too big" (RFC 8201). */
-type TooBig = IcmpPacket & { readonly mtu: number };
+type TooBigPacket = IcmpPacket & { readonly mtu: number };
 
-export function isTooBig(p: Packet): p is TooBig {
+export function isTooBig(p: Packet): p is TooBigPacket {
   return p.kind === 'icmp' && p.mtu !== undefined;
 }
 
@@ -39,7 +39,7 @@ export function pathMtuCheck(lab: Lab, service: Service): CheckSpec {
       const from = await bed.newestPacket();
       const whole = await exchangeLarge(bed, service, big);
       const packets = await bed.packetsSince(from + 1);
-      if (packets.length === 0) throw new CannotObserve('no packets were captured');
+      if (packets.length === 0) throw new ObservationError('no packets were captured');
       const fills = fill(bed, service, packets);
       const passed = passing(bed, service, packets);
       const large = tooLarge(lab, packets);
@@ -57,16 +57,16 @@ export function pathMtuCheck(lab: Lab, service: Service): CheckSpec {
  * Checks that the largest packet to the client is close to the path MTU. A custom script may lower an MTU without
  * declaring it, so in such labs the size is only reported.
  */
-function fill(bed: Bed, service: Service, packets: readonly Packet[]): Part {
+function fill(bed: Testbed, service: Service, packets: readonly Packet[]): PartialObservation {
   const { lab } = bed;
   const servers = [service.vip, ...service.reals.map((r) => r.address)];
   const carries = (p: Packet) => (p.kind === 'tcp' ? p.payload.length > 0 : p.kind === 'sctp' && p.chunk === 'data');
-  const answers = packets.filter((p): p is Segment => carries(p) && 'src' in p && servers.includes(p.src));
+  const answers = packets.filter((p): p is TransportPacket => carries(p) && 'src' in p && servers.includes(p.src));
   const crossed = [...new Set(answers.map((p) => p.segment))];
   const sizes = [
     ...crossed.map((s) => segmentMtu(lab, s)),
     ...lab.nodes.flatMap((n) => n.interfaces.filter((i) => crossed.includes(i.segment)).map((i) => cardMtu(n, i))),
-    ...packets.filter((p): p is TooBig => isTooBig(p) && servers.includes(p.dst)).map((p) => p.mtu),
+    ...packets.filter((p): p is TooBigPacket => isTooBig(p) && servers.includes(p.dst)).map((p) => p.mtu),
   ];
   const narrowest = Math.min(...sizes);
   // After learning the smaller MTU of a tunnel to the real servers, the client also advertises a smaller MSS.
@@ -91,7 +91,7 @@ function tooLarge(lab: Lab, packets: readonly Packet[]): readonly string[] {
 }
 
 /** Checks that each ICMP "too big" for the VIP was forwarded to the real server that sent the packet. */
-function passing(bed: Bed, service: Service, packets: readonly Packet[]): Part {
+function passing(bed: Testbed, service: Service, packets: readonly Packet[]): PartialObservation {
   const { lab } = bed;
   const balancers = new Set(directors(lab).flatMap((d) => macsOf(d, lab)));
   const sent = departures(lab, service, packets);

@@ -13,35 +13,35 @@ import {
 } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { Service } from '../model/service.ts';
-import { CannotObserve } from '../plan/hand.ts';
+import { ObservationError } from '../plan/hand.ts';
 import { script } from '../shell.ts';
-import type { Bed } from './bed.ts';
+import type { Testbed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
 import { framesOf } from './frames.ts';
 
-const NOBODY: Answers = { macs: [], frames: [] };
+const NOBODY: NeighbourReplies = { macs: [], frames: [] };
 
 /** Several broadcasts are sent so that a second owner of the address is detected too. */
 const ASKS = 3;
 
 /** The MAC addresses that replied for an IP address, and their reply frames. */
-interface Answers {
+interface NeighbourReplies {
   readonly macs: readonly string[];
   readonly frames: readonly { readonly segment: string; readonly at: number; readonly mac: string }[];
 }
 
 /** Resolves addresses from a node using ARP or NDP, and returns the captured replies for each. */
 export async function askNeighbours(
-  bed: Bed,
+  bed: Testbed,
   from: LabNode,
   addresses: readonly string[],
   asks = ASKS,
-): Promise<ReadonlyMap<string, Answers>> {
+): Promise<ReadonlyMap<string, NeighbourReplies>> {
   const start = await bed.newestPacket();
   const pairs = addresses.flatMap((address) => [address, linkOut(from, address).name]);
   await bed.run(from.name, script('probe-neighbours', String(asks), ...pairs));
   const own = new Set(macsOf(from));
-  const answers = new Map<string, Answers>();
+  const answers = new Map<string, NeighbourReplies>();
   for (const p of await bed.packetsSince(start)) {
     let answer: { address: string; mac: string } | undefined;
     if (p.kind === 'arp' && p.op === 'reply' && own.has(p.dstMac)) answer = { address: p.sender, mac: p.senderMac };
@@ -117,7 +117,7 @@ function asker(lab: Lab, service: Service): LabNode | undefined {
  * Returns the MAC addresses that the VIP may resolve to: the interface's or the VRRP virtual MAC. The lab file
  * determines which, but a custom configuration may use either.
  */
-function vipMacs(bed: Bed, service: Service, director: LabNode): readonly string[] {
+function vipMacs(bed: Testbed, service: Service, director: LabNode): readonly string[] {
   const card = bed.vipLink(director, service).mac;
   const vrrp = moverOf(bed.lab, service.vip);
   const member = vrrp?.members.find((m) => m.node === director.name);
@@ -139,7 +139,7 @@ export function vipCheck(lab: Lab, service: Service): CheckSpec {
     every: 100,
     look: async (bed) => {
       if (!from)
-        throw new CannotObserve(`the segment of ${service.vip} has no node other than directors and real servers`);
+        throw new ObservationError(`the segment of ${service.vip} has no node other than directors and real servers`);
       const director = bed.inCharge(service);
       const may = vipMacs(bed, service, director);
       const { macs, frames } = (await askNeighbours(bed, from, [service.vip])).get(service.vip) ?? NOBODY;

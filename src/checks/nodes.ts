@@ -8,9 +8,9 @@ import { cardMtu } from '../model/mtu.ts';
 import type { Device, Interface, LabNode, Route } from '../model/node.ts';
 import type { Step } from '../model/step.ts';
 import type { NodeFile } from '../nodes/part.ts';
-import { CannotObserve } from '../plan/hand.ts';
+import { ObservationError } from '../plan/hand.ts';
 import { script } from '../shell.ts';
-import type { Bed } from './bed.ts';
+import type { Testbed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
 
 /** Time allowed for an address or process to move between directors. */
@@ -60,7 +60,7 @@ export function nodesCheck(lab: Lab, subject: string): CheckSpec {
 }
 
 /** Describes how a node's state differs from the lab file. */
-async function differences(bed: Bed, node: LabNode): Promise<readonly string[]> {
+async function differences(bed: Testbed, node: LabNode): Promise<readonly string[]> {
   const kernelHas = stackOf(bed.lab, node);
   const sysctls = Object.entries(sysctlsOf(bed.lab, node));
   const files = Object.entries(partOf(bed.lab, node).files);
@@ -76,7 +76,7 @@ async function differences(bed: Bed, node: LabNode): Promise<readonly string[]> 
   );
   const [links = '', programs = '', ...rest] = output.split(`${MARKER}\n`);
   if (rest.length !== node.routes.length + sysctls.length + 1)
-    throw new CannotObserve(`could not read the state of ${node.name}`);
+    throw new ObservationError(`could not read the state of ${node.name}`);
   const states = JSON.parse(links) as LinkState[];
   const words = [
     ...(kernelHas.cards || kernelHas.addresses ? node.interfaces : []).flatMap((i) => cardWords(node, i, states)),

@@ -2,15 +2,15 @@ import { appOf } from '../apps/index.ts';
 import type { Lab } from '../model/lab.ts';
 import { askedPorts, macsOf, nodeOf, realName, servedPorts } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
-import type { Real, Service } from '../model/service.ts';
-import type { Wire } from '../modes/mode.ts';
-import type { Bed } from './bed.ts';
+import type { RealServer, Service } from '../model/service.ts';
+import type { ForwardingPath } from '../modes/mode.ts';
+import type { Testbed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
 import { droppedBy } from './dropped.ts';
 import { framesOf } from './frames.ts';
 import type { Observation } from './observation.ts';
 import { clientEnd, isReached, kept, unreached } from './served.ts';
-import { arrivals, askedWords, REQUESTS, type Segment, type Traffic } from './traffic.ts';
+import { arrivals, askedWords, REQUESTS, type Traffic, type TransportPacket } from './traffic.ts';
 
 export type GetTraffic = () => Promise<Traffic>;
 
@@ -20,7 +20,7 @@ export function judged(
   service: Service,
   promise: string,
   traffic: GetTraffic,
-  judge: (bed: Bed, t: Traffic) => Omit<Observation, 'final'> | Promise<Omit<Observation, 'final'>>,
+  judge: (bed: Testbed, t: Traffic) => Omit<Observation, 'final'> | Promise<Omit<Observation, 'final'>>,
 ): CheckSpec {
   return {
     id,
@@ -64,7 +64,7 @@ export function answersCheck(service: Service, traffic: GetTraffic): CheckSpec {
 }
 
 /** Inspects the nodes to explain why requests got no response. */
-async function lostWords(bed: Bed, { vip }: Service, t: Traffic): Promise<string | undefined> {
+async function lostWords(bed: Testbed, { vip }: Service, t: Traffic): Promise<string | undefined> {
   if (t.requests.every((r) => r.status !== 0)) return undefined;
   // The kernel only assigns a source address if it has a route.
   const [client] = t.sources.filter((s) => !UNSPECIFIED.includes(s));
@@ -75,7 +75,7 @@ async function lostWords(bed: Bed, { vip }: Service, t: Traffic): Promise<string
 }
 
 /** Returns where to find a service's packets in the captures. */
-export function pcap(packets: readonly Segment[], lab: Lab, service: Service): string[] {
+export function pcap(packets: readonly TransportPacket[], lab: Lab, service: Service): string[] {
   const seen = [...new Set(packets.map((p) => p.segment))];
   const segments = seen.length > 0 ? seen : lab.segments.map((s) => s.name);
   return segments.map((s) => `${s}.pcap (${portFilter(service)})`);
@@ -88,28 +88,28 @@ function portFilter(service: Service): string {
 }
 
 /** What packets must look like when they reach a real server. */
-export interface SourceRule {
+export interface ArrivalExpectation {
   readonly promise: string;
   /** The allowed source addresses. */
   readonly sources: (t: Traffic) => readonly string[];
   /** What to call those addresses in messages. */
   readonly called: string;
   /** Whether its destination is the real server or still the VIP. */
-  readonly target: Wire['target'];
-  readonly outer: Wire['outer'];
+  readonly target: ForwardingPath['target'];
+  readonly outer: ForwardingPath['outer'];
 }
 
 /** Checks the addresses that real servers see, both in the capture and as reported in their responses. */
-export function sourceCheck(lab: Lab, service: Service, traffic: GetTraffic, rule: SourceRule): CheckSpec {
+export function sourceCheck(lab: Lab, service: Service, traffic: GetTraffic, rule: ArrivalExpectation): CheckSpec {
   return judged(`${service.mode}.source`, service, rule.promise, traffic, (bed, t) => {
     const sources = rule.sources(t);
     const seen = arrivals(lab, service, t.packets);
     const asked = askedPorts(service);
-    const targets = (p: Segment) =>
+    const targets = (p: TransportPacket) =>
       rule.target === 'vip'
         ? p.dst === service.vip && asked.includes(p.dstPort)
         : service.reals.some((r) => r.address === p.dst && servedPorts(service, r).includes(p.dstPort));
-    const wrapped = (p: Segment) =>
+    const wrapped = (p: TransportPacket) =>
       rule.outer === 'none'
         ? p.outer === undefined
         : p.outer?.kind === rule.outer &&
@@ -154,7 +154,7 @@ export function mute(
   lab: Lab,
   service: Service,
   t: Traffic,
-  { reals, sent }: { readonly reals: readonly Real[]; readonly sent: readonly Segment[] },
+  { reals, sent }: { readonly reals: readonly RealServer[]; readonly sent: readonly TransportPacket[] },
 ): readonly string[] {
   return reals
     .filter((r) => {
@@ -168,7 +168,7 @@ export function mute(
  * Returns whether one of these nodes sent a frame. Also true if none of them (other than the receiver) is on the
  * segment, since the frame then came through a router.
  */
-export function fromOneOf(nodes: readonly LabNode[], p: Segment): boolean {
+export function fromOneOf(nodes: readonly LabNode[], p: TransportPacket): boolean {
   const near = nodes.filter((n) => isOn(n, p.segment) && !macsOf(n).includes(p.dstMac));
   return near.length === 0 || near.some((n) => macsOf(n).includes(p.srcMac));
 }
@@ -177,7 +177,7 @@ export function fromOneOf(nodes: readonly LabNode[], p: Segment): boolean {
  * Returns whether a frame is addressed to the physical or VRRP virtual MAC of one of these nodes. Also true if none of
  * them is on the segment.
  */
-export function toOneOf(lab: Lab, nodes: readonly LabNode[], p: Segment): boolean {
+export function toOneOf(lab: Lab, nodes: readonly LabNode[], p: TransportPacket): boolean {
   const near = nodes.filter((n) => isOn(n, p.segment));
   return near.length === 0 || near.some((n) => macsOf(n, lab).includes(p.dstMac));
 }

@@ -65,7 +65,7 @@ export function missingFrom(lines: readonly string[], others: readonly string[])
 }
 
 /** The difference between two outputs, ignoring line order. */
-export interface Difference {
+export interface OutputDiff {
   readonly same: boolean;
   readonly words: string;
   /** All lines, with `-` for missing and `+` for unexpected ones. */
@@ -73,7 +73,7 @@ export interface Difference {
 }
 
 /** Compares what a program printed with what was expected. */
-export function differenceOf(expected: readonly string[], printed: readonly string[]): Difference {
+export function differenceOf(expected: readonly string[], printed: readonly string[]): OutputDiff {
   const missing = missingFrom(expected, printed);
   const more = missingFrom(printed, expected);
   const both = missingFrom(expected, missing);

@@ -5,14 +5,14 @@ import { addressesOf, directors, hasAddress, linksOf } from '../model/lookup.ts'
 import { cardMtu } from '../model/mtu.ts';
 import { endpoint } from '../net/cidr.ts';
 import type { IcmpPacket, Packet } from '../net/packet.ts';
-import type { Bed } from './bed.ts';
+import type { Testbed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
 import { framesOf } from './frames.ts';
 import { isTooBig } from './mtu.ts';
 import { stepsBefore } from './nodes.ts';
 import { tally } from './path.ts';
-import type { Request } from './requests.ts';
-import { connects, type Segment } from './traffic.ts';
+import type { RequestResult } from './requests.ts';
+import { connects, type TransportPacket } from './traffic.ts';
 
 /**
  * The shortest stall that can cause a retransmission: half the minimum RTO, which is 200 ms for TCP (RFC 6298, Linux)
@@ -36,16 +36,16 @@ const TROUBLE: Readonly<Record<4 | 6, Readonly<Record<number, string>>>> = {
 };
 
 /** The captured packets and request results of one batch. */
-interface Captured {
+interface CapturedBatch {
   readonly packets: readonly Packet[];
-  readonly requests: readonly Pick<Request, 'status'>[];
+  readonly requests: readonly Pick<RequestResult, 'status'>[];
 }
 
 /** Supplies the traffic to check. */
-interface Stretches {
-  readonly traffic: () => Promise<Captured>;
+interface BatchSource {
+  readonly traffic: () => Promise<CapturedBatch>;
   /** Sends another batch. */
-  readonly again: () => Promise<Captured>;
+  readonly again: () => Promise<CapturedBatch>;
   /**
    * Redirects are counted from this time rather than from the start of the batch. Linux backs off (20 ms, 40 ms, 80 ms,
    * ...) and stops after nine, so earlier requests may have used them all up (ip_rt_send_redirect in net/ipv4/route.c).
@@ -64,7 +64,7 @@ interface Stretches {
 export function quietChecks(
   lab: Lab,
   subject: string,
-  { traffic, again, from: asked }: Stretches,
+  { traffic, again, from: asked }: BatchSource,
 ): readonly CheckSpec[] {
   const once = { subject, within: 0, every: 0 };
   const overSctp = lab.services.some((s) => s.name === subject && s.protocol === 'sctp');
@@ -138,7 +138,7 @@ function redirectsIn(all: readonly Packet[], stretch: readonly Packet[]): readon
   return all.filter((p) => p.kind === 'icmp' && TROUBLE[p.family][p.type] === 'redirect' && !stretch.includes(p));
 }
 
-interface WrongPacket {
+interface ErrorPacket {
   readonly packet: Packet;
   readonly words: readonly string[];
 }
@@ -147,7 +147,7 @@ interface WrongPacket {
  * Finds ICMP errors, redirects and resets. Ignores resets after both sides have closed, because a round-robin bond can
  * deliver ACKs late.
  */
-function errorsIn(bed: Bed, subject: string, packets: readonly Packet[]): readonly WrongPacket[] {
+function errorsIn(bed: Testbed, subject: string, packets: readonly Packet[]): readonly ErrorPacket[] {
   const { lab } = bed;
   const ended = new Map<string, Set<string>>();
   // A round-robin bond spreads one connection over several links.
@@ -179,7 +179,7 @@ function openedIn(packets: readonly Packet[]): ReadonlySet<string> {
 }
 
 /** Returns a key for a packet's connection, the same in both directions. */
-function connectionOf(p: Segment): string {
+function connectionOf(p: TransportPacket): string {
   return [endpoint(p.src, p.srcPort), endpoint(p.dst, p.dstPort)].sort().join(' ');
 }
 
@@ -197,7 +197,7 @@ function isPathMtu(lab: Lab, subject: string, p: IcmpPacket): boolean {
   return (links && differs) || !isAsMade(sender, stepsBefore(lab, subject));
 }
 
-function icmpWords(bed: Bed, p: IcmpPacket): readonly string[] {
+function icmpWords(bed: Testbed, p: IcmpPacket): readonly string[] {
   const what = TROUBLE[p.family][p.type];
   if (what === undefined || (p.family === 6 && what === 'redirect')) return [];
   return [
@@ -205,7 +205,7 @@ function icmpWords(bed: Bed, p: IcmpPacket): readonly string[] {
   ];
 }
 
-function resetWords(bed: Bed, lab: Lab, p: Segment): readonly string[] {
+function resetWords(bed: Testbed, lab: Lab, p: TransportPacket): readonly string[] {
   const own = directors(lab).flatMap(addressesOf);
   // An SCTP server aborts the association if the client closes it with data unread.
   const checks = own.includes(p.src) || (p.kind === 'sctp' && own.includes(p.dst));
@@ -213,20 +213,20 @@ function resetWords(bed: Bed, lab: Lab, p: Segment): readonly string[] {
   return checks || looks ? [] : [`reset from ${bed.nameOfMac(p.srcMac)}: ${packetWords(p)}`];
 }
 
-function packetWords(p: Segment): string {
+function packetWords(p: TransportPacket): string {
   return `${endpoint(p.src, p.srcPort)} to ${endpoint(p.dst, p.dstPort)}`;
 }
 
 /** Identifies a packet's position in its connection. Undefined for packets that may legitimately repeat. */
-function placeOf(p: Segment): string | undefined {
+function placeOf(p: TransportPacket): string | undefined {
   if (p.kind === 'sctp') return p.chunk === 'data' || p.chunk === 'init' ? p.payload.toString('base64') : undefined;
   if (p.kind !== 'tcp' || p.rst || !(p.syn || p.fin || p.payload.length > 0)) return undefined;
   return [p.seq, p.syn, p.fin, p.payload.length].join(' ');
 }
 
 /** A retransmitted packet and the time of its previous transmission. */
-interface Repeated {
-  readonly packet: Segment;
+interface Retransmission {
+  readonly packet: TransportPacket;
   readonly before: number;
 }
 
@@ -234,7 +234,7 @@ interface Repeated {
  * Returns whether stalls explain a retransmission. They must total `minStallMs`, or half the gap for an early
  * retransmission (tail loss probe, RFC 8985).
  */
-function isExplained(bed: Bed, { packet, before }: Repeated, least: number): boolean {
+function isExplained(bed: Testbed, { packet, before }: Retransmission, least: number): boolean {
   return bed.stalls.during(before, packet.at) >= Math.min(1000 * least, (packet.at - before) / 2);
 }
 
@@ -242,10 +242,10 @@ function isExplained(bed: Bed, { packet, before }: Repeated, least: number): boo
  * Finds packets that appear twice on a segment with the same addresses and sequence position. Forwarded copies differ
  * in MAC address or encapsulation. Connections opened before the batch are ignored.
  */
-function repeated(packets: readonly Packet[]): readonly Repeated[] {
+function repeated(packets: readonly Packet[]): readonly Retransmission[] {
   const opened = openedIn(packets);
   const seen = new Map<string, number>();
-  const segments = packets.filter((p): p is Segment => 'srcPort' in p);
+  const segments = packets.filter((p): p is TransportPacket => 'srcPort' in p);
   return segments.flatMap((p) => {
     const place = placeOf(p);
     if (place === undefined || !opened.has(connectionOf(p))) return [];

@@ -3,15 +3,15 @@ import { findEntry, rowOf } from '../drivers/entry.ts';
 import { SOURCES } from '../model/client-addresses.ts';
 import type { Lab } from '../model/lab.ts';
 import { askedPorts, realName } from '../model/lookup.ts';
-import type { Real, Service } from '../model/service.ts';
+import type { RealServer, Service } from '../model/service.ts';
 import { roundOf, takers } from '../model/turn.ts';
 import { without } from './aside.ts';
-import type { Bed } from './bed.ts';
+import type { Testbed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
 import { withAddresses } from './many.ts';
 import { tally } from './path.ts';
 import { isReached, unreached } from './served.ts';
-import { drive, type Stretch, servers, type Traffic, together } from './traffic.ts';
+import { drive, type RequestBatch, servers, type Traffic, together } from './traffic.ts';
 
 /** Number of connections to a real server that is alone in the table. */
 const ALONE = 4;
@@ -44,7 +44,7 @@ export function clients(service: Service): number {
  * client addresses are added if any server was missed. A server that is still not reached is briefly made the only one
  * in the table.
  */
-export async function toEveryServer(bed: Bed, service: Service, name: string): Promise<Traffic> {
+export async function toEveryServer(bed: Testbed, service: Service, name: string): Promise<Traffic> {
   const first = await drive(bed, service, name);
   const more: Traffic[] = [];
   for (const to of askedPorts(service).filter((port) => port !== service.port))
@@ -67,10 +67,10 @@ export async function toEveryServer(bed: Bed, service: Service, name: string): P
 }
 
 /** Sends traffic while a real server is the only one in the tables; returns undefined if it is not in all of them. */
-async function alone(bed: Bed, service: Service, real: Real, name: string): Promise<Traffic | undefined> {
+async function alone(bed: Testbed, service: Service, real: RealServer, name: string): Promise<Traffic | undefined> {
   const names = bed.carriers(service).map((d) => d.name);
   const tables = await Promise.all(names.map((n) => bed.control(n).servers()));
-  const standing = (r: Real) =>
+  const standing = (r: RealServer) =>
     tables.every((t) => {
       const found = findEntry(t, service);
       return found !== undefined && rowOf(found.entry, r) !== undefined;
@@ -116,7 +116,7 @@ export function reachCheck(lab: Lab, service: Service, traffic: () => Promise<Tr
 }
 
 /** Describes which servers responded. A server that only sends a banner does not identify itself. */
-function stretchWords(service: Service, { requests }: Stretch): string {
+function stretchWords(service: Service, { requests }: RequestBatch): string {
   const answered = servers(requests);
   return `${appOf(service).namesServer ? tally(answered) : `${answered.length} succeeded`} out of ${requests.length}`;
 }

@@ -3,7 +3,7 @@ import type { Service } from '../model/service.ts';
 import { readSaid } from '../said.ts';
 
 /** One request of a client, as reported by the client and the real server (images/node/src/request/request.c). */
-export interface Request {
+export interface RequestResult {
   /** The HTTP status, 200 for a datagram reply, or 0 if there was no response. */
   readonly status: number;
   /** The client's port and address. */
@@ -44,7 +44,7 @@ const SAID = z
   .partial();
 
 /** Parses a client's output and resolves the names of the real servers that responded. */
-export function answersOf(service: Service, output: string): readonly Request[] {
+export function answersOf(service: Service, output: string): readonly RequestResult[] {
   return parseRequests(output).map((r) => ({
     ...r,
     server: nameAt(service, r.server, Number(r.asked.slice(r.asked.lastIndexOf(':') + 1))),
@@ -57,8 +57,8 @@ export function nameAt({ reals }: Service, node: string, port: number): string {
 }
 
 /** Parses the output of `ask`; ignores lines that are not from `ask`. */
-export function parseRequests(output: string): Request[] {
-  return output.split('\n').flatMap((line): Request[] => {
+export function parseRequests(output: string): RequestResult[] {
+  return output.split('\n').flatMap((line): RequestResult[] => {
     const parsed = readSaid(REQUEST, line);
     if (!parsed) return [];
     const { answer, ...rest } = parsed;

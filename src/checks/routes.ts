@@ -1,6 +1,6 @@
 import * as z from 'zod';
 import { eventually } from '../eventually.ts';
-import { type Domain, isBgp } from '../model/bgp.ts';
+import { isBgp, type RoutingDomain } from '../model/bgp.ts';
 import type { Budget } from '../model/check-summary.ts';
 import { isAsMade } from '../model/customization.ts';
 import type { Lab } from '../model/lab.ts';
@@ -9,10 +9,10 @@ import type { Bfd } from '../model/ospf.ts';
 import { formatMs } from '../net/duration.ts';
 import { CONNECT_S } from '../nodes/bgp-conf.ts';
 import { retransmission, vipsOf } from '../nodes/domain.ts';
-import { CannotObserve } from '../plan/hand.ts';
+import { ObservationError } from '../plan/hand.ts';
 import { readSaid } from '../said.ts';
 import { SCHEDULING_MARGIN_MS } from './adverts.ts';
-import type { Bed } from './bed.ts';
+import type { Testbed } from './bed.ts';
 import { enoughFor } from './chance.ts';
 import type { CheckSpec } from './check.ts';
 import { tally } from './path.ts';
@@ -37,12 +37,12 @@ const BFD_PEERS = z.array(
  */
 function read<T>(shape: z.ZodType<T[]>, router: string, text: string): T[] {
   const list = text.trim() === '' ? [] : readSaid(shape, text);
-  if (!list) throw new CannotObserve(`could not parse the routes of ${router}`);
+  if (!list) throw new ObservationError(`could not parse the routes of ${router}`);
   return list;
 }
 
 /** Returns the directors that are next hops for a VIP in a router's kernel routing table (ip-route(8)). */
-export async function nextHops(bed: Bed, router: string, vip: string): Promise<readonly string[]> {
+export async function nextHops(bed: Testbed, router: string, vip: string): Promise<readonly string[]> {
   const routes = read(
     ROUTES,
     router,
@@ -53,7 +53,11 @@ export async function nextHops(bed: Bed, router: string, vip: string): Promise<r
 }
 
 /** Returns the BFD sessions of a router with directors of a domain, according to FRR's bfdd. */
-async function bfdSessions(bed: Bed, router: string, { family }: Domain): Promise<z.infer<typeof BFD_PEERS>> {
+async function bfdSessions(
+  bed: Testbed,
+  router: string,
+  { family }: RoutingDomain,
+): Promise<z.infer<typeof BFD_PEERS>> {
   const peers = read(BFD_PEERS, router, await bed.run(router, ['vtysh', '-c', 'show bfd peers json']));
   return peers.filter(({ peer }) => familyOf(peer) === family);
 }
@@ -69,9 +73,9 @@ function heardEvery(session: z.infer<typeof BFD_PEERS>[number]): number {
  * in the other address family are ignored.
  */
 async function bfdUp(
-  bed: Bed,
+  bed: Testbed,
   router: string,
-  domain: Domain,
+  domain: RoutingDomain,
   every = Number.POSITIVE_INFINITY,
 ): Promise<readonly string[]> {
   const up = (await bfdSessions(bed, router, domain)).filter((p) => p.status === 'up' && heardEvery(p) <= every);
@@ -87,7 +91,7 @@ const BGP_START_MS = 1000;
  * the designated router election (§9.1, WaitTimer).
  * BGP: two start and connect attempts, because bgpd closes both connections after a collision (RFC 4271 §6.8).
  */
-export function joining(domain: Domain): Budget {
+export function joining(domain: RoutingDomain): Budget {
   if (isBgp(domain)) {
     const connect = CONNECT_S * 1000;
     return {
@@ -107,19 +111,19 @@ export function joining(domain: Domain): Budget {
  * Returns how long a change can take to reach a neighbour's routing table. OSPF throttles both LSAs and SPF runs (5 s
  * each by default in FRR). BGP runs with `advertisement-interval 0`.
  */
-export function spreading(domain: Domain): Budget {
+export function spreading(domain: RoutingDomain): Budget {
   return isBgp(domain)
     ? { ms: 0, words: 'immediate BGP update' }
     : { ms: 2 * domain.throttle, words: `LSA and SPF throttle 2 × ${formatMs(domain.throttle)}` };
 }
 
 /** Returns the protocol name that prefixes check IDs. */
-export function protocolOf(domain: Domain): 'ospf' | 'bgp' {
+export function protocolOf(domain: RoutingDomain): 'ospf' | 'bgp' {
   return isBgp(domain) ? 'bgp' : 'ospf';
 }
 
 /** Returns how long a neighbour that falls silent counts as alive. */
-export function silence(domain: Domain): Budget {
+export function silence(domain: RoutingDomain): Budget {
   return isBgp(domain)
     ? { ms: domain.hold, words: `hold time ${formatMs(domain.hold)}` }
     : { ms: domain.dead, words: `dead interval ${formatMs(domain.dead)}` };
@@ -137,7 +141,7 @@ function watchedAgain({ misses }: Bfd): number {
 export function nextHopsCheck(
   id: string,
   lab: Lab,
-  domain: Domain,
+  domain: RoutingDomain,
   members: readonly string[],
   budget: Budget,
 ): CheckSpec {
@@ -185,11 +189,11 @@ const BGP_NEIGHBOURS = z.record(z.string(), z.object({ minBtwnAdvertisementRunsT
  * Reads how long a node's routing daemon may delay a change: the BGP advertisement interval, or the OSPF LSA and SPF
  * throttles.
  */
-async function holdsBack(bed: Bed, node: string, domain: Domain): Promise<number> {
+async function holdsBack(bed: Testbed, node: string, domain: RoutingDomain): Promise<number> {
   const shown = async (of: string) => await bed.run(node, ['vtysh', '-c', `show ${of}`]);
   if (isBgp(domain)) {
     const neighbours = readSaid(BGP_NEIGHBOURS, await shown('bgp neighbors json'));
-    if (!neighbours) throw new CannotObserve(`could not parse the BGP neighbours of ${node}`);
+    if (!neighbours) throw new ObservationError(`could not parse the BGP neighbours of ${node}`);
     const own = Object.entries(neighbours).filter(([address]) => familyOf(address) === domain.family);
     return Math.max(0, ...own.map(([, n]) => n.minBtwnAdvertisementRunsTimerMsecs));
   }
@@ -197,14 +201,14 @@ async function holdsBack(bed: Bed, node: string, domain: Domain): Promise<number
   const times =
     /(?:Initial SPF scheduling delay|Maximum hold time between consecutive SPFs|LSA minimum interval) (\d+)/g;
   const found = [...text.matchAll(times)].map(([, ms]) => Number(ms));
-  if (found.length < 2) throw new CannotObserve(`could not parse the OSPF timers of ${node}`);
+  if (found.length < 2) throw new ObservationError(`could not parse the OSPF timers of ${node}`);
   return Math.max(...found);
 }
 
 /**
  * Checks that route update timers match the lab file, since failover budgets depend on them. Skips customized nodes.
  */
-export function paceChecks(lab: Lab, domain: Domain): readonly CheckSpec[] {
+export function paceChecks(lab: Lab, domain: RoutingDomain): readonly CheckSpec[] {
   const nodes = timedByLab(lab, [...domain.members, ...domain.routers]);
   const most = isBgp(domain) ? 0 : domain.throttle;
   if (nodes.length === 0) return [];
@@ -227,7 +231,7 @@ export function paceChecks(lab: Lab, domain: Domain): readonly CheckSpec[] {
 }
 
 /** Checks that BFD timers match the lab file, since slower ones lengthen an outage. Skips customized directors. */
-export function bfdChecks(lab: Lab, domain: Domain): readonly CheckSpec[] {
+export function bfdChecks(lab: Lab, domain: RoutingDomain): readonly CheckSpec[] {
   const { bfd, routers } = domain;
   const members = timedByLab(lab, domain.members);
   if (!bfd || members.length === 0) return [];
@@ -259,7 +263,7 @@ export function bfdChecks(lab: Lab, domain: Domain): readonly CheckSpec[] {
  * Waits until every router has routes to all directors, with BFD up if configured. Returns silently on timeout; the
  * next hops check reports the problem.
  */
-export async function routesSettle(bed: Bed, domain: Domain): Promise<void> {
+export async function routesSettle(bed: Testbed, domain: RoutingDomain): Promise<void> {
   const within = 2 * (joining(domain).ms + spreading(domain).ms) + SCHEDULING_MARGIN_MS;
   const { look } = nextHopsCheck('', bed.lab, domain, domain.members, { ms: within, words: '' });
   const { bfd, members, routers } = domain;
@@ -272,7 +276,7 @@ export async function routesSettle(bed: Bed, domain: Domain): Promise<void> {
     try {
       return (await look(bed)).ok && (await watched()) ? true : undefined;
     } catch (error) {
-      if (error instanceof CannotObserve) return undefined;
+      if (error instanceof ObservationError) return undefined;
       throw error;
     }
   };
@@ -285,7 +289,7 @@ export async function routesSettle(bed: Bed, domain: Domain): Promise<void> {
  */
 export function spreadCheck(
   lab: Lab,
-  domain: Domain,
+  domain: RoutingDomain,
   service: string,
   traffic: () => Promise<Traffic>,
   more: (count: number) => Promise<Traffic>,

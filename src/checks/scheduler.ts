@@ -1,19 +1,19 @@
 import { appOf } from '../apps/index.ts';
 import type { Lab } from '../model/lab.ts';
 import { realName } from '../model/lookup.ts';
-import type { Real, Service } from '../model/service.ts';
+import type { RealServer, Service } from '../model/service.ts';
 import { roundOf, takers, turnOf } from '../model/turn.ts';
 import { endpoint } from '../net/cidr.ts';
-import { CannotObserve } from '../plan/hand.ts';
+import { ObservationError } from '../plan/hand.ts';
 import { without } from './aside.ts';
-import type { Bed } from './bed.ts';
+import type { Testbed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
 import { byClient, byConnection, byDestination, maglev } from './hashing.ts';
 import { hold, MOST_HELD } from './hold.ts';
 import { judged, tally } from './path.ts';
-import type { Request } from './requests.ts';
+import type { RequestResult } from './requests.ts';
 import { arrivals, ask, REQUESTS, servers, type Traffic } from './traffic.ts';
-import type { Trial } from './trial.ts';
+import type { IsolatedCheck } from './trial.ts';
 
 /** Number of connections allowed out of order, since another client's connection can advance the scheduler. */
 const TOLERANCE = 1;
@@ -64,14 +64,14 @@ export function schedulerChecks(lab: Lab, service: Service, traffic: () => Promi
 }
 
 /** Groups the responding servers by the director that forwarded each connection. */
-function byDirector(bed: Bed, service: Service, t: Traffic): readonly (readonly string[])[] {
+function byDirector(bed: Testbed, service: Service, t: Traffic): readonly (readonly string[])[] {
   const { requests } = t.stretches[0];
   if (t.directors.length === 1) return [servers(requests)];
   const by = new Map(
     arrivals(bed.lab, service, t.packets).map((p) => [endpoint(p.src, p.srcPort), bed.nameOfMac(p.srcMac)]),
   );
   // A DNS server does not report the client's address.
-  const from = (r: Request) => r.seenClient || endpoint(r.source, r.port);
+  const from = (r: RequestResult) => r.seenClient || endpoint(r.source, r.port);
   return t.directors.map((d) => servers(requests.filter((r) => by.get(from(r)) === d.name)));
 }
 
@@ -130,9 +130,9 @@ function count(values: readonly string[], value: string): number {
 }
 
 /** Opens and holds connections one after the other, and returns the server of each. */
-async function held(bed: Bed, service: Service, n: number): Promise<string[]> {
+async function held(bed: Testbed, service: Service, n: number): Promise<string[]> {
   const requests = await hold(bed, service, { count: n });
-  if (requests.length < n) throw new CannotObserve(`only ${requests.length} of ${n} connections were opened`);
+  if (requests.length < n) throw new ObservationError(`only ${requests.length} of ${n} connections were opened`);
   return servers(requests);
 }
 
@@ -153,7 +153,7 @@ function foretell(service: Service, n: number, cost: (active: number, weight: nu
 }
 
 /** Checks that open connections are distributed as a cost function predicts, allowing for ties. */
-function counting(what: string, cost: (active: number, weight: number) => number): Trial {
+function counting(what: string, cost: (active: number, weight: number) => number): IsolatedCheck {
   const amount = (service: Service) =>
     ROUNDS * service.reals.reduce((sum, r) => sum + Math.max(1, Math.min(r.weight, 8)), 0);
   return {
@@ -181,7 +181,7 @@ function overfull(service: Service): number {
  * in the kernel's ip_vs_lblc.c).
  */
 function overloaded({ reals }: Service, seen: readonly string[]): number {
-  const active = (at: number, real: Real) => count(seen.slice(0, at), realName(real));
+  const active = (at: number, real: RealServer) => count(seen.slice(0, at), realName(real));
   return seen.filter((name, i) => {
     const isFull = reals.some((r) => realName(r) === name && active(i, r) > r.weight);
     return isFull && reals.some((r) => 2 * active(i, r) < r.weight);
@@ -189,7 +189,7 @@ function overloaded({ reals }: Service, seen: readonly string[]): number {
 }
 
 /** Locality: one destination stays with one server until that server has more connections than its weight. */
-const locality: Trial = {
+const locality: IsolatedCheck = {
   promise: (s) => `connections to ${s.vip} go to one server until they exceed its weight, then spill over to another`,
   look: async (bed, service) => {
     const seen = await held(bed, service, overfull(service));
@@ -207,7 +207,7 @@ const locality: Trial = {
 /**
  * Locality with replication: the kernel may already have several servers for a destination, and caches them for a day.
  */
-const replicated: Trial = {
+const replicated: IsolatedCheck = {
   promise: (s) => `a server for ${s.vip} with more connections than its weight gets no new ones while another is idle`,
   look: async (bed, service) => {
     const seen = await held(bed, service, overfull(service));
@@ -220,7 +220,7 @@ const replicated: Trial = {
  * Returns the real servers with the highest non-zero weight. The kernel breaks ties by table order, which depends on
  * when each was added.
  */
-function heaviest(reals: readonly Real[]): readonly string[] {
+function heaviest(reals: readonly RealServer[]): readonly string[] {
   const most = Math.max(1, ...reals.map((r) => r.weight));
   return reals.filter((r) => r.weight === most).map(realName);
 }
@@ -231,7 +231,7 @@ function inTurn({ reals }: Service): readonly [readonly string[], readonly strin
   return [first, first.length > 1 ? first : heaviest(reals.filter((r) => !first.includes(realName(r))))];
 }
 
-const failover: Trial = {
+const failover: IsolatedCheck = {
   promise: (s) => {
     const [first, second] = inTurn(s).map((names) => names.join(' or ') || 'no server');
     return `all connections go to ${first} (highest weight), and to ${second} when it is drained`;
@@ -256,7 +256,7 @@ const failover: Trial = {
   },
 };
 
-const overflow: Trial = {
+const overflow: IsolatedCheck = {
   promise: (s) => {
     const [first, second] = inTurn(s).map((names) => names.join(' or ') || 'no server');
     return most(s) > MOST_HELD
@@ -284,7 +284,7 @@ function most({ reals }: Service): number {
   return Math.max(...reals.map((r) => r.weight));
 }
 
-const weighted: Trial = {
+const weighted: IsolatedCheck = {
   promise: (s, lab) =>
     `connections are distributed by weight over ${ROUNDS} cycles: ${[...turnOf(s)].map(([node, n]) => `${node} ${ROUNDS * n}`).join(', ')}, each ±${slackOf(lab)}`,
   look: async (bed, service) => {
@@ -300,7 +300,7 @@ const weighted: Trial = {
   },
 };
 
-const neverQueue: Trial = {
+const neverQueue: IsolatedCheck = {
   promise: (s) =>
     `idle servers are used first: ${takers(s).length} concurrent connections go to ${takers(s).length} different servers`,
   look: async (bed, service) => {
@@ -309,7 +309,7 @@ const neverQueue: Trial = {
   },
 };
 
-const TRIALS: Readonly<Record<string, Trial>> = {
+const TRIALS: Readonly<Record<string, IsolatedCheck>> = {
   wrr: weighted,
   lc: counting('least connections', (active) => active),
   wlc: counting('weighted least connections', (active, weight) => active / weight),

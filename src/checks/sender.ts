@@ -39,16 +39,16 @@ export function isFrom(vrrp: VrrpInstance, node: LabNode, p: Packet, packets: re
 }
 
 /** A director that sends adverts on an instance's segment. */
-export interface Sender {
+export interface AdvertSender {
   readonly node: LabNode;
   readonly newest: VrrpPacket;
 }
 
 /** Returns the members that sent adverts for an instance, most recent first. Ignores priority 0 (resignation). */
-export function senders(lab: Lab, vrrp: VrrpInstance, packets: readonly Packet[]): readonly Sender[] {
+export function senders(lab: Lab, vrrp: VrrpInstance, packets: readonly Packet[]): readonly AdvertSender[] {
   const newest = newestAdverts(vrrp, packets);
   return vrrp.members
-    .flatMap((m): Sender[] => {
+    .flatMap((m): AdvertSender[] => {
       const node = nodeOf(lab, m.node);
       const [advert] = newest.filter((p) => sends(vrrp, node, p)).sort((a, b) => b.at - a.at);
       return advert ? [{ node, newest: advert }] : [];

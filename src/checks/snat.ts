@@ -6,21 +6,21 @@ import type { SnatProtocol } from '../model/words.ts';
 import { contains, parseAddress, parseSubnet } from '../net/cidr.ts';
 import type { IcmpPacket, Packet, TcpPacket, UdpPacket } from '../net/packet.ts';
 import { shell } from '../shell.ts';
-import type { Bed } from './bed.ts';
+import type { Testbed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
 import { framesOf } from './frames.ts';
 import type { Observation } from './observation.ts';
 import { tally } from './path.ts';
-import { parseRequests, type Request } from './requests.ts';
+import { parseRequests, type RequestResult } from './requests.ts';
 
 const EACH = 5;
 
 const PING_MS = 1000;
 
 /** The results of requests from the inside host to the outside host, with the packets captured meanwhile. */
-export interface Exchange {
+export interface SnatTraffic {
   readonly since: number;
-  readonly answers: Readonly<Partial<Record<SnatProtocol, readonly Request[]>>>;
+  readonly answers: Readonly<Partial<Record<SnatProtocol, readonly RequestResult[]>>>;
   readonly pings: number;
   readonly packets: readonly Packet[];
   readonly inside: LabNode;
@@ -31,7 +31,7 @@ export interface Exchange {
 }
 
 /** Sends traffic from the inside host to the outside host in every protocol of the rule. */
-export async function exchange(bed: Bed, rule: SnatRule, name: string): Promise<Exchange> {
+export async function exchange(bed: Testbed, rule: SnatRule, name: string): Promise<SnatTraffic> {
   const inside = nodeOf(bed.lab, rule.inside);
   const outside = nodeOf(bed.lab, rule.outside);
   const family = familyOf(rule.to);
@@ -45,7 +45,7 @@ export async function exchange(bed: Bed, rule: SnatRule, name: string): Promise<
     `address of ${outside.name}`,
   );
   const start = await bed.newestPacket();
-  const answers: Partial<Record<SnatProtocol, readonly Request[]>> = {};
+  const answers: Partial<Record<SnatProtocol, readonly RequestResult[]>> = {};
   let said = '';
   let pings = 0;
   for (const protocol of rule.protocols) {
@@ -91,13 +91,17 @@ function isWithin(address: string, network: string | undefined): boolean {
   return subnet === undefined || (parsed !== undefined && contains(subnet, parsed));
 }
 
-type Look = Pick<Observation, 'ok' | 'seen' | 'frames' | 'stall'>;
+type SnatObservation = Pick<Observation, 'ok' | 'seen' | 'frames' | 'stall'>;
 
 /**
  * Builds the checks for an SNAT rule: each protocol gets responses, and the outside host sees the translated address.
  */
-export function snatChecks(lab: Lab, rule: SnatRule, get: () => Promise<Exchange>): readonly CheckSpec[] {
-  const once = (id: string, promise: string, look: (e: Exchange, bed: Bed) => Look | Promise<Look>): CheckSpec => ({
+export function snatChecks(lab: Lab, rule: SnatRule, get: () => Promise<SnatTraffic>): readonly CheckSpec[] {
+  const once = (
+    id: string,
+    promise: string,
+    look: (e: SnatTraffic, bed: Testbed) => SnatObservation | Promise<SnatObservation>,
+  ): CheckSpec => ({
     id,
     subject: rule.name,
     promise,
@@ -124,7 +128,8 @@ export function snatChecks(lab: Lab, rule: SnatRule, get: () => Promise<Exchange
     ...answered,
     once('snat.out', `${rule.inside} sends outbound traffic through ${rule.director}`, (e, bed) => {
       const seen = e.packets.filter(
-        (p): p is Question => isQuestion(p, rule) && p.src === e.insideAddress && macsOf(e.inside).includes(p.srcMac),
+        (p): p is RequestPacket =>
+          isQuestion(p, rule) && p.src === e.insideAddress && macsOf(e.inside).includes(p.srcMac),
       );
       const director = macsOf(nodeOf(lab, rule.director), lab);
       const inTunnel = e.packets.filter((p) => 'outer' in p && p.outer !== undefined && p.src === e.insideAddress);
@@ -143,7 +148,7 @@ export function snatChecks(lab: Lab, rule: SnatRule, get: () => Promise<Exchange
       (e) => {
         const seen = e.packets.filter(
           (p) => isQuestion(p, rule) && p.dst === e.outsideAddress && macsOf(e.outside).includes(p.dstMac),
-        ) as readonly Question[];
+        ) as readonly RequestPacket[];
         const clients = Object.values(e.answers).flatMap((list) =>
           list.map((r) => r.seenClient).filter((c) => c !== ''),
         );
@@ -178,12 +183,12 @@ export function snatChecks(lab: Lab, rule: SnatRule, get: () => Promise<Exchange
   ];
 }
 
-type Question = TcpPacket | UdpPacket | IcmpPacket;
+type RequestPacket = TcpPacket | UdpPacket | IcmpPacket;
 
 const ECHO = { 4: 8, 6: 128 } as const;
 
 /** Returns whether a packet is one of the test requests, as opposed to a router's own traffic. */
-function isQuestion(p: Packet, rule: SnatRule): p is Question {
+function isQuestion(p: Packet, rule: SnatRule): p is RequestPacket {
   if (p.kind === 'icmp') return p.type === ECHO[p.family] && p.outer === undefined;
   return (p.kind === 'tcp' || p.kind === 'udp') && p.dstPort === rule.ports[p.kind] && p.outer === undefined;
 }

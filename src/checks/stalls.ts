@@ -2,7 +2,7 @@ import type { ExecStream } from '../engine/engine.ts';
 import { eachLine } from '../engine/line-reader.ts';
 import { eventually } from '../eventually.ts';
 import { formatMs } from '../net/duration.ts';
-import { CannotObserve, type Hand } from '../plan/hand.ts';
+import { type LabExecutor, ObservationError } from '../plan/hand.ts';
 import type { Evidence } from '../report/evidence.ts';
 
 /** How often the heartbeat process wakes up, and how late a wake-up must be to be reported. */
@@ -16,7 +16,7 @@ const LONGEST_MS = 10_000;
 const FILE = 'stalls.ndjson';
 
 /** How long a node must have stalled to be reported. */
-export interface StallsAsked {
+export interface StallThresholds {
   /** Minimum sum of a node's stalls. */
   readonly least?: number;
   /** Minimum length of its longest stall. */
@@ -24,7 +24,7 @@ export interface StallsAsked {
 }
 
 /** Selects the stalls that can explain a failure. */
-export interface Excusable extends StallsAsked {
+export interface StallCriteria extends StallThresholds {
   readonly from?: number;
 }
 
@@ -36,7 +36,7 @@ interface Stall {
 }
 
 /** A running heartbeat process and the engine time up to which it has reported all stalls. */
-interface Pulse {
+interface Heartbeat {
   readonly run: ExecStream;
   reported: number;
 }
@@ -44,15 +44,15 @@ interface Pulse {
 /**
  * Watches whether nodes are stalled (starved of CPU, or paused): each node has its own pulse (images/node/src/heartbeat/heartbeat.c).
  */
-export class Stalls {
-  readonly #hand: Hand;
+export class StallMonitor {
+  readonly #hand: LabExecutor;
   readonly #evidence: Evidence;
   readonly #longest: number;
-  readonly #pulses = new Map<string, Pulse>();
+  readonly #pulses = new Map<string, Heartbeat>();
   readonly #seen: Stall[] = [];
 
   /** @param timeoutMs How long to wait for a stalled node to resume. */
-  constructor(hand: Hand, evidence: Evidence, longest = LONGEST_MS) {
+  constructor(hand: LabExecutor, evidence: Evidence, longest = LONGEST_MS) {
     this.#hand = hand;
     this.#evidence = evidence;
     this.#longest = longest;
@@ -74,9 +74,9 @@ export class Stalls {
    * Describes the node that stalled longest since `sinceUs`, or returns undefined if none meets the thresholds. A stall
    * is only reported once it ends, so this waits for stalled nodes, and reports them as still stalled on timeout.
    */
-  async since(at: number, { least = STALL_MS, atOnce = 0 }: StallsAsked = {}): Promise<string | undefined> {
+  async since(at: number, { least = STALL_MS, atOnce = 0 }: StallThresholds = {}): Promise<string | undefined> {
     const now = await this.#hand.now().catch((error: unknown) => {
-      if (error instanceof CannotObserve) return 0;
+      if (error instanceof ObservationError) return 0;
       throw error;
     });
     const silent = () => [...this.#pulses].filter(([, pulse]) => pulse.reported < now).map(([node]) => node);
@@ -111,7 +111,7 @@ export class Stalls {
     const command = ['heartbeat', ...[EVERY_MS, LATE_MS, BEAT_MS].map(String)];
     const run = await this.#hand.spawn(node, command).catch(() => undefined);
     if (!run) return; // the checks report missing nodes
-    const pulse: Pulse = { run, reported: 0 };
+    const pulse: Heartbeat = { run, reported: 0 };
     this.#pulses.set(node, pulse);
     run.stderr.resume();
     eachLine(run.stdout, (line) => this.#read(node, pulse, line));
@@ -122,7 +122,7 @@ export class Stalls {
     await eventually(known, { within: this.#longest, every: 5, signal: this.#hand.signal });
   }
 
-  #read(node: string, pulse: Pulse, line: string): void {
+  #read(node: string, pulse: Heartbeat, line: string): void {
     const beat = /^\{"at":(\d+),"late":(\d+)\}$/.exec(line);
     if (!beat) return; // the engine also writes exec errors to this stream
     const [at, late] = [Number(beat[1]), Number(beat[2])];

@@ -1,16 +1,16 @@
-import type { ShownSnat } from '../drivers/driver.ts';
+import type { ExpectedSnatEntry } from '../drivers/driver.ts';
 import { distinctEntries, entryName, entryWords, findEntry, rowsAsAnswered } from '../drivers/entry.ts';
 import { driverOf } from '../drivers/index.ts';
-import type { ServiceTable, TableReal, TableService, TableTimeouts } from '../drivers/service-table.ts';
+import type { ServiceTable, TableRealServer, TableService, TableTimeouts } from '../drivers/service-table.ts';
 import { timeoutsOf } from '../drivers/timeouts.ts';
 import type { Lab } from '../model/lab.ts';
 import { directors, familyOf, modeOf, nodeOf, realName } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
-import type { Persistence, Real, Service } from '../model/service.ts';
+import type { Persistence, RealServer, Service } from '../model/service.ts';
 import type { SnatRule } from '../model/snat.ts';
 import { isCommanded } from '../model/step.ts';
 import { endpoint } from '../net/cidr.ts';
-import type { Bed } from './bed.ts';
+import type { Testbed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
 import { checkersOf } from './health.ts';
 import type { Observation } from './observation.ts';
@@ -28,7 +28,7 @@ function entryOf(table: ServiceTable, service: Service): TableService | undefine
 
 /** Reads a real server's weight on each running director. The weight is `none` if the server is not in the table. */
 export async function weightsOf(
-  bed: Bed,
+  bed: Testbed,
   service: Service,
   node: string,
   on: readonly LabNode[] = directors(bed.lab),
@@ -46,7 +46,7 @@ export async function weightsOf(
 }
 
 /** A property of a service in a director's table. Expected and actual values are compared as strings. */
-interface Aspect {
+interface TableProperty {
   readonly id: string;
   readonly what: string;
   /** The value is a list, so extra and missing items are reported individually. */
@@ -54,19 +54,20 @@ interface Aspect {
   readonly wanted: (director: LabNode) => string;
   readonly of: (entry: TableService, table: ServiceTable) => string;
   /** Selects the directors to check. Defaults to all. */
-  readonly judged?: (bed: Bed) => readonly LabNode[];
+  readonly judged?: (bed: Testbed) => readonly LabNode[];
   /** Returns extra details to include in the result. */
   readonly notes?: (table: ServiceTable, director: string) => readonly string[];
 }
 
 /** Returns all properties that a director's table shows of a service. */
-function aspects(lab: Lab, service: Service): readonly Aspect[] {
-  const wanted = (words: (r: Real) => string) => () => sorted(service.reals.map((r) => words(r)));
-  const of = (words: (r: TableReal) => string) => (entry: TableService) => sorted(entry.reals.map((r) => words(r)));
+function aspects(lab: Lab, service: Service): readonly TableProperty[] {
+  const wanted = (words: (r: RealServer) => string) => () => sorted(service.reals.map((r) => words(r)));
+  const of = (words: (r: TableRealServer) => string) => (entry: TableService) =>
+    sorted(entry.reals.map((r) => words(r)));
   const at = (r: { address: string; port: number }) => endpoint(r.address, r.port);
   // A director without the VIP has a stale list of real servers, or an empty one with `alpha`.
-  const suspended = service.suspends ? { judged: (bed: Bed) => checkersOf(bed, service) } : {};
-  const all: readonly Aspect[] = [
+  const suspended = service.suspends ? { judged: (bed: Testbed) => checkersOf(bed, service) } : {};
+  const all: readonly TableProperty[] = [
     { id: 'table.servers', what: 'real servers', listed: true, wanted: wanted(at), of: of(at), ...suspended },
     {
       ...suspended,
@@ -114,7 +115,7 @@ function aspects(lab: Lab, service: Service): readonly Aspect[] {
   return service.suspends === 'table' ? all.map((aspect) => ({ ...aspect, ...suspended })) : all;
 }
 
-function timeoutAspect(lab: Lab): Aspect {
+function timeoutAspect(lab: Lab): TableProperty {
   return {
     id: 'table.timeouts',
     what: 'connection timeouts',
@@ -146,7 +147,7 @@ function flagWords({ flags }: { readonly flags: readonly string[] }): string {
   return flags.join(' ') || 'none';
 }
 
-function limitWords({ upper, lower }: Pick<TableReal, 'upper' | 'lower'>): string {
+function limitWords({ upper, lower }: Pick<TableRealServer, 'upper' | 'lower'>): string {
   if (upper === undefined || lower === undefined) return 'unknown';
   if (upper === 0 && lower === 0) return 'none';
   return `upper ${upper}, lower ${lower === 0 ? '3/4 of upper' : lower}`;
@@ -186,12 +187,12 @@ function saysCheck(
   subject: string,
   nodes: readonly LabNode[],
   within: number,
-  { id, what, wanted, listed, judged, notes = () => [] }: Omit<Aspect, 'of'>,
+  { id, what, wanted, listed, judged, notes = () => [] }: Omit<TableProperty, 'of'>,
   of: (table: ServiceTable) => string,
 ): CheckSpec {
   const names = nodes.map((n) => n.name);
   const promised = nodes.map((n) => wanted(n) || 'none');
-  const judge = (bed: Bed, tables: readonly ServiceTable[]): Observation => {
+  const judge = (bed: Testbed, tables: readonly ServiceTable[]): Observation => {
     const seen = tables.map(of);
     const more = [
       ...(listed ? nodes.flatMap((n, i) => moreWords(n, wanted(n), seen[i] ?? '')) : []),
@@ -303,7 +304,7 @@ export function snatTableChecks(lab: Lab, rule: SnatRule, within: number): reado
   const director = nodeOf(lab, rule.director);
   const shown = driverOf(director).showsSnat(director, rule);
   if (shown.length === 0) return [];
-  const words = (s: Pick<TableService, 'address' | 'scheduler'> & { readonly reals: ShownSnat['reals'] }) =>
+  const words = (s: Pick<TableService, 'address' | 'scheduler'> & { readonly reals: ExpectedSnatEntry['reals'] }) =>
     `${s.address} ${s.scheduler} → ${sorted(s.reals.map((r) => `${endpoint(r.address, r.port)} ${r.forward} ${r.weight}`)) || 'no address'}`;
   const aspect = { id: 'table.snat', what: 'SNAT services', wanted: () => sorted(shown.map(words)) };
   const addresses = shown.map((s) => s.address);

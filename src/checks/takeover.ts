@@ -1,6 +1,6 @@
 import { counted } from '../counted.ts';
-import type { Span } from '../faults/fault.ts';
-import { type Move, successorsOf } from '../faults/moves.ts';
+import type { ChangeWindow } from '../faults/fault.ts';
+import { successorsOf, type VrrpFailover } from '../faults/moves.ts';
 import type { Budget } from '../model/check-summary.ts';
 import type { Lab } from '../model/lab.ts';
 import { familyOf, macsOf, memberOf, nameOfMac, nodeOf, tieWords } from '../model/lookup.ts';
@@ -21,7 +21,7 @@ const OVERLAP_MICROS = 100_000;
 const TOLD_MICROS = 250_000;
 
 /** The candidates for new master, and the directors that must then be silent. */
-type Taking = Pick<Move, 'vrrp' | 'to' | 'from'> & {
+type ExpectedTakeover = Pick<VrrpFailover, 'vrrp' | 'to' | 'from'> & {
   readonly or?: readonly LabNode[];
   readonly also?: readonly LabNode[];
 };
@@ -34,8 +34,8 @@ type Taking = Pick<Move, 'vrrp' | 'to' | 'from'> & {
  */
 export function takeoverCheck(
   id: string,
-  { vrrp, to, or = [], from: other, also = [] }: Taking,
-  { at, done }: Span,
+  { vrrp, to, or = [], from: other, also = [] }: ExpectedTakeover,
+  { at, done }: ChangeWindow,
   budget: Budget,
   { silences = false, notBefore = 0 }: { readonly silences?: boolean; readonly notBefore?: number } = {},
 ): CheckSpec {
@@ -100,7 +100,7 @@ function namesOf(nodes: readonly LabNode[]): string {
  * Checks that the new master stays master after the old one recovers. Once ready, the old master must stay silent for a
  * full election period. If it still considers itself master, it may send adverts until it receives one.
  */
-export function keepsCheck(id: string, move: Move, { at, done }: Span): CheckSpec {
+export function keepsCheck(id: string, move: VrrpFailover, { at, done }: ChangeWindow): CheckSpec {
   const { vrrp, from } = move;
   const successors = successorsOf(move);
   const silent = move.starts ? vrrp.startupDelay : 0;
@@ -138,7 +138,7 @@ export function keepsCheck(id: string, move: Move, { at, done }: Span): CheckSpe
 }
 
 /** A gratuitous ARP or unsolicited neighbour advertisement. The timestamp is in microseconds. */
-interface Announcement {
+interface AddressAnnouncement {
   readonly at: number;
   readonly segment: string;
   readonly address: string;
@@ -148,11 +148,15 @@ interface Announcement {
  * Returns a node's announcements of an instance's addresses, sent from its own MAC or, while it is master, the virtual
  * MAC.
  */
-export function announcements(vrrp: VrrpInstance, node: LabNode, packets: readonly Packet[]): readonly Announcement[] {
+export function announcements(
+  vrrp: VrrpInstance,
+  node: LabNode,
+  packets: readonly Packet[],
+): readonly AddressAnnouncement[] {
   // Instances on different segments can use the same link-local address.
   const isOwn = ({ segment, target }: Packet & { kind: 'arp' | 'neighbour' }) =>
     vrrp.addresses.some((a) => a.address === target) && (segment === vrrp.segment || !target.startsWith('fe80:'));
-  const announced: Announcement[] = [];
+  const announced: AddressAnnouncement[] = [];
   // Hot path: every poll scans all packets of the step.
   for (const p of packets) {
     if (p.kind !== 'arp' && p.kind !== 'neighbour') continue;
@@ -193,7 +197,7 @@ export function misled(lab: Lab, vrrp: VrrpInstance, packets: readonly Packet[])
 }
 
 /** Announcements after `sinceUs` count, and their delay is measured from `originUs`. */
-export interface Counted {
+export interface AnnouncementWindow {
   readonly since: number;
   readonly from?: number;
 }
@@ -206,7 +210,7 @@ export function announceCheck(
   id: string,
   vrrp: VrrpInstance,
   masters: readonly LabNode[],
-  { since, from = since }: Counted,
+  { since, from = since }: AnnouncementWindow,
   budget: Budget,
 ): CheckSpec {
   const addresses = vrrp.addresses.map((a) => a.address);
@@ -221,7 +225,7 @@ export function announceCheck(
     lasting: true,
     look: async (bed) => {
       const packets = bed.wire.since(since + 1);
-      const lacks = (announced: readonly Announcement[]) =>
+      const lacks = (announced: readonly AddressAnnouncement[]) =>
         addresses.filter((a) => !announced.some((t) => t.address === a));
       const each = masters.map((master) => announcements(vrrp, master, packets));
       const announced = each.sort((a, b) => lacks(a).length - lacks(b).length)[0] ?? [];

@@ -6,21 +6,21 @@ import type { LabNode } from '../model/node.ts';
 import type { Service } from '../model/service.ts';
 import { endpoint } from '../net/cidr.ts';
 import type { Packet, SctpPacket, TcpPacket, UdpPacket } from '../net/packet.ts';
-import type { Bed } from './bed.ts';
-import { answersOf, nameAt, type Request } from './requests.ts';
+import type { Testbed } from './bed.ts';
+import { answersOf, nameAt, type RequestResult } from './requests.ts';
 
 /** Requests sent sequentially under the same conditions. */
-export interface Stretch {
+export interface RequestBatch {
   /** Describes the conditions. */
   readonly words: string;
-  readonly requests: readonly Request[];
+  readonly requests: readonly RequestResult[];
 }
 
 /** One or more request batches and the packets captured during them. */
 export interface Traffic {
   /** The requests of all batches. The first batch uses the client's own address and unmodified tables. */
-  readonly requests: readonly Request[];
-  readonly stretches: readonly [Stretch, ...Stretch[]];
+  readonly requests: readonly RequestResult[];
+  readonly stretches: readonly [RequestBatch, ...RequestBatch[]];
   readonly packets: readonly Packet[];
   /** The active directors at the time: one, unless all announce the VIP. */
   readonly directors: readonly LabNode[];
@@ -30,7 +30,7 @@ export interface Traffic {
   readonly evidence: readonly string[];
 }
 
-export type Segment = TcpPacket | UdpPacket | SctpPacket;
+export type TransportPacket = TcpPacket | UdpPacket | SctpPacket;
 
 /** An even number, large enough to tell round-robin from chance. */
 export const REQUESTS = 20;
@@ -38,7 +38,7 @@ export const REQUESTS = 20;
 export const REQUEST_TIMEOUT_MS = 2000;
 
 /** Overrides for the defaults of a request batch. */
-export interface Asking {
+export interface RequestOptions {
   readonly count?: number;
   /** Source addresses to rotate through. */
   readonly sources?: readonly string[];
@@ -56,7 +56,7 @@ export interface Asking {
 }
 
 /** Builds the command line for the test client (images/node/src/ask.c). */
-export function askCommand(service: Service, asking: Asking): readonly string[] {
+export function askCommand(service: Service, asking: RequestOptions): readonly string[] {
   return [
     'request',
     ...appOf(service).asked.ask,
@@ -75,7 +75,7 @@ export function askCommand(service: Service, asking: Asking): readonly string[] 
  * Sends requests from the client and returns the results. If responses do not name their real server, it is identified
  * from the capture.
  */
-export async function ask(bed: Bed, service: Service, asking: Asking): Promise<readonly Request[]> {
+export async function ask(bed: Testbed, service: Service, asking: RequestOptions): Promise<readonly RequestResult[]> {
   const { oneWay, namesServer } = appOf(service);
   if (!oneWay && namesServer)
     return answersOf(service, await bed.run(clientOf(bed.lab, service).name, askCommand(service, asking)));
@@ -86,9 +86,9 @@ export async function ask(bed: Bed, service: Service, asking: Asking): Promise<r
 
 /** Sends requests and returns the client's output and the captured packets. Waits for one-way datagrams to arrive. */
 async function exchange(
-  bed: Bed,
+  bed: Testbed,
   service: Service,
-  asking: Asking,
+  asking: RequestOptions,
 ): Promise<{ readonly from: number; readonly output: string; readonly packets: readonly Packet[] }> {
   const from = (await bed.newestPacket()) + 1;
   const output = await bed.run(clientOf(bed.lab, service).name, askCommand(service, asking));
@@ -104,10 +104,10 @@ async function exchange(
 
 /** Sends a batch of sequential requests, captures its packets and saves the results as evidence. */
 export async function drive(
-  bed: Bed,
+  bed: Testbed,
   service: Service,
   name: string,
-  asking: Asking = {},
+  asking: RequestOptions = {},
   words = 'directly',
 ): Promise<Traffic> {
   const { from, output, packets } = await exchange(bed, service, asking);
@@ -121,7 +121,7 @@ export async function drive(
  * Saved as `traffic-NAME.json`: a batch's description, time range (microseconds) and active directors. Together with
  * the captures, this is enough to re-evaluate the batch offline.
  */
-export interface KnownStretch {
+export interface BatchMetadata {
   readonly words: string;
   readonly from: number;
   readonly to: number;
@@ -134,7 +134,7 @@ export interface KnownStretch {
  */
 function withoutLeftovers(packets: readonly Packet[]): readonly Packet[] {
   const opened = new Set(packets.flatMap((p) => ('srcPort' in p && connects(p) ? [`${p.kind} ${p.srcPort}`] : [])));
-  const isOf = (p: Segment) => opened.has(`${p.kind} ${p.srcPort}`) || opened.has(`${p.kind} ${p.dstPort}`);
+  const isOf = (p: TransportPacket) => opened.has(`${p.kind} ${p.srcPort}`) || opened.has(`${p.kind} ${p.dstPort}`);
   return packets.filter((p) => (p.kind !== 'tcp' && p.kind !== 'sctp') || isOf(p));
 }
 
@@ -142,7 +142,7 @@ function withoutLeftovers(packets: readonly Packet[]): readonly Packet[] {
 export function trafficOf(
   lab: Lab,
   service: Service,
-  { words, directors }: KnownStretch,
+  { words, directors }: BatchMetadata,
   { output, packets }: { readonly output: string; readonly packets: readonly Packet[] },
 ): Omit<Traffic, 'evidence'> {
   const requests = requestsOf(lab, service, output, packets);
@@ -169,12 +169,12 @@ export function together(first: Traffic, more: readonly Traffic[]): Traffic {
 }
 
 /** Returns the server of each successful request, in order. */
-export function servers(requests: readonly Request[]): string[] {
+export function servers(requests: readonly RequestResult[]): string[] {
   return requests.filter((r) => r.status === 200).map((r) => r.server);
 }
 
-function ofProtocol(service: Service, packets: readonly Packet[]): readonly Segment[] {
-  return packets.filter((p): p is Segment => p.kind === service.protocol);
+function ofProtocol(service: Service, packets: readonly Packet[]): readonly TransportPacket[] {
+  return packets.filter((p): p is TransportPacket => p.kind === service.protocol);
 }
 
 function portsOf(service: Service): readonly number[] {
@@ -190,7 +190,7 @@ function ownOfDirectors(lab: Lab): ReadonlySet<string> {
  * Matches a connection across NAT by its initial TCP sequence number, or else by its payload. Does not work across a
  * proxy.
  */
-export function mark(p: Segment): string {
+export function mark(p: TransportPacket): string {
   return p.kind === 'tcp' ? String(p.seq) : p.payload.toString('base64');
 }
 
@@ -201,7 +201,7 @@ export function mark(p: Segment): string {
 export function hidden(lab: Lab, service: Service, packets: readonly Packet[]): ReadonlySet<string> {
   if (!service.masquerades) return new Set();
   const own = ownOfDirectors(lab);
-  const opening = packets.filter((p): p is Segment => opens(service, p));
+  const opening = packets.filter((p): p is TransportPacket => opens(service, p));
   const asked = new Set(
     opening.filter((p) => p.dst === service.vip && p.dstPort === service.port && !own.has(p.src)).map(mark),
   );
@@ -220,12 +220,12 @@ function realAt(lab: Lab, service: Service, p: Packet, mac: string): LabNode | u
 }
 
 /** Returns whether a packet uses the service's protocol and either opens a connection or is a datagram. */
-export function opens(service: Service, p: Packet): p is Segment {
+export function opens(service: Service, p: Packet): p is TransportPacket {
   return p.kind === service.protocol && (p.kind === 'udp' || connects(p));
 }
 
 /** Returns whether a packet opens a connection to a service, or is a datagram to it. */
-export function asks(service: Service, p: Packet): p is Segment {
+export function asks(service: Service, p: Packet): p is TransportPacket {
   return (
     opens(service, p) &&
     portsOf(service).includes(p.dstPort) &&
@@ -238,7 +238,7 @@ export function connects(p: Packet): boolean {
 }
 
 /** Returns whether a director other than `except` sent a packet. */
-export function sentByDirector(lab: Lab, p: Segment, than?: LabNode): boolean {
+export function sentByDirector(lab: Lab, p: TransportPacket, than?: LabNode): boolean {
   return directors(lab).some((d) => d.name !== than?.name && macsOf(d).includes(p.srcMac));
 }
 
@@ -246,15 +246,15 @@ export function sentByDirector(lab: Lab, p: Segment, than?: LabNode): boolean {
  * Returns whether a packet at a real server has already been balanced. A real server that is also a director receives
  * packets for the VIP straight from clients too.
  */
-function isGiven(lab: Lab, service: Service, p: Segment, to: LabNode): boolean {
+function isGiven(lab: Lab, service: Service, p: TransportPacket, to: LabNode): boolean {
   return to.kind !== 'director' || p.outer !== undefined || p.dst !== service.vip || sentByDirector(lab, p, to);
 }
 
 /** Returns the opening packets that reached a service's real servers, excluding health checks. */
-export function arrivals(lab: Lab, service: Service, packets: readonly Packet[]): readonly Segment[] {
+export function arrivals(lab: Lab, service: Service, packets: readonly Packet[]): readonly TransportPacket[] {
   const own = ownOfDirectors(lab);
   const masked = hidden(lab, service, packets);
-  return packets.filter((p): p is Segment => {
+  return packets.filter((p): p is TransportPacket => {
     if (!asks(service, p)) return false;
     if (p.outer === undefined && own.has(p.src) && !masked.has(endpoint(p.src, p.srcPort))) return false;
     const real = realAt(lab, service, p, p.dstMac);
@@ -263,7 +263,7 @@ export function arrivals(lab: Lab, service: Service, packets: readonly Packet[])
 }
 
 /** Returns the packets that a service's real servers sent, excluding health check responses. */
-export function departures(lab: Lab, service: Service, packets: readonly Packet[]): readonly Segment[] {
+export function departures(lab: Lab, service: Service, packets: readonly Packet[]): readonly TransportPacket[] {
   const own = ownOfDirectors(lab);
   const masked = hidden(lab, service, packets);
   const sources = [service.vip, ...service.reals.map((r) => r.address)];
@@ -277,7 +277,7 @@ export function departures(lab: Lab, service: Service, packets: readonly Packet[
 }
 
 /** Returns the packets of a service that arrive at its client. */
-export function heard(service: Service, client: LabNode, packets: readonly Packet[]): readonly Segment[] {
+export function heard(service: Service, client: LabNode, packets: readonly Packet[]): readonly TransportPacket[] {
   const sources = [service.vip, ...service.reals.map((r) => r.address)];
   const macs = macsOf(client);
   return ofProtocol(service, packets).filter(
@@ -310,7 +310,7 @@ export function received(lab: Lab, service: Service, packets: readonly Packet[])
 }
 
 /** Parses the client's results. A one-way datagram succeeds if a real server received it. */
-function requestsOf(lab: Lab, service: Service, output: string, packets: readonly Packet[]): readonly Request[] {
+function requestsOf(lab: Lab, service: Service, output: string, packets: readonly Packet[]): readonly RequestResult[] {
   const requests = answersOf(service, output);
   if (!appOf(service).oneWay) return requests;
   const got = received(lab, service, packets);
@@ -330,15 +330,15 @@ function requestsOf(lab: Lab, service: Service, output: string, packets: readonl
 export function namedByWire(
   lab: Lab,
   service: Service,
-  requests: readonly Request[],
+  requests: readonly RequestResult[],
   packets: readonly Packet[],
-): readonly Request[] {
+): readonly RequestResult[] {
   return arrivedWith(lab, service, requests, packets).map(({ request, at }) =>
     at ? { ...request, server: serverAt(lab, service, at) } : request,
   );
 }
 
-function serverAt(lab: Lab, service: Service, p: Segment): string {
+function serverAt(lab: Lab, service: Service, p: TransportPacket): string {
   return nameAt(service, realAt(lab, service, p, p.dstMac)?.name ?? '', p.dstPort);
 }
 
@@ -346,12 +346,12 @@ function serverAt(lab: Lab, service: Service, p: Segment): string {
 function arrivedWith(
   lab: Lab,
   service: Service,
-  requests: readonly Request[],
+  requests: readonly RequestResult[],
   packets: readonly Packet[],
-): readonly { readonly request: Request; readonly at: Segment | undefined }[] {
+): readonly { readonly request: RequestResult; readonly at: TransportPacket | undefined }[] {
   const arrived = new Map(arrivals(lab, service, packets).map((p) => [mark(p), p]));
   const own = macsOf(clientOf(lab, service));
-  const sent = packets.filter((p): p is Segment => asks(service, p) && own.includes(p.srcMac));
+  const sent = packets.filter((p): p is TransportPacket => asks(service, p) && own.includes(p.srcMac));
   return requests.map((request) => {
     const i = sent.findIndex((p) => p.src === request.source && p.srcPort === request.port);
     const [line] = i < 0 ? [] : sent.splice(i, 1);

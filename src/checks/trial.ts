@@ -1,10 +1,10 @@
 import type { Lab } from '../model/lab.ts';
 import type { Service } from '../model/service.ts';
-import type { Bed } from './bed.ts';
+import type { Testbed } from './bed.ts';
 import type { Observation } from './observation.ts';
 
 /** A scheduler check that sends its own traffic. */
-export interface Trial {
+export interface IsolatedCheck {
   readonly promise: (service: Service, lab: Lab) => string;
-  readonly look: (bed: Bed, service: Service) => Promise<Observation>;
+  readonly look: (bed: Testbed, service: Service) => Promise<Observation>;
 }

@@ -5,7 +5,7 @@ import { addressesOf, clientOf, directors, macsOf } from '../model/lookup.ts';
 import { cardMtu, segmentMtu } from '../model/mtu.ts';
 import type { Service } from '../model/service.ts';
 import { GUE_PORT } from '../net/packet.ts';
-import { CannotObserve } from '../plan/hand.ts';
+import { ObservationError } from '../plan/hand.ts';
 import type { CheckSpec } from './check.ts';
 import { framesOf } from './frames.ts';
 import { isTooBig } from './mtu.ts';
@@ -73,7 +73,7 @@ export function mtuCheck(lab: Lab, service: Service): CheckSpec {
       const [posted] = await ask(bed, service, { count: 1, post: big, timeout: WHOLE_MS });
       const [got] = await ask(bed, service, { count: 1, path: '/big', timeout: WHOLE_MS });
       const packets = await bed.packetsSince(from + 1);
-      if (packets.length === 0) throw new CannotObserve('no packets were captured');
+      if (packets.length === 0) throw new ObservationError('no packets were captured');
       const wrapped = packets.flatMap((p) =>
         'outer' in p && p.outer ? [{ ...p.outer, segment: p.segment, header: p.outer.length - p.length }] : [],
       );

@@ -1,16 +1,16 @@
 import type { Lab } from '../model/lab.ts';
 import { askedPorts, directors, familyOf, linkTo, macsOf, nodeOf } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
-import type { Real, Service } from '../model/service.ts';
+import type { RealServer, Service } from '../model/service.ts';
 import { gatewaysOf } from '../model/way.ts';
-import type { Wire } from '../modes/mode.ts';
+import type { ForwardingPath } from '../modes/mode.ts';
 import { endpoint } from '../net/cidr.ts';
-import type { Bed } from './bed.ts';
+import type { Testbed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
 import { framesOf } from './frames.ts';
 import { fromOneOf, type GetTraffic, judged, mute, pcap, tally, toOneOf } from './path.ts';
 import { reachedBy, replies } from './served.ts';
-import { askedWords, heard, type Segment, type Traffic } from './traffic.ts';
+import { askedWords, heard, type Traffic, type TransportPacket } from './traffic.ts';
 
 /** Returns a real server's active gateway directors, or all of its gateway directors if none is active. */
 function throughOf(lab: Lab, service: Service, t: Traffic, real: string): readonly LabNode[] {
@@ -20,13 +20,13 @@ function throughOf(lab: Lab, service: Service, t: Traffic, real: string): readon
 }
 
 /** Splits the real servers by whether their gateway towards the client is a director. */
-function byGateway(lab: Lab, service: Service): { behind: readonly Real[]; free: readonly Real[] } {
+function byGateway(lab: Lab, service: Service): { behind: readonly RealServer[]; free: readonly RealServer[] } {
   const behind = service.reals.filter((r) => gatewaysOf(lab, service, r.node).length > 0);
   return { behind, free: service.reals.filter((r) => !behind.includes(r)) };
 }
 
 /** Returns the packets that these real servers sent. */
-function sentBy(lab: Lab, reals: readonly Real[], sent: readonly Segment[]): readonly Segment[] {
+function sentBy(lab: Lab, reals: readonly RealServer[], sent: readonly TransportPacket[]): readonly TransportPacket[] {
   const macs = reals.flatMap((r) => macsOf(nodeOf(lab, r.node)));
   return sent.filter((p) => macs.includes(p.srcMac));
 }
@@ -71,7 +71,7 @@ export function bypassChecks(lab: Lab, service: Service, traffic: GetTraffic): r
   ];
 }
 
-function bypassCheck(lab: Lab, service: Service, traffic: GetTraffic, free: readonly Real[]): CheckSpec {
+function bypassCheck(lab: Lab, service: Service, traffic: GetTraffic, free: readonly RealServer[]): CheckSpec {
   const balancers = directors(lab).map((d) => d.name);
   const whose = free.length < service.reals.length ? free.map((r) => r.node).join(' and ') : 'real servers';
   return judged(
@@ -84,7 +84,7 @@ function bypassCheck(lab: Lab, service: Service, traffic: GetTraffic, free: read
       const wrong = seen.filter((p) => !isReply(service, t, p));
       const all = directors(lab).flatMap((d) => macsOf(d, lab));
       const reached = reachedBy(lab, service, t);
-      const passed = t.packets.filter((p): p is Segment => {
+      const passed = t.packets.filter((p): p is TransportPacket => {
         if (p.kind !== service.protocol || p.src !== service.vip || !askedPorts(service).includes(p.srcPort))
           return false;
         const server = reached.get(endpoint(p.dst, p.dstPort));
@@ -103,12 +103,12 @@ function bypassCheck(lab: Lab, service: Service, traffic: GetTraffic, free: read
 }
 
 /** Returns whether a packet is from the VIP to a client of this traffic. */
-function isReply(service: Service, t: Traffic, p: Segment): boolean {
+function isReply(service: Service, t: Traffic, p: TransportPacket): boolean {
   return p.src === service.vip && askedPorts(service).includes(p.srcPort) && t.sources.includes(p.dst);
 }
 
 /** Checks that replies go from the VIP to the client, through the director that is the real server's gateway. */
-function gatewayCheck(lab: Lab, service: Service, traffic: GetTraffic, behind: readonly Real[]): CheckSpec {
+function gatewayCheck(lab: Lab, service: Service, traffic: GetTraffic, behind: readonly RealServer[]): CheckSpec {
   const each = behind.map((r) => `${r.node} through ${gatewaysOf(lab, service, r.node).join(' or ')}`).join(', ');
   return judged(
     `${service.mode}.return`,
@@ -136,10 +136,10 @@ function gatewayCheck(lab: Lab, service: Service, traffic: GetTraffic, behind: r
  * Checks that all replies reach the client from the VIP. Depending on the mode, they come from the active director, or
  * bypass every director that is not the real server or its gateway.
  */
-export function replyCheck(lab: Lab, service: Service, traffic: GetTraffic, from: Wire['reply']): CheckSpec {
+export function replyCheck(lab: Lab, service: Service, traffic: GetTraffic, from: ForwardingPath['reply']): CheckSpec {
   const id = `${service.mode}.reply`;
   const what = `the client gets every reply from ${askedWords(service)}`;
-  const judge = async (bed: Bed, t: Traffic, sent: (p: Segment) => boolean) => {
+  const judge = async (bed: Testbed, t: Traffic, sent: (p: TransportPacket) => boolean) => {
     const seen = heard(service, t.client, t.packets);
     const wrong = seen.filter((p) => p.src !== service.vip || !askedPorts(service).includes(p.srcPort) || !sent(p));
     return {
@@ -178,7 +178,7 @@ function senderWords(lab: Lab, service: Service): string {
 }
 
 /** Describes gateway directors that received replies but forwarded none to the client, and why. */
-async function lostWords(bed: Bed, service: Service, t: Traffic): Promise<readonly string[]> {
+async function lostWords(bed: Testbed, service: Service, t: Traffic): Promise<readonly string[]> {
   const { lab } = bed;
   const reached = heard(service, t.client, t.packets).map((p) => endpoint(p.dst, p.dstPort));
   const words: string[] = [];
@@ -198,7 +198,7 @@ async function lostWords(bed: Bed, service: Service, t: Traffic): Promise<readon
  * Explains why a director drops replies whose source is its own VIP, or returns an empty string. It needs forwarding
  * enabled and, for IPv4, accept_local on and strict rp_filter off (see ip-sysctl).
  */
-async function dropsBecause(bed: Bed, service: Service, director: LabNode, real: Real): Promise<string> {
+async function dropsBecause(bed: Testbed, service: Service, director: LabNode, real: RealServer): Promise<string> {
   const dev = linkTo(director, real.address)?.name ?? 'all';
   const of = async (name: string, where: string) => {
     const { code, stdout } = await bed.tryRun(director.name, ['cat', `/proc/sys/net/${name.replace('*', where)}`]);

@@ -4,9 +4,9 @@ import { clientOf, macsOf } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { Service } from '../model/service.ts';
 import type { Packet, TcpPacket } from '../net/packet.ts';
-import type { Bed } from './bed.ts';
+import type { Testbed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
-import { ask, connects, heard, type Segment } from './traffic.ts';
+import { ask, connects, heard, type TransportPacket } from './traffic.ts';
 
 /** Limit per direction and round. Enough for four requests to each real server of a small service. */
 const MOST_LARGE = 16;
@@ -28,7 +28,7 @@ export function wholeCheck(lab: Lab, service: Service): CheckSpec {
     within: 0,
     every: 0,
     look: async (bed) => {
-      const rounds: Large[] = [];
+      const rounds: LargeTransfer[] = [];
       const lossy = () => rounds.filter((r) => inOrder && r.lost > 0).length;
       do rounds.push(await exchangeLarge(bed, service, big));
       while (rounds.every(isWhole) && lossy() === 1 && rounds.length < ROUNDS);
@@ -48,23 +48,23 @@ function reorders({ nodes }: Lab): boolean {
 }
 
 /** The results of one round of large requests. */
-interface Large {
-  readonly parts: readonly Part[];
+interface LargeTransfer {
+  readonly parts: readonly PartialObservation[];
   /** The total number of requests, and how many of them lost packets. */
   readonly count: number;
   readonly lost: number;
 }
 
-export function isWhole({ parts }: Large): boolean {
+export function isWhole({ parts }: LargeTransfer): boolean {
   return parts.every((p) => p.ok);
 }
 
-function lossWords({ count, lost }: Large): string {
+function lossWords({ count, lost }: LargeTransfer): string {
   return lost === 0 ? 'no packet loss' : `packet loss in ${lost} of ${count} requests`;
 }
 
 /** Downloads and uploads large payloads. */
-export async function exchangeLarge(bed: Bed, service: Service, big: number): Promise<Large> {
+export async function exchangeLarge(bed: Testbed, service: Service, big: number): Promise<LargeTransfer> {
   const count = Math.min(4 * service.reals.length, MOST_LARGE);
   const from = await bed.newestPacket();
   const got = await ask(bed, service, { count, path: '/big' });
@@ -85,9 +85,9 @@ export async function exchangeLarge(bed: Bed, service: Service, big: number): Pr
 }
 
 /** Returns the shortest time between a client's opening packet and the reply. */
-function roundTrip(client: LabNode, packets: readonly Packet[], arrived: readonly Segment[]): number {
+function roundTrip(client: LabNode, packets: readonly Packet[], arrived: readonly TransportPacket[]): number {
   const first = new Map([...arrived].reverse().map((p) => [p.dstPort, p.at]));
-  const opening = packets.filter((p): p is Segment => connects(p) && macsOf(client).includes(p.srcMac));
+  const opening = packets.filter((p): p is TransportPacket => connects(p) && macsOf(client).includes(p.srcMac));
   const times = opening.flatMap((p) => {
     const at = first.get(p.srcPort) ?? 0;
     return at < p.at ? [] : [at - p.at];
@@ -99,7 +99,7 @@ function roundTrip(client: LabNode, packets: readonly Packet[], arrived: readonl
  * Returns whether out-of-order packets were merely reordered, as happens between CPUs, rather than lost. A
  * retransmission takes at least one round trip.
  */
-export function overtaken(arrived: readonly Segment[], port: number, roundTrip: number): boolean {
+export function overtaken(arrived: readonly TransportPacket[], port: number, roundTrip: number): boolean {
   const own = arrived.filter((p): p is TcpPacket => p.kind === 'tcp' && p.dstPort === port);
   // Sequence numbers wrap at 2^32.
   const before = (p: TcpPacket, than: TcpPacket) => ((p.seq - than.seq) | 0) < 0;
@@ -110,11 +110,11 @@ export function overtaken(arrived: readonly Segment[], port: number, roundTrip: 
   return false;
 }
 
-export interface Part {
+export interface PartialObservation {
   readonly ok: boolean;
   readonly words: string;
 }
 
-function sizeWords(what: string, count: number, whole: number): Part {
+function sizeWords(what: string, count: number, whole: number): PartialObservation {
   return { ok: whole === count, words: `${whole} of ${count} ${what} intact` };
 }

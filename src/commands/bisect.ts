@@ -13,8 +13,8 @@ import type { Report } from '../report/report-types.ts';
 import { promisesOf } from '../scenario/run.ts';
 import { testUntilJudged } from '../scenario/test-lab.ts';
 import { visibleLine } from '../visible.ts';
-import { endOf, Repository } from './git.ts';
-import { INTERRUPTED, type Session, withSession } from './session.ts';
+import { endOf, GitRepository } from './git.ts';
+import { type CommandSession, INTERRUPTED, withSession } from './session.ts';
 import { findLab } from './test-how.ts';
 
 export interface BisectOptions extends LabOptions {
@@ -28,13 +28,13 @@ export interface BisectOptions extends LabOptions {
 }
 
 /** The `git bisect` verdict on a commit, with the reason. */
-interface Judged {
+interface CommitResult {
   readonly verdict: 'good' | 'bad' | 'skip';
   readonly why: string;
 }
 
 /** The lab that tests each commit, and the user's build command with its repository. */
-interface Trial {
+interface BisectJob {
   readonly argument: string;
   readonly command: readonly string[];
   readonly folder: string;
@@ -54,11 +54,11 @@ export async function bisect(argument: string, command: readonly string[], flags
   const options = { ...flags, check: resolveDeprecatedName('checkId', flags.check) };
   const lab = upTo(loadLab(argument, options), options.check); // report lab file errors first
   if (!runsOwn(lab)) throw new Failure('nothing-bisected', { lab: lab.name });
-  const repository = new Repository(resolve(options.repo ?? '.'));
+  const repository = new GitRepository(resolve(options.repo ?? '.'));
   const trial = { argument, command, folder: repository.folder, options };
   return withSession({ quiet: true }, async (session) => {
     const images = new Set<string>();
-    const judged = new Map<string, Judged['verdict']>();
+    const judged = new Map<string, CommitResult['verdict']>();
     const next = async () => {
       const { verdict, why } = await judge(session, trial, images);
       if (session.signal.aborted) throw INTERRUPTED;
@@ -96,7 +96,7 @@ export function upTo(lab: Lab, check: string): Lab {
 }
 
 /** Returns the options that resume an interrupted bisection. */
-function goOn(judged: ReadonlyMap<string, Judged['verdict']>, options: BisectOptions): string {
+function goOn(judged: ReadonlyMap<string, CommitResult['verdict']>, options: BisectOptions): string {
   const last = (verdict: 'good' | 'bad') => [...judged].findLast(([, is]) => is === verdict)?.[0] ?? options[verdict];
   return `to resume, use: --good ${last('good')} --bad ${last('bad')}`;
 }
@@ -106,11 +106,11 @@ function goOn(judged: ReadonlyMap<string, Judged['verdict']>, options: BisectOpt
  * first.
  */
 async function tell(
-  repository: Repository,
+  repository: GitRepository,
   first: string | undefined,
   { check, good, bad }: BisectOptions,
-  judged: ReadonlyMap<string, Judged['verdict']>,
-  next: () => Promise<Judged['verdict']>,
+  judged: ReadonlyMap<string, CommitResult['verdict']>,
+  next: () => Promise<CommitResult['verdict']>,
 ): Promise<number> {
   if (first === undefined) {
     print(`the first commit that fails ${check} is one of the skipped commits`);
@@ -134,10 +134,10 @@ async function tell(
 
 /** Builds and tests the current commit. Adds the tags of newly built images to `images`. */
 async function judge(
-  session: Session,
-  { argument, command, folder, options }: Trial,
+  session: CommandSession,
+  { argument, command, folder, options }: BisectJob,
   images: Set<string>,
-): Promise<Judged> {
+): Promise<CommitResult> {
   const failed = await build(folder, command, session.signal);
   if (failed !== undefined) return { verdict: 'skip', why: failed };
   useBuild(options);
@@ -162,7 +162,7 @@ async function judge(
 export function judgedBy(
   { results, error, errorKind: ending }: Pick<Report, 'results' | 'error' | 'errorKind'>,
   check: string,
-): Judged {
+): CommitResult {
   const because = visibleLine((error ?? '').split('\n')[0] ?? '');
   if (check === UP) {
     if (error === undefined) return { verdict: 'good', why: 'the lab started' };

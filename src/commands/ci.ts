@@ -5,7 +5,7 @@ import { Failure } from '../failure.ts';
 import { findLabFile } from '../lab/read.ts';
 import { loadLab } from '../library/load-lab.ts';
 import { print } from '../output/print.ts';
-import { annotations, type Where } from '../report/annotations.ts';
+import { type AnnotationLocation, annotations } from '../report/annotations.ts';
 import type { Report } from '../report/report-types.ts';
 import { summaryMarkdown } from '../report/summary.ts';
 import { stepLines } from '../scenario/step-lines.ts';
@@ -45,7 +45,7 @@ export function summarise(reports: readonly Report[], file: string | undefined):
 }
 
 /** Returns a function that maps a step to its file and line. Each lab file is read once. */
-function placer(): (report: Report, step: string | undefined) => Where | undefined {
+function placer(): (report: Report, step: string | undefined) => AnnotationLocation | undefined {
   const files = new Map<string, { readonly file: string; readonly lines: ReadonlyMap<string, number> } | undefined>();
   const root = process.env['GITHUB_WORKSPACE'] ?? resolve();
   return (report, step) => {

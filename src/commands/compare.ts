@@ -7,8 +7,8 @@ import {
   CHANCE,
   type Comparison,
   compare,
-  type FigureChange,
   type LabChange,
+  type MetricChange,
   type VerdictChange,
 } from '../report/compare.ts';
 import { readReports } from '../report/read.ts';
@@ -84,7 +84,7 @@ function figureWords({
   runs,
   pValue: chance,
   uncertainty: error,
-}: FigureChange): string {
+}: MetricChange): string {
   const value = (n: number) => (unit === 'ms' ? formatMs(n) : String(n));
   const noise = error > 0 ? `, each ± ${formatMs(error)}` : '';
   const p = chance < 1e-4 ? 'p < 0.0001' : `p = ${chance.toFixed(4)}`;

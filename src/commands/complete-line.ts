@@ -1,32 +1,32 @@
-import type { Argument, Completes, Flag, Verb } from './verb.ts';
-import type { Group } from './verbs.ts';
+import type { Argument, CliCommand, CompletionSource, Flag } from './verb.ts';
+import type { CommandGroup } from './verbs.ts';
 
 /** A completion offered to the shell, with its description. */
-export interface Candidate {
+export interface CompletionCandidate {
   readonly word: string;
   readonly help: string;
 }
 
 /** What can complete the last word of a command line. */
-export type Wanted =
+export type CompletionTarget =
   /** One of a fixed list of words. */
-  | { readonly kind: 'words'; readonly words: readonly Candidate[] }
+  | { readonly kind: 'words'; readonly words: readonly CompletionCandidate[] }
   /** A value to look up in a lab or the file system. `prefix` precedes it in the same word, as in `--fault=`. */
   | {
       readonly kind: 'thing';
-      readonly thing: Completes;
+      readonly thing: CompletionSource;
       /** The positional arguments typed so far. */
       readonly given: readonly string[];
       readonly before: string;
     };
 
-const NOTHING: Wanted = { kind: 'words', words: [] };
+const NOTHING: CompletionTarget = { kind: 'words', words: [] };
 
 /**
  * Determines what can complete a command line. `words` are the words after `lab`; the last is incomplete and may be
  * empty.
  */
-export function wantedAt(words: readonly string[], verbs: readonly (Verb | Group)[]): Wanted {
+export function wantedAt(words: readonly string[], verbs: readonly (CliCommand | CommandGroup)[]): CompletionTarget {
   const [first = '', ...rest] = words;
   if (rest.length === 0) return { kind: 'words', words: [...verbs.map(named), ...(first.startsWith('-') ? HELP : [])] };
   const found = verbs.find((v) => v.name === first);
@@ -38,14 +38,14 @@ export function wantedAt(words: readonly string[], verbs: readonly (Verb | Group
   return verb ? inVerb(verb, more) : NOTHING;
 }
 
-const HELP: readonly Candidate[] = [{ word: '--help', help: 'Show help' }];
+const HELP: readonly CompletionCandidate[] = [{ word: '--help', help: 'Show help' }];
 
-function named({ name, summary }: Verb | Group): Candidate {
+function named({ name, summary }: CliCommand | CommandGroup): CompletionCandidate {
   return { word: name, help: summary };
 }
 
 /** Parser state after the words that precede the cursor. */
-interface Read {
+interface ParseState {
   readonly given: string[];
   readonly flags: Set<Flag<unknown>>;
   /** The flag that expects a value next. A variadic flag may also be followed by another flag. */
@@ -56,9 +56,9 @@ interface Read {
   ended: boolean;
 }
 
-function inVerb(verb: Verb, words: readonly string[]): Wanted {
+function inVerb(verb: CliCommand, words: readonly string[]): CompletionTarget {
   const flags = Object.values(verb.flags);
-  const read: Read = { given: [], flags: new Set(), open: undefined, plain: false, ended: false };
+  const read: ParseState = { given: [], flags: new Set(), open: undefined, plain: false, ended: false };
   for (const word of words.slice(0, -1)) take(verb, flags, read, word);
   const last = words.at(-1) ?? '';
   const several = read.open?.option.variadic === true;
@@ -75,7 +75,7 @@ function inVerb(verb: Verb, words: readonly string[]): Wanted {
   return { kind: 'thing', thing: next.completes, given: read.given, before: '' };
 }
 
-function take(verb: Verb, flags: readonly Flag<unknown>[], read: Read, word: string): void {
+function take(verb: CliCommand, flags: readonly Flag<unknown>[], read: ParseState, word: string): void {
   if (read.open && !word.startsWith('-')) {
     if (!read.open.option.variadic) read.open = undefined;
     return;
@@ -103,13 +103,13 @@ function takesValue({ option }: Flag<unknown>): boolean {
   return option.required || option.optional;
 }
 
-function flagsLeft(flags: readonly Flag<unknown>[], used: ReadonlySet<Flag<unknown>>): readonly Candidate[] {
+function flagsLeft(flags: readonly Flag<unknown>[], used: ReadonlySet<Flag<unknown>>): readonly CompletionCandidate[] {
   return flags
     .filter((flag) => !used.has(flag) || flag.option.variadic)
     .map(({ option }) => ({ word: option.long ?? option.flags, help: option.description }));
 }
 
-function valueFor({ option, completes }: Flag<unknown>, given: readonly string[], before: string): Wanted {
+function valueFor({ option, completes }: Flag<unknown>, given: readonly string[], before: string): CompletionTarget {
   if (option.argChoices)
     return { kind: 'words', words: option.argChoices.map((word) => ({ word: `${before}${word}`, help: '' })) };
   return { kind: 'thing', thing: completes, given, before };

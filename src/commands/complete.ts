@@ -1,10 +1,10 @@
 import { printRaw } from '../output/print.ts';
 import { visibleLine } from '../visible.ts';
-import { type Candidate, type Wanted, wantedAt } from './complete-line.ts';
+import { type CompletionCandidate, type CompletionTarget, wantedAt } from './complete-line.ts';
 import { verbs } from './verbs.ts';
 
 /** How the shell completes: whole words, partial words (no trailing space), files or folders. */
-type How = 'words' | 'parts' | 'files' | 'folders';
+type CompletionMode = 'words' | 'parts' | 'files' | 'folders';
 
 /** Excludes shell metacharacters. Lab names come from containers, which anyone can create. */
 const PLAIN = /^[\w./:@+=%,-]+$/;
@@ -16,19 +16,22 @@ const PLAIN = /^[\w./:@+=%,-]+$/;
 export async function complete(words: readonly string[]): Promise<number> {
   const wanted = wantedAt(words, verbs);
   const typed = words.at(-1) ?? '';
-  const { how, candidates } = await answer(wanted, typed).catch(() => ({ how: 'words' as How, candidates: [] }));
+  const { how, candidates } = await answer(wanted, typed).catch(() => ({
+    how: 'words' as CompletionMode,
+    candidates: [],
+  }));
   const fitting = candidates.filter(({ word }) => word.startsWith(typed) && PLAIN.test(word));
   const lines = fitting.map(({ word, help }) => `${word}\t${visibleLine(help)}`);
   printRaw([how, ...new Set(lines)].join('\n'));
   return 0;
 }
 
-interface Answer {
-  readonly how: How;
-  readonly candidates: readonly Candidate[];
+interface Completions {
+  readonly how: CompletionMode;
+  readonly candidates: readonly CompletionCandidate[];
 }
 
-async function answer(wanted: Wanted, typed: string): Promise<Answer> {
+async function answer(wanted: CompletionTarget, typed: string): Promise<Completions> {
   if (wanted.kind === 'words') return { how: 'words', candidates: wanted.words };
   const { thing, given, before } = wanted;
   const own = typed.slice(before.length);
@@ -42,7 +45,10 @@ async function answer(wanted: Wanted, typed: string): Promise<Answer> {
   };
 }
 
-async function things({ thing, given }: Wanted & { kind: 'thing' }, typed: string): Promise<readonly Candidate[]> {
+async function things(
+  { thing, given }: CompletionTarget & { kind: 'thing' },
+  typed: string,
+): Promise<readonly CompletionCandidate[]> {
   if (thing === 'nothing') return [];
   const running = thing === 'lab' ? [] : await (await import('../engine/glance.ts')).glance();
   const names = running.map(({ name }) => ({ word: name, help: 'running' }));

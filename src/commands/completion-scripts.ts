@@ -2,7 +2,7 @@ import { ASKING } from '../asking.ts';
 
 /** Shells with completion support. */
 export const SHELLS = ['bash', 'zsh', 'fish'] as const;
-export type Shell = (typeof SHELLS)[number];
+export type CompletionShell = (typeof SHELLS)[number];
 
 /**
  * bash splits words at `:`, `=` and `@` and replaces only the last part, so the script strips the preceding parts from
@@ -83,4 +83,4 @@ complete -c lab -f -a '(__lab_complete)'
 `;
 
 /** Each script calls back into `lab` to get the candidates. */
-export const scripts: Readonly<Record<Shell, string>> = { bash: BASH, zsh: ZSH, fish: FISH };
+export const scripts: Readonly<Record<CompletionShell, string>> = { bash: BASH, zsh: ZSH, fish: FISH };

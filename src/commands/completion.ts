@@ -3,10 +3,10 @@ import { homedir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { EXIT, Failure } from '../failure.ts';
 import { print, printRaw } from '../output/print.ts';
-import { SHELLS, type Shell, scripts } from './completion-scripts.ts';
+import { type CompletionShell, SHELLS, scripts } from './completion-scripts.ts';
 
 /** `lab completion bash`, `zsh`, `fish`: prints the script. */
-export async function printScript(shell: Shell): Promise<number> {
+export async function printScript(shell: CompletionShell): Promise<number> {
   printRaw(scripts[shell]);
   return EXIT.ok;
 }
@@ -14,13 +14,13 @@ export async function printScript(shell: Shell): Promise<number> {
 const BEGIN = '# lab completion: begin';
 const END = '# lab completion: end';
 
-interface Places {
+interface InstallPaths {
   readonly script: string;
   /** The startup file that sources the script. fish does not need one. */
   readonly loader?: string;
 }
 
-function placesOf(shell: Shell): Places {
+function placesOf(shell: CompletionShell): InstallPaths {
   const home = homedir();
   const data = join(process.env['XDG_DATA_HOME'] ?? join(home, '.local', 'share'), 'lvslab');
   if (shell === 'bash') return { script: join(data, 'lab.bash'), loader: join(home, '.bashrc') };
@@ -30,7 +30,10 @@ function placesOf(shell: Shell): Places {
 }
 
 /** `lab completion install`: installs or removes shell completion and prints the affected files. Idempotent. */
-export async function install(options: { readonly shell?: Shell; readonly uninstall?: boolean }): Promise<number> {
+export async function install(options: {
+  readonly shell?: CompletionShell;
+  readonly uninstall?: boolean;
+}): Promise<number> {
   const named = basename(process.env['SHELL'] ?? '');
   const shell = options.shell ?? SHELLS.find((s) => s === named);
   if (!shell) throw new Failure('unknown-shell', { shell: named, shells: SHELLS });
@@ -40,7 +43,7 @@ export async function install(options: { readonly shell?: Shell; readonly uninst
   return EXIT.ok;
 }
 
-function add(shell: Shell, script: string, loader: string | undefined): readonly string[] {
+function add(shell: CompletionShell, script: string, loader: string | undefined): readonly string[] {
   mkdirSync(dirname(script), { recursive: true });
   writeFileSync(script, scripts[shell]);
   const before = loader === undefined ? '' : textOf(loader);

@@ -1,7 +1,7 @@
-import { SHELLS, type Shell } from './completion-scripts.ts';
-import { choice, given, type Verb, verb } from './verb.ts';
+import { type CompletionShell, SHELLS } from './completion-scripts.ts';
+import { type CliCommand, choice, given, verb } from './verb.ts';
 
-function printing(shell: Shell, example: string): Verb {
+function printing(shell: CompletionShell, example: string): CliCommand {
   return verb({
     name: shell,
     summary: `Print the completion script for ${shell}`,
@@ -24,7 +24,7 @@ const install = verb({
   run: async (_, options) => (await import('./completion.ts')).install(options),
 });
 
-export const completions: readonly Verb[] = [
+export const completions: readonly CliCommand[] = [
   printing('bash', 'lab completion bash > /etc/bash_completion.d/lab'),
   printing('zsh', 'lab completion zsh > /usr/local/share/zsh/site-functions/_lab'),
   printing('fish', 'lab completion fish > ~/.config/fish/completions/lab.fish'),

@@ -7,7 +7,7 @@ import type { Engine } from '../engine/engine.ts';
 import { imageStates } from '../engine/image-state.ts';
 import { type Image, imageTag, NODE } from '../engine/images.ts';
 import { ensureImages } from '../engine/ready-images.ts';
-import { isStatus, Refusal } from '../engine/refusal.ts';
+import { EngineError, isStatus } from '../engine/refusal.ts';
 import { EXIT } from '../failure.ts';
 import { kernels, PLAIN } from '../kernels/index.ts';
 import { imageWith, probeKernel } from '../kernels/probe.ts';
@@ -117,13 +117,13 @@ export async function doctor(options: { json?: boolean; refresh?: boolean; dpvs?
  * Starts a test container and returns the engine's error, if any; a missing image is not an error. Kernel probes are
  * cached, so they would not reveal this.
  */
-async function refusalOf(engine: Engine): Promise<Refusal | undefined> {
+async function refusalOf(engine: Engine): Promise<EngineError | undefined> {
   try {
     await engine.runOnce(imageTag(NODE), ['true'], kernels[PLAIN].needs, { 'lvslab.probe': 'create' });
     return undefined;
   } catch (error) {
     if (isStatus(error, 404)) return undefined;
-    if (error instanceof Refusal) return error;
+    if (error instanceof EngineError) return error;
     throw error;
   }
 }

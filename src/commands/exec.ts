@@ -1,7 +1,7 @@
 import type { Readable, Writable } from 'node:stream';
 import { dockerEngine } from '../engine/docker.ts';
 import type { Engine, ExecStream } from '../engine/engine.ts';
-import { type Signalled, startSignalled } from '../engine/signalled.ts';
+import { type SignalableExec, startSignalled } from '../engine/signalled.ts';
 import { Failure } from '../failure.ts';
 import { endWithReader } from '../output/print.ts';
 import { upCommand } from '../plan/broken.ts';
@@ -80,7 +80,7 @@ function attachTerminal(run: ExecStream): () => void {
 }
 
 /** Forwards this process's signals to a command. */
-function forwardSignals(run: Signalled): () => void {
+function forwardSignals(run: SignalableExec): () => void {
   const send = (signal: NodeJS.Signals) => void run.signal(signal);
   for (const s of FORWARDED) process.on(s, send);
   return () => {

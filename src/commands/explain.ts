@@ -1,5 +1,5 @@
 import { EXIT, Failure } from '../failure.ts';
-import type { Walk } from '../graph/packet-path.ts';
+import type { PacketWalkthrough } from '../graph/packet-path.ts';
 import { snatWalk, walksOf } from '../graph/walk.ts';
 import { walkText } from '../graph/walk-text.ts';
 import type { LabOptions } from '../library/load-lab.ts';
@@ -19,7 +19,7 @@ export async function explain(
   return EXIT.ok;
 }
 
-function walksIn(lab: Lab, wanted: string | undefined): readonly Walk[] {
+function walksIn(lab: Lab, wanted: string | undefined): readonly PacketWalkthrough[] {
   const named = <T extends { readonly name: string }>(all: readonly T[]) =>
     all.filter((one) => wanted === undefined || one.name === wanted);
   const services = named(lab.services);

@@ -6,7 +6,7 @@ import { formOf } from '../faults/parse.ts';
 import { injectToStay } from '../faults/stay.ts';
 import type { FaultKind } from '../model/words.ts';
 import { print } from '../output/print.ts';
-import { Hand } from '../plan/hand.ts';
+import { LabExecutor } from '../plan/hand.ts';
 import { noted, wordsOf } from '../plan/journal.ts';
 import { mustRun } from '../plan/observe.ts';
 import { withSession } from './session.ts';
@@ -27,7 +27,7 @@ export async function fault(name: string | undefined, text: string | undefined):
     return 0;
   }
   return withSession({ quiet: true }, async ({ engine, signal }) => {
-    const hand = new Hand(engine, await mustRun(engine, name), signal);
+    const hand = new LabExecutor(engine, await mustRun(engine, name), signal);
     if (text === undefined) {
       const all = await noted(hand);
       print(all.length === 0 ? 'no active faults' : all.map(wordsOf).join('\n'));
@@ -43,7 +43,7 @@ export async function fault(name: string | undefined, text: string | undefined):
 /** `lab heal`: heals a fault, or everything that is active in the lab: see healAll. */
 export async function healFaults(name: string, text: string | undefined, bootDeadline: number): Promise<number> {
   return withSession({ quiet: true }, async ({ engine, signal }) => {
-    const hand = new Hand(engine, await mustRun(engine, name), signal);
+    const hand = new LabExecutor(engine, await mustRun(engine, name), signal);
     const wanted = text === undefined ? undefined : faultIn(hand.lab, text);
     await healAll(hand, wanted, bootDeadline, (healed) => {
       const when = healed.at === undefined ? '' : `${new Date(healed.at / 1000).toISOString()} `;

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { Failure } from '../failure.ts';
 
 /** A git repository to bisect. */
-export class Repository {
+export class GitRepository {
   readonly folder: string;
 
   /** @throws Failure if the folder is not a repository, has uncommitted changes or is already being bisected. */

@@ -3,14 +3,14 @@ import { join } from 'node:path';
 import { Failure } from '../failure.ts';
 import { formatDiagnostic } from '../lab/diagnostic.ts';
 import { readLab } from '../lab/read.ts';
-import { fromTemplate, refusal, type Template } from '../lab/template.ts';
+import { fromTemplate, type LabTemplate, refusal } from '../lab/template.ts';
 import { print } from '../output/print.ts';
 import { makeFolder } from '../own-file.ts';
 
 /** `lab init`: creates a ready-to-run lab from a template. */
-export async function init(name: string, options: Omit<Template, 'name'> & { dir?: string }): Promise<number> {
+export async function init(name: string, options: Omit<LabTemplate, 'name'> & { dir?: string }): Promise<number> {
   if (!/^[a-z][a-z0-9-]{0,40}$/.test(name)) throw new Failure('invalid-lab-name', { name });
-  const template: Template = { ...options, name };
+  const template: LabTemplate = { ...options, name };
   const why = refusal(template);
   if (why !== undefined) throw new Failure('bad-choices', { why });
   const folder = options.dir ?? join('labs', name);

@@ -3,8 +3,8 @@ import { table } from '../columns.ts';
 import { entryWords } from '../drivers/entry.ts';
 import { driverOf } from '../drivers/index.ts';
 import type { ServiceTable } from '../drivers/service-table.ts';
-import { type Container, type Engine, Overrun } from '../engine/engine.ts';
-import { isStatus, Refusal } from '../engine/refusal.ts';
+import { CommandLimitError, type Container, type Engine } from '../engine/engine.ts';
+import { EngineError, isStatus } from '../engine/refusal.ts';
 import { eventually } from '../eventually.ts';
 import { openWire } from '../fabric/capture.ts';
 import { verifyWiring } from '../fabric/wiring.ts';
@@ -17,11 +17,11 @@ import { endpoint } from '../net/cidr.ts';
 import type { VrrpPacket } from '../net/packet.ts';
 import { holds, readAddresses, TELL_ADDRESSES } from '../nodes/addresses.ts';
 import { print, printJson } from '../output/print.ts';
-import { type Broken, brokenOf, upCommand } from '../plan/broken.ts';
-import { CannotObserve, Hand } from '../plan/hand.ts';
+import { brokenOf, type DeploymentProblem, upCommand } from '../plan/broken.ts';
+import { LabExecutor, ObservationError } from '../plan/hand.ts';
 import { peek } from '../plan/hold.ts';
 import { noted, wordsOf } from '../plan/journal.ts';
-import type { Running, RunningLab } from '../plan/lab-state.ts';
+import type { LabDeployment, RunningLab } from '../plan/lab-state.ts';
 import { mustRun, observe } from '../plan/observe.ts';
 import { visibleLine } from '../visible.ts';
 import { withSession } from './session.ts';
@@ -71,7 +71,7 @@ export async function inspect(name: string, options: { json?: boolean }): Promis
         ? Promise.all(running.lab.nodes.map((n) => look(engine, running, n, heard)))
         : [...running.nodes.values()].map(containerView),
       whole && by === undefined ? brokenWires(engine, whole) : [],
-      whole ? noted(new Hand(engine, whole, signal)) : [],
+      whole ? noted(new LabExecutor(engine, whole, signal)) : [],
     ]);
     return {
       refused,
@@ -119,8 +119,8 @@ export async function inspect(name: string, options: { json?: boolean }): Promis
 /** Reads the lab's lock state, or returns the error if the engine forbids exec. */
 async function peekIfAllowed(
   engine: Engine,
-  running: Running,
-): Promise<Awaited<ReturnType<typeof peek>> & { readonly refused?: Refusal }> {
+  running: LabDeployment,
+): Promise<Awaited<ReturnType<typeof peek>> & { readonly refused?: EngineError }> {
   try {
     return await peek(engine, running);
   } catch (error) {
@@ -129,7 +129,7 @@ async function peekIfAllowed(
   }
 }
 
-async function brokenWires(engine: Engine, running: RunningLab): Promise<readonly Broken[]> {
+async function brokenWires(engine: Engine, running: RunningLab): Promise<readonly DeploymentProblem[]> {
   const { name, lab, fabric, nodes } = running;
   const { stdout } = await engine.exec(fabric.id, ['ip', '-json', 'link', 'show']);
   const up = lab.nodes.filter((n) => nodes.get(n.name)?.running);
@@ -156,7 +156,7 @@ function containerView(container: Container): NodeView {
 }
 
 /** The masters of a VRRP instance, according to captured adverts. */
-interface Heard {
+interface VrrpState {
   readonly vrrp: VrrpInstance;
   readonly masters: readonly { readonly node: string; readonly priority: number }[];
 }
@@ -164,7 +164,7 @@ interface Heard {
 /**
  * Captures until each VRRP instance has two adverts from one sender, which is long enough to detect a second master.
  */
-async function listen(engine: Engine, { lab, fabric }: RunningLab, signal: AbortSignal): Promise<readonly Heard[]> {
+async function listen(engine: Engine, { lab, fabric }: RunningLab, signal: AbortSignal): Promise<readonly VrrpState[]> {
   if (lab.vrrp.length === 0) return [];
   const wire = await openWire(engine, fabric.id, [...new Set(lab.vrrp.map((v) => v.segment))], () => undefined);
   try {
@@ -187,9 +187,9 @@ async function listen(engine: Engine, { lab, fabric }: RunningLab, signal: Abort
 
 async function look(
   engine: Engine,
-  running: Running,
+  running: LabDeployment,
   node: LabNode,
-  heard: Promise<readonly Heard[]>,
+  heard: Promise<readonly VrrpState[]>,
 ): Promise<NodeView> {
   const container = running.nodes.get(node.name);
   if (!container) {
@@ -199,24 +199,24 @@ async function look(
   if (!container.running) return containerView(container);
   return lookInto(engine, running, node, container, heard).catch((error: unknown) => {
     // The node has just exited or is frozen.
-    if (error instanceof Refusal) return { ...containerView(container), state: 'not responding' };
+    if (error instanceof EngineError) return { ...containerView(container), state: 'not responding' };
     throw error;
   });
 }
 
 async function lookInto(
   engine: Engine,
-  { lab }: Running,
+  { lab }: LabDeployment,
   node: LabNode,
   container: Container,
-  heard: Promise<readonly Heard[]>,
+  heard: Promise<readonly VrrpState[]>,
 ): Promise<NodeView> {
   const unreadable: string[] = [];
   const run = async (command: readonly string[]) => {
     const all = ['nodectl', 'exec', '--tether', '--', ...command];
     return (
       await engine.exec(container.id, all, { within: LOOK_MS }).catch((error: unknown) => {
-        if (!(error instanceof Overrun)) throw error;
+        if (!(error instanceof CommandLimitError)) throw error;
         unreadable.push(`\`${command.join(' ')}\` ${error.what}`);
         return { stdout: '' };
       })
@@ -255,7 +255,7 @@ async function readable<T>(reading: Promise<T>, unreadable: string[]): Promise<T
   try {
     return await reading;
   } catch (error) {
-    if (!(error instanceof CannotObserve)) throw error;
+    if (!(error instanceof ObservationError)) throw error;
     unreadable.push(error.message);
     return undefined;
   }

@@ -4,7 +4,7 @@ import type { LabOptions } from '../library/load-lab.ts';
 import { DRIVERS, KERNELS, STOCK_KERNELS } from '../model/words.ts';
 
 /** The values that an axis accepts. */
-interface Values {
+interface AxisValues {
   readonly are: string;
   allow(value: string): boolean;
 }
@@ -13,7 +13,7 @@ const oneOf = (words: readonly string[]) => ({
   are: `one of ${words.join(', ')}`,
   allow: (v: string) => words.includes(v),
 });
-const any = (are: string): Values => ({ are, allow: () => true });
+const any = (are: string): AxisValues => ({ are, allow: () => true });
 
 /** The options that `--matrix` can vary. */
 const AXES = {
@@ -26,7 +26,7 @@ const AXES = {
   frr: any(
     '`image` for the bundled version, a version packaged by Debian, such as 8.4.4, or a folder containing a build',
   ),
-} as const satisfies Readonly<Record<string, Values>>;
+} as const satisfies Readonly<Record<string, AxisValues>>;
 
 type AxisName = keyof typeof AXES;
 
@@ -34,13 +34,13 @@ type AxisName = keyof typeof AXES;
 const OWN = 'image';
 
 /** One dimension of a test matrix. */
-export interface Axis {
+export interface MatrixAxis {
   readonly name: AxisName;
   readonly values: readonly string[];
 }
 
 /** One combination of axis values. Every lab is tested once per cell. */
-export interface Cell {
+export interface MatrixCell {
   /** 1-based; used in the names of the cell's lab instances. */
   readonly number: number;
   /** For example `qemu=6.1 keepalived=./mine`. */
@@ -49,12 +49,12 @@ export interface Cell {
 }
 
 /** Parses `AXIS=VALUE,VALUE`. Returns an error message if the text is invalid. */
-export function parseAxis(written: string): Axis | string {
+export function parseAxis(written: string): MatrixAxis | string {
   const [name = '', listed] = written.split(/=(.*)/s, 2);
   if (!(Object.keys(AXES) as string[]).includes(name))
     return `expected AXIS=VALUE,VALUE, such as qemu=5.10,6.1, where AXIS is one of ${Object.keys(AXES).join(', ')}`;
   const axis = name as AxisName;
-  const { are, allow }: Values = AXES[axis];
+  const { are, allow }: AxisValues = AXES[axis];
   const values = [...new Set((listed ?? '').split(','))];
   return values.every((v) => v !== '' && allow(v)) ? { name: axis, values } : `each value of ${axis} must be ${are}`;
 }
@@ -63,7 +63,7 @@ export function parseAxis(written: string): Axis | string {
  * Returns all combinations of axis values, with the last axis varying fastest. A kernel version, on either the `qemu`
  * or the `kernel` axis, implies `--kernel qemu` unless a kernel is set explicitly.
  */
-export function cellsOf(axes: readonly Axis[], given: Pick<LabOptions, 'kernel'>): readonly Cell[] {
+export function cellsOf(axes: readonly MatrixAxis[], given: Pick<LabOptions, 'kernel'>): readonly MatrixCell[] {
   const all = axes.reduce<readonly (readonly (readonly [AxisName, string])[])[]>(
     (cells, { name, values }) => cells.flatMap((cell) => values.map((value) => [...cell, [name, value] as const])),
     [[]],

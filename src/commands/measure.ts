@@ -2,19 +2,19 @@ import { table } from '../columns.ts';
 import { counted } from '../counted.ts';
 import { EXIT } from '../failure.ts';
 import { type LabOptions, useBuild } from '../library/load-lab.ts';
-import { type Measuring, mustBeMeasurable, stepOf } from '../library/measurement.ts';
+import { type MeasurementSpec, mustBeMeasurable, stepOf } from '../library/measurement.ts';
 import { formatMs } from '../net/duration.ts';
 import { print, printJson } from '../output/print.ts';
 import { type Distribution, histogram } from '../report/distribution.ts';
-import { type Measured, outagesIn } from '../scenario/measured.ts';
+import { type MetricDistribution, outagesIn } from '../scenario/measured.ts';
 import { Probe } from '../scenario/probe.ts';
 import { testLab } from '../scenario/test-lab.ts';
 import { pageOrTrouble } from './report-page.ts';
 import { withSession } from './session.ts';
 import { exitCode } from './test.ts';
-import { findLab, type TestOptions } from './test-how.ts';
+import { findLab, type TestCommandOptions } from './test-how.ts';
 
-export interface MeasureOptions extends Omit<TestOptions, 'driver'>, LabOptions, Measuring {}
+export interface MeasureOptions extends Omit<TestCommandOptions, 'driver'>, LabOptions, MeasurementSpec {}
 
 const BARS = 10;
 const BAR_WIDTH = 40;
@@ -69,7 +69,7 @@ function measureText(
     budgetMs: number | undefined;
     uncertaintyMs: number;
   },
-  measured: readonly Measured[],
+  measured: readonly MetricDistribution[],
 ): string {
   const rows = measured.map(({ name, unit, distribution: d }) => [
     name,

@@ -1,12 +1,12 @@
-import type { EngineOf } from '../fleet/kubernetes.ts';
+import type { KubernetesEngineMode } from '../fleet/kubernetes.ts';
 
 /** The values of `lab test --on`. */
 export const PLACES = ['swarm', 'kubernetes', 'array'] as const;
 
-export type Place = (typeof PLACES)[number];
+export type RemoteTarget = (typeof PLACES)[number];
 
 /** The engine that a Kubernetes task uses: a privileged sidecar in its pod, or the node's socket. */
-export const ENGINES = ['sidecar', 'socket'] as const satisfies readonly EngineOf[];
+export const ENGINES = ['sidecar', 'socket'] as const satisfies readonly KubernetesEngineMode[];
 
 const FOLLOWED = ['--on swarm', '--on kubernetes', '--attach'] as const;
 

@@ -8,14 +8,14 @@ import { ensureImages } from '../engine/ready-images.ts';
 import { recorded, registryNamed } from '../engine/registry.ts';
 import { sumCounts } from '../events.ts';
 import { EXIT, Failure } from '../failure.ts';
-import { type Captures, capturesOn } from '../fleet/captures.ts';
-import { asFailure, Cluster } from '../fleet/cluster.ts';
-import { Collector } from '../fleet/collect.ts';
-import { type Job, longestFirst, newId, type Task, taskImage } from '../fleet/job.ts';
+import { type CaptureStorageOptions, capturesOn } from '../fleet/captures.ts';
+import { asFailure, KubernetesClient } from '../fleet/cluster.ts';
+import { TaskResultCollector } from '../fleet/collect.ts';
+import { type FleetJob, type FleetTask, longestFirst, newId, taskImage } from '../fleet/job.ts';
 import { indexedJob, storeOf } from '../fleet/kubernetes.ts';
 import { KubernetesRun } from '../fleet/on-kubernetes.ts';
 import { roomFor, SwarmRun } from '../fleet/on-swarm.ts';
-import type { Room, Run } from '../fleet/run.ts';
+import type { FleetRun, TaskResources } from '../fleet/run.ts';
 import { isPath } from '../lab/read.ts';
 import { loadLab } from '../library/load-lab.ts';
 import { PROGRAM_VERSION } from '../model/words.ts';
@@ -25,22 +25,26 @@ import { needOf } from '../plan/pool.ts';
 import { exitOf } from '../report/exit.ts';
 import { byLab } from '../report/history.ts';
 import { remember, runsIn } from '../report/last-runs.ts';
-import { type Merged, unreported } from '../report/merge.ts';
+import { type MergedReports, unreported } from '../report/merge.ts';
 import { writeMerged } from '../report/merge-folders.ts';
 import { annotator, summarise } from './ci.ts';
 import { cellsOf } from './matrix.ts';
-import { flagText, type Place } from './on.places.ts';
+import { flagText, type RemoteTarget } from './on.places.ts';
 import { pageOrTrouble } from './report-page.ts';
-import { durations, type Wanted } from './select.ts';
-import { INTERRUPTED, type Session, withSession } from './session.ts';
-import type { TestOptions } from './test-how.ts';
+import { durations, type TestTarget } from './select.ts';
+import { type CommandSession, INTERRUPTED, withSession } from './session.ts';
+import type { TestCommandOptions } from './test-how.ts';
 import { brief } from './test-many.ts';
 
 /** CPU reservation per task. Labs spend most of their time waiting. */
 const CPUS = 0.6;
 
 /** `lab test --on`: distributes labs across several machines. Returns the same exit code as a local run. */
-export async function testOn(place: Place, wanted: readonly Wanted[], options: TestOptions): Promise<number> {
+export async function testOn(
+  place: RemoteTarget,
+  wanted: readonly TestTarget[],
+  options: TestCommandOptions,
+): Promise<number> {
   const job = jobFor(wanted, options);
   if (place === 'array') {
     printJson(job);
@@ -70,16 +74,16 @@ export async function testOn(place: Place, wanted: readonly Wanted[], options: T
 }
 
 /** All tasks of a job get the same reservation, sized for the largest lab. */
-function roomOf(job: Job): Room {
+function roomOf(job: FleetJob): TaskResources {
   const needs = job.tasks.map((t) => needOf(loadLab(t.argument, optionsOf(t))));
   return { cpus: CPUS, memoryMb: Math.max(...needs) };
 }
 
 /** Runs a job on the current `kubectl` cluster and follows it. With `--dry-run`, only prints the Indexed Job. */
 async function onCluster(
-  job: Job,
-  { room, captures }: { readonly room: Room; readonly captures: Captures },
-  options: TestOptions,
+  job: FleetJob,
+  { room, captures }: { readonly room: TaskResources; readonly captures: CaptureStorageOptions },
+  options: TestCommandOptions,
 ): Promise<number> {
   const { registry } = job;
   if (registry === undefined) throw new Failure('kubernetes-needs-registry', {});
@@ -107,8 +111,8 @@ async function onCluster(
   );
 }
 
-async function withCluster(work: (cluster: Cluster) => Promise<number>): Promise<number> {
-  const cluster = await Cluster.open();
+async function withCluster(work: (cluster: KubernetesClient) => Promise<number>): Promise<number> {
+  const cluster = await KubernetesClient.open();
   try {
     return await work(cluster);
   } catch (error) {
@@ -119,7 +123,7 @@ async function withCluster(work: (cluster: Cluster) => Promise<number>): Promise
 }
 
 /** `lab test --attach`: follows an existing job until it finishes. */
-export async function attach(id: string, options: TestOptions): Promise<number> {
+export async function attach(id: string, options: TestCommandOptions): Promise<number> {
   mustBeEmpty(options.report);
   const found = <T>(run: T | undefined): T => {
     if (run === undefined) throw new Failure('no-such-job', { job: id, place: options.on ?? 'swarm' });
@@ -140,15 +144,15 @@ function mustBeEmpty(folder: string | undefined): void {
     throw new Failure('folder-not-empty', { folder });
 }
 
-interface Started {
-  readonly run: Run;
-  readonly job: Job;
+interface StartedJob {
+  readonly run: FleetRun;
+  readonly job: FleetJob;
 }
 
 /** Starts a job, prints each lab's result as it finishes, and writes a combined report. Ctrl-C cancels the job. */
 async function followed(
-  options: TestOptions,
-  start: (session: Session, note: (text: string) => void) => Promise<Started>,
+  options: TestCommandOptions,
+  start: (session: CommandSession, note: (text: string) => void) => Promise<StartedJob>,
 ): Promise<number> {
   const github = annotator(options);
   const shown = options.json ? { quiet: true } : ({ to: 'stdout', verbose: options.verbose } as const);
@@ -159,7 +163,7 @@ async function followed(
       const began = performance.now();
       const note = (text: string) => emit({ type: 'note', text });
       const { run, job } = await start(session, note);
-      const collector = new Collector(folder, job.id, ({ events }) => events.forEach(brief(emit)));
+      const collector = new TaskResultCollector(folder, job.id, ({ events }) => events.forEach(brief(emit)));
       let why: ReadonlyMap<number, string>;
       try {
         why = await run.follow(collector, signal);
@@ -182,7 +186,7 @@ async function followed(
 }
 
 /** Removes a job. Returns error messages instead of throwing, so that the results survive an unreachable scheduler. */
-async function ended({ run, job }: Started, how: { readonly brokenOff: boolean }): Promise<readonly string[]> {
+async function ended({ run, job }: StartedJob, how: { readonly brokenOff: boolean }): Promise<readonly string[]> {
   try {
     return await run.end(how);
   } catch (error) {
@@ -192,13 +196,13 @@ async function ended({ run, job }: Started, how: { readonly brokenOff: boolean }
 
 /** Prints the job's summary and writes its report. Returns the exit code. */
 function concluded(
-  merged: Merged,
-  options: Pick<TestOptions, 'report' | 'json' | 'summary'> & { readonly matrix: boolean },
+  merged: MergedReports,
+  options: Pick<TestCommandOptions, 'report' | 'json' | 'summary'> & { readonly matrix: boolean },
   {
     session,
     ms,
     github,
-  }: { readonly session: Session; readonly ms: number; readonly github: ReturnType<typeof annotator> },
+  }: { readonly session: CommandSession; readonly ms: number; readonly github: ReturnType<typeof annotator> },
 ): number {
   const { emit, signal } = session;
   const reports =
@@ -219,12 +223,12 @@ function concluded(
 }
 
 /** @throws Failure if a lab or option only works locally. */
-function jobFor(wanted: readonly Wanted[], options: TestOptions): Job {
+function jobFor(wanted: readonly TestTarget[], options: TestCommandOptions): FleetJob {
   mustBeElsewhere(wanted, options);
   const registry = registryNamed();
   const cells = options.matrix ? cellsOf(options.matrix, options) : [undefined];
   const tasks = cells.flatMap((cell) =>
-    wanted.map(({ argument, name, kernel, driver, qemu, keepalived, frr }): Task => {
+    wanted.map(({ argument, name, kernel, driver, qemu, keepalived, frr }): FleetTask => {
       const given = { ...defined({ kernel, driver, qemu, keepalived, frr }), ...defined(cell?.options ?? {}) };
       const lab = name ?? loadLab(argument, given).name;
       const words = cell ? { name: `${lab}-${cell.number}`, cell: cell.words } : { name: lab };
@@ -241,13 +245,18 @@ function jobFor(wanted: readonly Wanted[], options: TestOptions): Job {
   };
 }
 
-type Given<T> = { readonly [K in keyof T]?: Exclude<T[K], undefined> };
+type DefinedProperties<T> = { readonly [K in keyof T]?: Exclude<T[K], undefined> };
 
-function defined<T extends object>(values: T): Given<T> {
-  return Object.fromEntries(Object.entries(values).filter(([, v]) => v !== undefined)) as Given<T>;
+function defined<T extends object>(values: T): DefinedProperties<T> {
+  return Object.fromEntries(Object.entries(values).filter(([, v]) => v !== undefined)) as DefinedProperties<T>;
 }
 
-function optionsOf({ argument: _, name: __, cell: ___, ...options }: Task): Omit<Task, 'argument' | 'name' | 'cell'> {
+function optionsOf({
+  argument: _,
+  name: __,
+  cell: ___,
+  ...options
+}: FleetTask): Omit<FleetTask, 'argument' | 'name' | 'cell'> {
   return options;
 }
 
@@ -265,7 +274,7 @@ function isNoVersion(value: string): boolean {
   return value !== '' && value !== 'image' && !PROGRAM_VERSION.test(value);
 }
 
-function mustBeElsewhere(wanted: readonly Wanted[], options: TestOptions): void {
+function mustBeElsewhere(wanted: readonly TestTarget[], options: TestCommandOptions): void {
   const flags = HERE.filter((flag) => options[flag] !== undefined);
   const own = (['qemu', 'keepalived', 'frr'] as const).filter((flag) => isHere[flag]?.(options[flag] ?? ''));
   const axes = (options.matrix ?? []).filter(({ name, values }) => values.some((v) => isHere[name]?.(v)));

@@ -8,7 +8,7 @@ import { allText } from '../output/lines.ts';
 import { print } from '../output/print.ts';
 import { writeHtml } from '../page/write.ts';
 import { exitOf } from '../report/exit.ts';
-import { type Merged, spanOf } from '../report/merge.ts';
+import { type MergedReports, spanOf } from '../report/merge.ts';
 import { readMerged, writeMerged } from '../report/merge-folders.ts';
 import { openPage } from './browser.ts';
 import { summarise } from './ci.ts';
@@ -37,7 +37,7 @@ export async function mergeReports(
   }
 }
 
-function write(merged: Merged, out: string, summary: string | undefined): number {
+function write(merged: MergedReports, out: string, summary: string | undefined): number {
   const reports = writeMerged(out, merged);
   for (const note of merged.notes) print(note);
   print(allText(reports, sumCounts(reports.map((r) => r.counts)), spanOf(reports)));

@@ -7,12 +7,12 @@ import { DURATIONS, readDurations } from '../report/durations.ts';
 import { byLab } from '../report/history.ts';
 import { type LastRun, lastRuns, runsIn } from '../report/last-runs.ts';
 import { readReports } from '../report/read.ts';
-import type { Divided } from '../report/shard-file.ts';
+import type { ShardManifest } from '../report/shard-file.ts';
 import { divide, type Shard } from '../report/shards.ts';
 import { grepLab } from '../scenario/grep.ts';
 
 /** A lab to test: its command-line argument and overrides. */
-export interface Wanted extends LabOptions {
+export interface TestTarget extends LabOptions {
   readonly argument: string;
   /** The label of its matrix cell. */
   readonly cell?: string;
@@ -20,7 +20,7 @@ export interface Wanted extends LabOptions {
 }
 
 /** Options that filter labs and steps. */
-export interface Selection {
+export interface TestSelection {
   readonly grep?: RegExp;
   readonly shard?: Shard;
   readonly durations?: string;
@@ -31,7 +31,7 @@ export interface Selection {
 }
 
 /** Returns the labs selected by `--last-failed` or `--failed-in`, or undefined if neither is set. */
-export function failedEarlier({ lastFailed, failedIn }: Selection): readonly LastRun[] | undefined {
+export function failedEarlier({ lastFailed, failedIn }: TestSelection): readonly LastRun[] | undefined {
   if (!lastFailed && failedIn === undefined) return undefined;
   const runs = failedIn === undefined ? lastRuns(resolve()) : runsIn(byLab(readReports(failedIn)));
   return runs.filter((run) => !run.passed);
@@ -39,10 +39,10 @@ export function failedEarlier({ lastFailed, failedIn }: Selection): readonly Las
 
 /** Applies the filters and sharding. Does not need an engine. */
 export function select(
-  wanted: readonly Wanted[],
-  selection: Selection,
+  wanted: readonly TestTarget[],
+  selection: TestSelection,
   failed: readonly LastRun[] | undefined,
-): { readonly wanted: readonly Wanted[]; readonly divided?: Divided } {
+): { readonly wanted: readonly TestTarget[]; readonly divided?: ShardManifest } {
   const { grep, shard } = selection;
   if (grep) warnDeprecatedInPattern(grep);
   if (selection.durations !== undefined && !shard && selection.on === undefined)
@@ -64,7 +64,7 @@ export function select(
 }
 
 /** Returns a target's instance name, and its lab if the file can be loaded. A running lab may have no file. */
-function known(wanted: Wanted): { readonly name: string; readonly lab?: ReturnType<typeof loadLab> } {
+function known(wanted: TestTarget): { readonly name: string; readonly lab?: ReturnType<typeof loadLab> } {
   try {
     const lab = loadLab(wanted.argument, wanted);
     return { name: lab.name, lab };

@@ -2,15 +2,15 @@ import { setMaxListeners } from 'node:events';
 import { drivers } from '../drivers/index.ts';
 import { dockerEngine } from '../engine/docker.ts';
 import type { Engine } from '../engine/engine.ts';
-import type { Emit } from '../events.ts';
+import type { EventSink } from '../events.ts';
 import { Failure } from '../failure.ts';
 import { type Display, openDisplay, silentDisplay } from '../output/display.ts';
-import type { Channel } from '../output/print.ts';
+import type { OutputChannel } from '../output/print.ts';
 
 /** The engine, event sink and abort signal of a running command. */
-export interface Session {
+export interface CommandSession {
   readonly engine: Engine;
-  readonly emit: Emit;
+  readonly emit: EventSink;
   readonly signal: AbortSignal;
 }
 
@@ -22,8 +22,8 @@ export const INTERRUPTED = new Failure('interrupted', {});
  * Later signals are ignored, because an incomplete cleanup is worse than a slow one.
  */
 export async function withSession<T>(
-  options: { quiet?: boolean; to?: Channel; verbose?: boolean | undefined },
-  work: (session: Session) => Promise<T>,
+  options: { quiet?: boolean; to?: OutputChannel; verbose?: boolean | undefined },
+  work: (session: CommandSession) => Promise<T>,
 ): Promise<T> {
   const engine = dockerEngine();
   const display: Display = options.quiet ? silentDisplay : openDisplay(options.to ?? 'stderr', options);

@@ -6,23 +6,23 @@ import { imageTag } from '../engine/images.ts';
 import { ensureImages } from '../engine/ready-images.ts';
 import type { Event } from '../events.ts';
 import { EXIT, Failure } from '../failure.ts';
-import { keepCaptures, type Place, placeIn } from '../fleet/captures.ts';
+import { type CaptureDestination, keepCaptures, placeIn } from '../fleet/captures.ts';
 import { filesToSend } from '../fleet/evidence.ts';
-import { copyName, isOrphan, type Job, jobOf, parseJob, type Task, tasksOf } from '../fleet/job.ts';
-import { lineWriter, type Message, packFile } from '../fleet/lines.ts';
+import { copyName, type FleetJob, type FleetTask, isOrphan, jobOf, parseJob, tasksOf } from '../fleet/job.ts';
+import { lineWriter, packFile, type TaskMessage } from '../fleet/lines.ts';
 import { loadLab, useBuild } from '../library/load-lab.ts';
 import { resolveDeprecatedName } from '../output/deprecation-warnings.ts';
 import { print } from '../output/print.ts';
-import { CannotRun, imagesBefore } from '../plan/choose-kernels.ts';
+import { imagesBefore, UnsupportedLabError } from '../plan/choose-kernels.ts';
 import { takeDown } from '../plan/lifecycle.ts';
 import { observeAll } from '../plan/observe.ts';
-import { type Tested, testUntilJudged } from '../scenario/test-lab.ts';
-import { type Session, withSession } from './session.ts';
+import { type TestOutcome, testUntilJudged } from '../scenario/test-lab.ts';
+import { type CommandSession, withSession } from './session.ts';
 import { chosen } from './test-how.ts';
 
 const WORKS: readonly string[] = ['run', 'preflight', 'cleanup'];
 
-type Say = (message: Message) => void;
+type SendMessage = (message: TaskMessage) => void;
 
 /** `lab task`: runs one task of a job and prints its messages as JSON lines. */
 export async function task(action = 'run'): Promise<number> {
@@ -43,7 +43,7 @@ export async function task(action = 'run'): Promise<number> {
   }
 }
 
-function readJob(): Job {
+function readJob(): FleetJob {
   const given = process.env['LAB_JOB'] ?? '';
   if (given === '') throw new Failure('no-job', { why: 'it is not set' });
   if (/^(gz:|\s*\{)/.test(given)) return parseJob(given);
@@ -57,7 +57,7 @@ function readJob(): Job {
 }
 
 /** Configures pulls from the job's registry, pinned to the job's digests. */
-function useRegistry({ registry, pushed }: Job, folder: string): void {
+function useRegistry({ registry, pushed }: FleetJob, folder: string): void {
   if (registry === undefined) return;
   process.env['LAB_REGISTRY'] = registry;
   const record = join(folder, 'pushed.json');
@@ -71,7 +71,7 @@ function machine(): string {
 }
 
 /** Sends an error as a message before rethrowing it, so that the collector does not wait forever. */
-async function saying(say: Say, work: () => Promise<number>): Promise<number> {
+async function saying(say: SendMessage, work: () => Promise<number>): Promise<number> {
   try {
     return await work();
   } catch (error) {
@@ -81,8 +81,13 @@ async function saying(say: Say, work: () => Promise<number>): Promise<number> {
 }
 
 /** Tests a task's lab and stores its full packet captures in `captures`. */
-async function runTask(job: Job, index: number, folder: string, captures: Place | undefined): Promise<number> {
-  const wanted = job.tasks[index] as Task;
+async function runTask(
+  job: FleetJob,
+  index: number,
+  folder: string,
+  captures: CaptureDestination | undefined,
+): Promise<number> {
+  const wanted = job.tasks[index] as FleetTask;
   const tried = randomUUID().replaceAll('-', '');
   const say = lineWriter({ job: job.id, task: index, try: tried }, print);
   say({ type: 'begin', machine: machine(), names: job.tasks.map((t) => t.name) });
@@ -98,7 +103,7 @@ async function runTask(job: Job, index: number, folder: string, captures: Place 
       say({
         type: 'end',
         report: tested,
-        ...(failure instanceof CannotRun ? { cannot: true } : {}),
+        ...(failure instanceof UnsupportedLabError ? { cannot: true } : {}),
         ...(kept?.refused ? { unkept: kept.text } : {}),
       });
       return EXIT.ok;
@@ -106,15 +111,20 @@ async function runTask(job: Job, index: number, folder: string, captures: Place 
   );
 }
 
-interface One {
-  readonly wanted: Task;
+interface TaskAttempt {
+  readonly wanted: FleetTask;
   /** The name under which the lab runs. */
   readonly name: string;
   readonly report: string;
 }
 
 /** Tests a lab under a unique instance name, but reports events and results under its original name. */
-async function testOne({ engine, signal }: Session, job: Job, one: One, say: Say): Promise<Tested> {
+async function testOne(
+  { engine, signal }: CommandSession,
+  job: FleetJob,
+  one: TaskAttempt,
+  say: SendMessage,
+): Promise<TestOutcome> {
   const { argument, name: own, cell, ...options } = one.wanted;
   const { timeout, retries = 0, bail = false, grep } = job.how;
   useBuild(options);
@@ -139,7 +149,7 @@ async function testOne({ engine, signal }: Session, job: Job, one: One, say: Say
 /**
  * Before a job, removes orphaned labs and checks the images on this machine. After a job, removes its remaining labs.
  */
-async function beside(job: Job, look: boolean): Promise<number> {
+async function beside(job: FleetJob, look: boolean): Promise<number> {
   const say = lineWriter({ job: job.id, task: 0, try: machine() }, print);
   return saying(say, () =>
     withSession({ quiet: true }, async ({ engine }) => {

@@ -6,13 +6,13 @@ import type { DriverChoice } from '../model/words.ts';
 import { upCommand } from '../plan/broken.ts';
 import { takeTurn } from '../plan/hold.ts';
 import { grepLab } from '../scenario/grep.ts';
-import { hasFailed, type Repeats, type Stop } from '../scenario/repeat.ts';
-import type { Axis } from './matrix.ts';
-import type { ENGINES, Place } from './on.places.ts';
-import type { Selection, Wanted } from './select.ts';
-import type { Session } from './session.ts';
+import { hasFailed, type RepeatOptions, type StopCondition } from '../scenario/repeat.ts';
+import type { MatrixAxis } from './matrix.ts';
+import type { ENGINES, RemoteTarget } from './on.places.ts';
+import type { TestSelection, TestTarget } from './select.ts';
+import type { CommandSession } from './session.ts';
 
-export interface TestOptions extends Omit<LabOptions, 'driver'>, Selection {
+export interface TestCommandOptions extends Omit<LabOptions, 'driver'>, TestSelection {
   readonly driver?: DriverChoice;
   readonly json?: boolean;
   /** Show the details of passed checks on a terminal. */
@@ -30,9 +30,9 @@ export interface TestOptions extends Omit<LabOptions, 'driver'>, Selection {
   /** File to append a Markdown summary to. */
   readonly summary?: string;
   /** Test each lab with every combination of these axes. */
-  readonly matrix?: readonly Axis[];
+  readonly matrix?: readonly MatrixAxis[];
   /** Where to run the labs. Defaults to the local engine. */
-  readonly on?: Place;
+  readonly on?: RemoteTarget;
   /** The engine that Kubernetes tasks use. */
   readonly engine?: (typeof ENGINES)[number];
   /** Print the Kubernetes objects without applying them. */
@@ -49,7 +49,7 @@ export interface TestOptions extends Omit<LabOptions, 'driver'>, Selection {
   readonly failFast?: boolean;
 }
 
-export function repeatsOf({ repeat, untilFailure, retries }: TestOptions): Repeats {
+export function repeatsOf({ repeat, untilFailure, retries }: TestCommandOptions): RepeatOptions {
   return {
     times: repeat ?? (untilFailure ? Number.POSITIVE_INFINITY : 1),
     untilFailure: untilFailure ?? false,
@@ -58,7 +58,7 @@ export function repeatsOf({ repeat, untilFailure, retries }: TestOptions): Repea
 }
 
 /** Implements `--fail-fast`. */
-export function stopOf({ failFast }: TestOptions): Stop {
+export function stopOf({ failFast }: TestCommandOptions): StopCondition {
   let failed = false;
   return {
     ended: (tested) => {
@@ -70,9 +70,9 @@ export function stopOf({ failFast }: TestOptions): Stop {
 
 /** Finds a target's lab and filters its steps by `--grep`. */
 export async function chosen(
-  session: Session,
-  wanted: Wanted,
-  { grep }: TestOptions,
+  session: CommandSession,
+  wanted: TestTarget,
+  { grep }: TestCommandOptions,
 ): Promise<{ lab: Lab; runs: boolean }> {
   const found = await findLab(session, wanted.argument, { ...wanted, printWarnings: true });
   const lab = grep ? grepLab(found.lab, grep) : found.lab;
@@ -93,7 +93,7 @@ const STARTING = [
 
 /** Returns the running lab with the given name, or else loads the lab from its file. */
 export async function findLab(
-  { engine, emit, signal }: Session,
+  { engine, emit, signal }: CommandSession,
   argument: string,
   options: LabOptions & { readonly timeout: number; readonly printWarnings?: boolean },
 ): Promise<{ lab: Lab; runs: boolean }> {

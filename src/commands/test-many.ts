@@ -1,34 +1,34 @@
 import { join } from 'node:path';
 import { counted } from '../counted.ts';
 import { ensureImages } from '../engine/ready-images.ts';
-import { type Emit, type Event, sumCounts } from '../events.ts';
+import { type Event, type EventSink, sumCounts } from '../events.ts';
 import { Failure } from '../failure.ts';
 import { loadLab, useBuild } from '../library/load-lab.ts';
 import type { Lab } from '../model/lab.ts';
 import { allText, matrixText } from '../output/lines.ts';
 import { print, printJson } from '../output/print.ts';
 import { ownPath } from '../own-file.ts';
-import { CannotRun, imagesOf } from '../plan/choose-kernels.ts';
+import { imagesOf, UnsupportedLabError } from '../plan/choose-kernels.ts';
 import { capacityOf, inParallel, takenBy } from '../plan/pool.ts';
 import { junit } from '../report/report.ts';
-import type { Divided } from '../report/shard-file.ts';
+import type { ShardManifest } from '../report/shard-file.ts';
 import { writeSummaryFile } from '../report/write-summary.ts';
-import { type Stop, testRepeatedly } from '../scenario/repeat.ts';
-import type { Tested } from '../scenario/test-lab.ts';
-import { type Axis, cellsOf } from './matrix.ts';
-import type { Wanted } from './select.ts';
-import type { Session } from './session.ts';
-import { chosen, repeatsOf, stopOf, type TestOptions } from './test-how.ts';
+import { type StopCondition, testRepeatedly } from '../scenario/repeat.ts';
+import type { TestOutcome } from '../scenario/test-lab.ts';
+import { cellsOf, type MatrixAxis } from './matrix.ts';
+import type { TestTarget } from './select.ts';
+import type { CommandSession } from './session.ts';
+import { chosen, repeatsOf, stopOf, type TestCommandOptions } from './test-how.ts';
 
 /** Tests several labs in parallel, as CPUs and memory allow. Prints only failures and each lab's summary. */
 export async function many(
-  session: Session,
-  named: readonly Wanted[],
-  options: TestOptions,
-  divided: Divided | undefined,
-): Promise<readonly Tested[]> {
+  session: CommandSession,
+  named: readonly TestTarget[],
+  options: TestCommandOptions,
+  divided: ShardManifest | undefined,
+): Promise<readonly TestOutcome[]> {
   const began = performance.now();
-  const how: How = {
+  const how: BatchContext = {
     options,
     shard: divided ? `shard ${divided.shard.index} of ${divided.shard.of}: ` : '',
     stop: stopOf(options),
@@ -48,16 +48,16 @@ export async function many(
 }
 
 /** Settings shared by all labs in a batch. */
-interface How {
-  readonly options: TestOptions;
+interface BatchContext {
+  readonly options: TestCommandOptions;
   /** For example `shard 2 of 8: `; empty without sharding. */
   readonly shard: string;
-  readonly stop: Stop;
+  readonly stop: StopCondition;
 }
 
 /** The results, and the names of labs that did not run because testing stopped early. */
-interface All {
-  readonly tested: readonly Tested[];
+interface BatchResult {
+  readonly tested: readonly TestOutcome[];
   readonly missed: readonly string[];
 }
 
@@ -65,10 +65,15 @@ interface All {
  * Tests the labs with each matrix cell. Cells run sequentially because custom builds are selected through process-wide
  * environment variables. Instance names end in the cell number.
  */
-async function inCells(session: Session, named: readonly Wanted[], matrix: readonly Axis[], how: How): Promise<All> {
+async function inCells(
+  session: CommandSession,
+  named: readonly TestTarget[],
+  matrix: readonly MatrixAxis[],
+  how: BatchContext,
+): Promise<BatchResult> {
   const cells = cellsOf(matrix, how.options);
   const kernel = process.env['LAB_QEMU'];
-  const all: All[] = [];
+  const all: BatchResult[] = [];
   for (const { number, words, options } of cells) {
     const copies = named.map((wanted) => {
       const { name: _, ...copy } = { ...wanted, ...options };
@@ -89,14 +94,18 @@ async function inCells(session: Session, named: readonly Wanted[], matrix: reado
 }
 
 /** A lab with its overrides applied, and the error if it cannot run with its matrix cell. */
-interface Chosen {
+interface ResolvedTarget {
   readonly lab: Lab;
   readonly runs: boolean;
   cannot?: Failure | undefined;
 }
 
 /** Resolves a target. If the lab is invalid only with this matrix cell, returns the error instead of throwing it. */
-async function chosenFor(session: Session, wanted: Wanted, options: TestOptions): Promise<Chosen> {
+async function chosenFor(
+  session: CommandSession,
+  wanted: TestTarget,
+  options: TestCommandOptions,
+): Promise<ResolvedTarget> {
   try {
     return await chosen(session, wanted, options);
   } catch (error) {
@@ -111,20 +120,24 @@ async function chosenFor(session: Session, wanted: Wanted, options: TestOptions)
  * missing custom program is reported later, when the lab starts.
  */
 async function whyNoImages(
-  { engine, emit }: Session,
+  { engine, emit }: CommandSession,
   { lab, cell }: { readonly lab: Lab; readonly cell?: string },
 ): Promise<Failure | undefined> {
   try {
     await ensureImages(engine, imagesOf(lab), (text) => emit({ type: 'note', text }));
   } catch (error) {
-    if (error instanceof CannotRun) return undefined;
+    if (error instanceof UnsupportedLabError) return undefined;
     if (cell === undefined || !(error instanceof Failure) || error.reason !== 'image-not-built') throw error;
     return error;
   }
   return undefined;
 }
 
-async function testAll(session: Session, named: readonly Wanted[], { options, shard, stop }: How): Promise<All> {
+async function testAll(
+  session: CommandSession,
+  named: readonly TestTarget[],
+  { options, shard, stop }: BatchContext,
+): Promise<BatchResult> {
   const { engine, emit, signal } = session;
   const runs = await Promise.all(
     named.map(async (wanted) => ({
@@ -167,7 +180,7 @@ async function testAll(session: Session, named: readonly Wanted[], { options, sh
 }
 
 /** Filters a lab's events for multi-lab output. Failures are buffered and emitted after the lab's summary. */
-export function brief(emit: Emit): Emit {
+export function brief(emit: EventSink): EventSink {
   const wrong: Event[] = [];
   let step: Event | undefined;
   return (event) => {

@@ -12,23 +12,23 @@ import { exitOf } from '../report/exit.ts';
 import { byLab } from '../report/history.ts';
 import { remember, runsIn } from '../report/last-runs.ts';
 import { junit } from '../report/report.ts';
-import { type Divided, noteShard } from '../report/shard-file.ts';
+import { noteShard, type ShardManifest } from '../report/shard-file.ts';
 import { writeSummaryFile } from '../report/write-summary.ts';
 import { repeats, testRepeatedly } from '../scenario/repeat.ts';
-import type { Tested } from '../scenario/test-lab.ts';
+import type { TestOutcome } from '../scenario/test-lab.ts';
 import { annotator, summarise } from './ci.ts';
 import { FITS, flagText } from './on.places.ts';
 import { pageOrTrouble } from './report-page.ts';
-import { failedEarlier, select, type Wanted } from './select.ts';
-import { INTERRUPTED, type Session, withSession } from './session.ts';
-import { chosen, repeatsOf, stopOf, type TestOptions } from './test-how.ts';
+import { failedEarlier, select, type TestTarget } from './select.ts';
+import { type CommandSession, INTERRUPTED, withSession } from './session.ts';
+import { chosen, repeatsOf, stopOf, type TestCommandOptions } from './test-how.ts';
 import { many } from './test-many.ts';
 
 /**
  * `lab test`: starts labs that are not running, runs their scenarios, writes reports, and removes the labs it started.
  * A running lab is tested as deployed, even if its file has changed since.
  */
-export async function test(given: readonly string[], options: TestOptions): Promise<number> {
+export async function test(given: readonly string[], options: TestCommandOptions): Promise<number> {
   mustFit(options);
   if (options.attach !== undefined) {
     if (given.length > 0 || options.all || options.on === 'array') throw new Failure('attach-alone', {});
@@ -75,7 +75,7 @@ export async function test(given: readonly string[], options: TestOptions): Prom
 }
 
 /** @throws Failure if a flag would have no effect in this mode. */
-function mustFit(options: TestOptions): void {
+function mustFit(options: TestCommandOptions): void {
   let place = '';
   if (options.attach !== undefined) place = '--attach';
   else if (options.on) place = `--on ${options.on}`;
@@ -86,7 +86,7 @@ function mustFit(options: TestOptions): void {
   }
 }
 
-function nothing({ json, report }: TestOptions, divided: Divided | undefined): number {
+function nothing({ json, report }: TestCommandOptions, divided: ShardManifest | undefined): number {
   if (report !== undefined && divided) writeFileSync(ownPath(join(report, 'junit.xml')), junit([]));
   if (json) printJson([]);
   else if (divided) {
@@ -100,8 +100,8 @@ function nothing({ json, report }: TestOptions, divided: Divided | undefined): n
  * Returns one target per driver that supports the lab. Targets for non-default drivers get the driver as a name suffix.
  * @throws The first validation error if no driver supports it.
  */
-function withEveryDriver(argument: string, options: Omit<TestOptions, 'driver'>): readonly Wanted[] {
-  const found: Wanted[] = [];
+function withEveryDriver(argument: string, options: Omit<TestCommandOptions, 'driver'>): readonly TestTarget[] {
+  const found: TestTarget[] = [];
   let wrong: unknown;
   for (const driver of DRIVERS) {
     try {
@@ -117,7 +117,11 @@ function withEveryDriver(argument: string, options: Omit<TestOptions, 'driver'>)
 }
 
 /** Tests one lab with full output. */
-async function one(session: Session, wanted: Wanted, options: TestOptions): Promise<readonly Tested[]> {
+async function one(
+  session: CommandSession,
+  wanted: TestTarget,
+  options: TestCommandOptions,
+): Promise<readonly TestOutcome[]> {
   const { engine, emit, signal } = session;
   const tested = await testRepeatedly(
     engine,
@@ -144,7 +148,7 @@ async function one(session: Session, wanted: Wanted, options: TestOptions): Prom
 }
 
 /** Returns 1 if a check failed, 3 if a test was inconclusive or could not run, and 0 otherwise. */
-export function exitCode(tested: readonly Tested[]): number {
+export function exitCode(tested: readonly TestOutcome[]): number {
   const code = exitOf(tested.map((t) => t.report));
   return code === EXIT.ok && tested.some((t) => t.failure !== undefined) ? EXIT.environment : code;
 }

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { EXIT } from '../failure.ts';
 import { HOME } from '../home.ts';
 import { loadLab } from '../library/load-lab.ts';
-import { Hub } from '../live/hub.ts';
+import { UiHub } from '../live/hub.ts';
 import { LabFiles } from '../live/lab-files.ts';
 import { servePage } from '../live/server.ts';
 import { isTerminal, print } from '../output/print.ts';
@@ -20,7 +20,7 @@ export interface UiOptions {
 export async function ui(labs: readonly string[], { port, open, probe }: UiOptions): Promise<number> {
   const files = new LabFiles(labs);
   return withSession({ quiet: true }, async ({ engine, signal }) => {
-    const hub = new Hub({ engine, signal, probe, files, load: loadLab });
+    const hub = new UiHub({ engine, signal, probe, files, load: loadLab });
     try {
       const served = await servePage(hub, readFileSync(join(HOME, 'dist', 'live.html'), 'utf8'), port ?? 0);
       print(served.address);

@@ -4,7 +4,7 @@ import { parseDuration } from '../net/duration.ts';
 import { parseShard, type Shard } from '../report/shards.ts';
 
 /** What shell completion offers for an argument or flag value. */
-export type Completes =
+export type CompletionSource =
   | 'lab'
   | 'running lab'
   | 'lab or running lab'
@@ -22,7 +22,7 @@ export type Completes =
 export class Flag<T> {
   readonly option: Option;
   readonly required: boolean;
-  readonly completes: Completes;
+  readonly completes: CompletionSource;
   /** For type inference only; never set at run time. */
   declare readonly gives: T;
 
@@ -31,7 +31,7 @@ export class Flag<T> {
     {
       required = false,
       completes = 'nothing',
-    }: { readonly required?: boolean; readonly completes?: Completes | undefined } = {},
+    }: { readonly required?: boolean; readonly completes?: CompletionSource | undefined } = {},
   ) {
     this.option = option;
     this.required = required;
@@ -55,16 +55,16 @@ export function unless(form: string, help: string): Flag<boolean> {
 }
 
 /** A flag with one value, such as `--report <dir>`. */
-export function text(form: string, help: string, completes?: Completes): Flag<string | undefined> {
+export function text(form: string, help: string, completes?: CompletionSource): Flag<string | undefined> {
   return new Flag(new Option(form, help), { completes });
 }
 
 /** A flag with several values, such as `--clients <client...>`. */
-export function texts(form: string, help: string, completes?: Completes): Flag<readonly string[] | undefined> {
+export function texts(form: string, help: string, completes?: CompletionSource): Flag<readonly string[] | undefined> {
   return new Flag(new Option(form, help), { completes });
 }
 
-export function required(form: string, help: string, completes?: Completes): Flag<string> {
+export function required(form: string, help: string, completes?: CompletionSource): Flag<string> {
   return new Flag(new Option(form, help), { required: true, completes });
 }
 
@@ -194,10 +194,10 @@ export const common = {
 export class Argument<T> {
   readonly form: string;
   readonly help: string;
-  readonly completes: Completes;
+  readonly completes: CompletionSource;
   declare readonly gives: T;
 
-  constructor(form: string, help: string, completes: Completes = 'nothing') {
+  constructor(form: string, help: string, completes: CompletionSource = 'nothing') {
     this.form = form;
     this.help = help;
     this.completes = completes;
@@ -205,17 +205,17 @@ export class Argument<T> {
 }
 
 /** For example `<lab>`. */
-export function one(form: string, help: string, completes?: Completes): Argument<string> {
+export function one(form: string, help: string, completes?: CompletionSource): Argument<string> {
   return new Argument(form, help, completes);
 }
 
 /** For example `[node]`. */
-export function maybe(form: string, help: string, completes?: Completes): Argument<string | undefined> {
+export function maybe(form: string, help: string, completes?: CompletionSource): Argument<string | undefined> {
   return new Argument(form, help, completes);
 }
 
 /** For example `<labs...>`. */
-export function several(form: string, help: string, completes?: Completes): Argument<readonly string[]> {
+export function several(form: string, help: string, completes?: CompletionSource): Argument<readonly string[]> {
   return new Argument(form, help, completes);
 }
 
@@ -223,12 +223,12 @@ type Flags = Readonly<Record<string, Flag<unknown>>>;
 type Arguments = Readonly<Record<string, Argument<unknown>>>;
 
 /** The values passed to a command. Those that can be undefined become optional properties. */
-type Gives<T extends Readonly<Record<string, { readonly gives: unknown }>>> = {
+type ParsedValues<T extends Readonly<Record<string, { readonly gives: unknown }>>> = {
   readonly [K in keyof T as undefined extends T[K]['gives'] ? never : K]: T[K]['gives'];
 } & { readonly [K in keyof T as undefined extends T[K]['gives'] ? K : never]?: Exclude<T[K]['gives'], undefined> };
 
 /** A `lab` subcommand. */
-export interface Verb {
+export interface CliCommand {
   readonly name: string;
   readonly summary: string;
   readonly arguments: Arguments;
@@ -254,8 +254,8 @@ export function verb<A extends Arguments, F extends Flags>(declared: {
   readonly passThrough?: boolean;
   readonly notes?: readonly string[];
   readonly examples: readonly string[];
-  run(args: Gives<A>, options: Gives<F>): Promise<number>;
-}): Verb {
+  run(args: ParsedValues<A>, options: ParsedValues<F>): Promise<number>;
+}): CliCommand {
   // A test verifies that Commander's values match the declared names and types.
-  return { passThrough: false, notes: [], ...declared } as unknown as Verb;
+  return { passThrough: false, notes: [], ...declared } as unknown as CliCommand;
 }

@@ -24,17 +24,17 @@ import { test } from './test.verb.ts';
 import { ui, watch } from './ui.verb.ts';
 import { up } from './up.verb.ts';
 import { validate } from './validate.verb.ts';
-import type { Verb } from './verb.ts';
+import type { CliCommand } from './verb.ts';
 
 /** Commands with a common prefix, such as `lab images`. */
-export interface Group {
+export interface CommandGroup {
   readonly name: string;
   readonly summary: string;
-  readonly verbs: readonly Verb[];
+  readonly verbs: readonly CliCommand[];
 }
 
 /** All commands, in the order shown by `--help`. */
-export const verbs: readonly (Verb | Group)[] = [
+export const verbs: readonly (CliCommand | CommandGroup)[] = [
   up,
   down,
   ls,

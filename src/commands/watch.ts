@@ -7,7 +7,7 @@ import { masterWords } from '../live/changes.ts';
 import type { LiveState, LogEntry, PageMessage } from '../live/data.ts';
 import { signsOf } from '../live/signs.ts';
 import { stripText } from '../live/strip-text.ts';
-import { LabWatch } from '../live/watch.ts';
+import { LabWatcher } from '../live/watch.ts';
 import { formatClock } from '../net/duration.ts';
 import { isTerminal, print, redraw, takeScreen } from '../output/print.ts';
 import type { Style } from '../output/style.ts';
@@ -38,7 +38,7 @@ export async function watch(name: string, { probe }: { readonly probe: boolean }
         redraw(screenText(state, graph, timeline, log.slice(-EVENTS)), paint);
     };
     const giveBack = screen ? takeScreen() : undefined;
-    const watching = new LabWatch(engine, name, { probe, tell });
+    const watching = new LabWatcher(engine, name, { probe, tell });
     await new Promise<void>((ended) => signal.addEventListener('abort', () => ended(), { once: true }));
     giveBack?.();
     await watching.stop();

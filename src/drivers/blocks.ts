@@ -1,8 +1,8 @@
 /** A configuration block: the text before the opening brace and the contents of the braces. */
-export type Block = readonly [head: string, body: readonly (string | Block)[]];
+export type ConfigBlock = readonly [head: string, body: readonly (string | ConfigBlock)[]];
 
 /** Renders lines and blocks in the syntax shared by keepalived.conf and dpvs.conf. */
-export function writeBlocks(lines: readonly (string | Block)[], indent = ''): string {
+export function writeBlocks(lines: readonly (string | ConfigBlock)[], indent = ''): string {
   return lines
     .map((line) =>
       typeof line === 'string'

@@ -1,20 +1,26 @@
 import type { Image } from '../engine/images.ts';
-import type { Trial } from '../kernels/kernel.ts';
-import type { ContainerNeeds, ImageInspector } from '../model/container.ts';
-import type { Builds, Lab } from '../model/lab.ts';
+import type { CapabilityProbe } from '../kernels/kernel.ts';
+import type { ContainerRequirements, ImageInspector } from '../model/container.ts';
+import type { CustomBuilds, Lab } from '../model/lab.ts';
 import type { LabNode } from '../model/node.ts';
-import type { Real, Service } from '../model/service.ts';
+import type { RealServer, Service } from '../model/service.ts';
 import type { SnatRule } from '../model/snat.ts';
-import type { DriverName, Mode, Ports, Protocol, Scheduler } from '../model/words.ts';
-import type { Announced } from '../nodes/domain.ts';
-import type { NodePart } from '../nodes/part.ts';
-import type { HeldAddress, ServiceTable, TableConnection, TableReal, TableTimeouts } from './service-table.ts';
+import type { DriverName, Mode, PortBackend, Protocol, Scheduler } from '../model/words.ts';
+import type { AnnouncementSource } from '../nodes/domain.ts';
+import type { NodeConfig } from '../nodes/part.ts';
+import type {
+  AssignedAddress,
+  ServiceTable,
+  TableConnection,
+  TableRealServer,
+  TableTimeouts,
+} from './service-table.ts';
 
 /** Runs a command inside a node and returns its output. */
 export type RunInNode = (command: readonly string[]) => Promise<string>;
 
 /** A service feature that a driver does not support, with the lab-file key that enables it. */
-export interface Refused {
+export interface UnsupportedServiceFeature {
   readonly key:
     | 'port'
     | 'mode'
@@ -35,17 +41,17 @@ export interface Refused {
 }
 
 /** A lab setting that a driver does not support. */
-export interface Misplaced {
+export interface UnsupportedLabSetting {
   /** The key path in the lab file. */
   readonly path: readonly (string | number)[];
   readonly why: string;
 }
 
 /** The subset of a lab that determines how a director is configured. */
-export type Parts = Pick<Lab, 'nodes' | 'services' | 'snat' | 'vrrp' | 'ospf' | 'bgp'>;
+export type DriverLabView = Pick<Lab, 'nodes' | 'services' | 'snat' | 'vrrp' | 'ospf' | 'bgp'>;
 
 /** How the driver's admin tool is expected to list a service. */
-export interface Shown {
+export interface ExpectedTableEntry {
   /** How packets are forwarded to each real server (`TableReal.forward`). */
   readonly forward: string;
   /** `TableService.flags`. */
@@ -53,15 +59,15 @@ export interface Shown {
 }
 
 /** The table entry expected for one protocol of an SNAT rule. */
-export interface ShownSnat {
+export interface ExpectedSnatEntry {
   /** The match expression (`TableService.address`). */
   readonly address: string;
   readonly scheduler: string;
-  readonly reals: readonly Pick<TableReal, 'address' | 'port' | 'forward' | 'weight'>[];
+  readonly reals: readonly Pick<TableRealServer, 'address' | 'port' | 'forward' | 'weight'>[];
 }
 
 /** A command that prints a director's table on every change and once per second. Each table ends with an empty line. */
-export interface Followed {
+export interface TableWatchCommand {
   readonly command: readonly string[];
   /**
    * Parses one table.
@@ -75,7 +81,7 @@ export interface Followed {
  * Query methods run immediately and throw ObservationError if the output cannot be parsed. Modifying methods only
  * return the command, so that the caller can record an undo command before running it.
  */
-export interface Control {
+export interface BalancerAdmin {
   /** Returns the complete table. */
   table(): Promise<ServiceTable>;
   /** Returns only services, real servers and weights. Runs a single command, so it is suitable for polling. */
@@ -83,16 +89,16 @@ export interface Control {
   /** The command that prints the table in the format of `ipvsadm --save`, a line for each service and real server. */
   readonly save: readonly string[];
   /** Returns the command that sets the weight of a real server in the table. */
-  setWeight(service: Service, real: Real, weight: number): readonly string[];
+  setWeight(service: Service, real: RealServer, weight: number): readonly string[];
   /** Returns the command that removes a real server from the table. */
-  removeServer(service: Service, real: Real): readonly string[];
+  removeServer(service: Service, real: RealServer): readonly string[];
   /** Returns the command that adds a real server with the given weight, or updates it if it is still present. */
-  restoreServer(service: Service, real: Real, weight: number): readonly string[];
+  restoreServer(service: Service, real: RealServer, weight: number): readonly string[];
   /**
    * Returns the command that restores a real server's weight; if the server has been removed meanwhile, the health
    * checker adds it again.
    */
-  restoreWeight(service: Service, real: Real, weight: number): readonly string[];
+  restoreWeight(service: Service, real: RealServer, weight: number): readonly string[];
   /**
    * Returns all connection entries: local ones, those synchronised from another director, and persistence templates.
    */
@@ -100,7 +106,7 @@ export interface Control {
   /** Returns persistence templates: a client, or a network of clients, and the real server to which it is assigned. */
   templates(): Promise<readonly TableConnection[]>;
   /** Returns the director's current addresses, including VIPs and LIPs but not link-local addresses. */
-  addressesHeld(): Promise<readonly HeldAddress[]>;
+  addressesHeld(): Promise<readonly AssignedAddress[]>;
   /**
    * Describes how the network state managed by the load balancer differs from the lab, such as missing addresses and
    * routes or addresses of other nodes.
@@ -125,15 +131,15 @@ export interface DataPlane {
 }
 
 /** An additional host requirement of one director, and the probe that tests for it. */
-export interface Extra {
+export interface DirectorRequirement {
   readonly name: string;
   /** Device files required on the engine host. */
   readonly devices: readonly string[];
-  readonly trial: Trial;
+  readonly trial: CapabilityProbe;
 }
 
 /** The parts of a director's network that are configured in the kernel, as on any other node. */
-export interface Stack {
+export interface KernelNetworkScope {
   /** If false, links can only be configured after the load balancer has created them. */
   readonly cards: boolean;
   /** Link addresses and routes. */
@@ -157,12 +163,12 @@ export interface Driver {
   /** The error to report if a VIP and its real servers differ in address family. Undefined if that is supported. */
   readonly oneFamily: string | undefined;
   /** Returns unsupported features and conflicts with other services that the lists above do not cover. */
-  refuses(service: Service, services: readonly Service[]): readonly Refused[];
+  refuses(service: Service, services: readonly Service[]): readonly UnsupportedServiceFeature[];
   /** Returns the lab settings that are not supported on this director. */
-  refusesOf(lab: Parts, node: LabNode): readonly Misplaced[];
+  refusesOf(lab: DriverLabView, node: LabNode): readonly UnsupportedLabSetting[];
 
   /** Returns an error message if a user-supplied build is missing. Does not run the build. */
-  missing(builds?: Builds): string | undefined;
+  missing(builds?: CustomBuilds): string | undefined;
   /** Looks up a user-supplied build on the engine. Call this before `checkBuild` and `image`. */
   look?(engine: ImageInspector): Promise<void>;
   /** Describes where the user-supplied build comes from. */
@@ -175,12 +181,12 @@ export interface Driver {
   /** The base image for the user's build, if it differs from the standard node image. */
   readonly runtime?: Image;
   /** Returns the image of a director's container. */
-  image(builds?: Builds): Image;
+  image(builds?: CustomBuilds): Image;
   /**
    * The supported port types, each mapping an interface index to its kernel name. Undefined if the kernel forwards the
    * traffic.
    */
-  readonly ports?: Readonly<Record<Ports, (index: number) => string>>;
+  readonly ports?: Readonly<Record<PortBackend, (index: number) => string>>;
   /** Maximum worker threads per director. Undefined if the driver has no workers. */
   readonly mostWorkers?: number;
   /**
@@ -193,29 +199,29 @@ export interface Driver {
   /** Whether a director can run on a guest kernel instead of the host kernel. */
   readonly ownKernels: boolean;
   /** Container requirements, including memory, in addition to those of the kernel. */
-  readonly needs: Pick<ContainerNeeds, 'capabilities' | 'devices' | 'tmpfs' | 'memoryMb'>;
+  readonly needs: Pick<ContainerRequirements, 'capabilities' | 'devices' | 'tmpfs' | 'memoryMb'>;
   /** Returns any additional requirement of this particular director. */
-  extra(node: LabNode): Extra | undefined;
+  extra(node: LabNode): DirectorRequirement | undefined;
   /**
    * Returns the program whose failure takes the director out of VRRP and OSPF. Undefined if the kernel forwards the
    * traffic.
    */
   dataPlane?(node: LabNode): DataPlane;
   /** Whether OSPF learns the VIPs from interface addresses or from kernel routes. */
-  readonly announces: Announced;
+  readonly announces: AnnouncementSource;
   /** Returns the parts of the director's network that the kernel manages. The load balancer manages the rest. */
-  stack(lab: Lab, node: LabNode): Stack;
+  stack(lab: Lab, node: LabNode): KernelNetworkScope;
   /**
    * Returns the director's files, addresses, filters and programs. For a `manual` director, returns only the
    * prerequisites.
    */
-  director(lab: Lab, node: LabNode): NodePart;
+  director(lab: Lab, node: LabNode): NodeConfig;
 
   /** Explains a startup failure and its fix, given the node's output. Returns undefined if the cause is unknown. */
   explains(output: string): string | undefined;
 
   /** Tests whether the load balancer works on a given kernel. */
-  readonly trial: Trial;
+  readonly trial: CapabilityProbe;
 
   /** Connection timeouts in seconds, used when the lab sets none. */
   readonly timeouts: TableTimeouts;
@@ -238,11 +244,11 @@ export interface Driver {
    */
   clientOption(service: Service): ClientOption | undefined;
   /** Returns how a correctly configured service appears in the table. */
-  shows(service: Service): Shown;
+  shows(service: Service): ExpectedTableEntry;
   /** Returns the table entries for an SNAT rule. Empty if SNAT is implemented outside the table. */
-  showsSnat(node: LabNode, rule: SnatRule): readonly ShownSnat[];
+  showsSnat(node: LabNode, rule: SnatRule): readonly ExpectedSnatEntry[];
   /** Streams table changes. If absent, the table must be polled. */
-  readonly followed?: Followed;
+  readonly followed?: TableWatchCommand;
   /** Creates the admin interface for a running director. `run` executes commands on that director. */
-  control(run: RunInNode, node: LabNode): Control;
+  control(run: RunInNode, node: LabNode): BalancerAdmin;
 }

@@ -1,27 +1,27 @@
 import { byMode, familyOf, marked } from '../model/lookup.ts';
-import type { Real, Service } from '../model/service.ts';
+import type { RealServer, Service } from '../model/service.ts';
 import type { Mode } from '../model/words.ts';
 import { endpoint, isLoopback, parseAddress } from '../net/cidr.ts';
 import { modeNamed } from './methods.ts';
-import type { ServiceTable, TableConnection, TableReal, TableService } from './service-table.ts';
+import type { ServiceTable, TableConnection, TableRealServer, TableService } from './service-table.ts';
 
 /** The fields that identify a service in a director's table. */
-export type EntryName = Pick<TableService, 'protocol' | 'address' | 'port' | 'family'>;
+export type TableEntryKey = Pick<TableService, 'protocol' | 'address' | 'port' | 'family'>;
 
 /** Returns the table key of a lab service. */
-export function entryName({ vip, port, protocol, entry }: Service): EntryName {
+export function entryName({ vip, port, protocol, entry }: Service): TableEntryKey {
   if (entry?.kind === 'mark') return { protocol: 'fwm', address: String(entry.mark), port: 0, family: familyOf(vip) };
   return { protocol, address: vip, port: entry ? 0 : port };
 }
 
 /** Formats a key, such as `tcp 10.0.0.100:80` or `fwm 7`. */
-export function entryWords({ protocol, address, port, family }: EntryName): string {
+export function entryWords({ protocol, address, port, family }: TableEntryKey): string {
   if (protocol === 'fwm') return `fwm ${address}${family === 6 ? ' IPv6' : ''}`;
   return `${protocol} ${endpoint(address, port)}`;
 }
 
 /** The inverse of `formatTableEntryKey`. Returns undefined for invalid input. */
-export function parseEntry(text: string): EntryName | undefined {
+export function parseEntry(text: string): TableEntryKey | undefined {
   const [, mark, six] = /^fwm ([1-9]\d*)( IPv6)?$/.exec(text) ?? [];
   if (mark !== undefined) return { protocol: 'fwm', address: mark, port: 0, family: six === undefined ? 4 : 6 };
   const [, protocol = '', inside, plain = '', port] =
@@ -31,17 +31,17 @@ export function parseEntry(text: string): EntryName | undefined {
 }
 
 /** Returns the port that a real server has in a director's table. */
-export function listedPort({ port, listed }: Real): number {
+export function listedPort({ port, listed }: RealServer): number {
   return listed ?? port;
 }
 
 /** Returns the mode in the table, which may differ from the lab, so that a server can be restored exactly. */
-function forwards({ forward }: TableReal): Mode | undefined {
+function forwards({ forward }: TableRealServer): Mode | undefined {
   return modeNamed(forward.split(' ')[0] ?? '');
 }
 
 /** A table entry that handles a service's connections. */
-export interface Found {
+export interface TableEntryMatch {
   readonly entry: TableService;
   /** The service, adjusted to the entry's key and to the real server ports and modes that it lists. */
   readonly service: Service;
@@ -52,12 +52,12 @@ export interface Found {
  * the VIP's port 0 entry, or to a firewall mark with the same real servers. The latter is a guess, because the table
  * does not show which packets are marked.
  */
-export function findEntry(table: ServiceTable, service: Service): Found | undefined {
+export function findEntry(table: ServiceTable, service: Service): TableEntryMatch | undefined {
   return entriesFor(table, service)[0];
 }
 
 /** Returns all entries that might handle a service, most likely first. */
-export function entriesFor(table: ServiceTable, service: Service): readonly Found[] {
+export function entriesFor(table: ServiceTable, service: Service): readonly TableEntryMatch[] {
   const wanted = entryWords(entryName(service));
   const exact = table.services.filter((s) => entryWords(s) === wanted);
   const others = service.entry === undefined ? [...everyPort(table, service), ...marks(table, service)] : [];
@@ -70,7 +70,7 @@ export function entriesFor(table: ServiceTable, service: Service): readonly Foun
 /** Replaces 127.0.0.1 or ::1 with the director's address if the director is itself a real server. */
 function withOwnAddress(entry: TableService, service: Service, director: string | undefined): TableService {
   const own = service.reals.find((r) => r.node === director);
-  const isItself = ({ address }: TableReal) => {
+  const isItself = ({ address }: TableRealServer) => {
     const parsed = parseAddress(address);
     return parsed !== undefined && isLoopback(parsed);
   };
@@ -119,13 +119,13 @@ function listed(service: Service, entry: TableService): Service {
  * Returns whether the listed real server port is ignored. A multi-port entry preserves the destination port if the
  * listed port is 0, the entry is persistent or the method is not NAT (ip_vs_sched_persist in ip_vs_core.c).
  */
-function keepsPorts({ protocol, port, persistence }: TableService, row: TableReal): boolean {
+function keepsPorts({ protocol, port, persistence }: TableService, row: TableRealServer): boolean {
   if (protocol !== 'fwm' && port !== 0) return false;
   return row.port === 0 || persistence !== undefined || row.forward !== 'Masq';
 }
 
 /** Finds a real server's row in a table entry. */
-export function rowOf(entry: TableService, real: Real): TableReal | undefined {
+export function rowOf(entry: TableService, real: RealServer): TableRealServer | undefined {
   const rows = entry.reals.filter((row) => row.address === real.address || row.loopback === real.address);
   return (
     rows.find((row) => row.port === listedPort(real)) ??
@@ -134,7 +134,7 @@ export function rowOf(entry: TableService, real: Real): TableReal | undefined {
 }
 
 /** Returns the entry's rows with the ports that the real servers actually listen on. */
-export function rowsAsAnswered({ entry, service }: Found): readonly TableReal[] {
+export function rowsAsAnswered({ entry, service }: TableEntryMatch): readonly TableRealServer[] {
   return entry.reals.map((row) => {
     const real = service.reals.find((r) => rowOf(entry, r) === row);
     return real ? { ...row, port: real.port } : row;

@@ -1,12 +1,12 @@
-import { CannotObserve } from '../cannot-observe.ts';
+import { ObservationError } from '../cannot-observe.ts';
 import { parseAddress } from '../net/cidr.ts';
 import type {
-  Counters,
   ServiceTable,
   TableConnection,
-  TableReal,
+  TableRealServer,
   TableService,
   TableTimeouts,
+  TrafficCounters,
 } from './service-table.ts';
 
 /**
@@ -16,7 +16,7 @@ import type {
 function whole(text: string | undefined): number {
   const number = /^\d+$/.test(text ?? '') ? Number(text) : Number.NaN;
   if (!Number.isSafeInteger(number))
-    throw new CannotObserve(`ipvsadm printed "${(text ?? '').slice(0, 60)}" where an integer was expected`);
+    throw new ObservationError(`ipvsadm printed "${(text ?? '').slice(0, 60)}" where an integer was expected`);
   return number;
 }
 
@@ -24,7 +24,7 @@ function whole(text: string | undefined): number {
 export function splitEndpoint(text: string): { address: string; port: number } {
   if (/^\d+$/.test(text)) return { address: String(whole(text)), port: 0 };
   const match = /^\[?([^\]]+?)\]?:(\d+)$/.exec(text);
-  if (!match?.[1]) throw new CannotObserve(`ipvsadm printed "${text.slice(0, 60)}" where ADDRESS:PORT was expected`);
+  if (!match?.[1]) throw new ObservationError(`ipvsadm printed "${text.slice(0, 60)}" where ADDRESS:PORT was expected`);
   return { address: match[1], port: whole(match[2]) };
 }
 
@@ -50,7 +50,7 @@ function rows(output: string): Row[] {
  * @throws ObservationError if an endpoint or number is malformed.
  */
 export function parseTable(output: string): ServiceTable {
-  const services: (TableService & { reals: TableReal[] })[] = [];
+  const services: (TableService & { reals: TableRealServer[] })[] = [];
   for (const { service, real } of rows(output)) {
     if (service) {
       const [where = '', scheduler = '', ...words] = service.words.filter((w) => w !== 'IPv6');
@@ -115,29 +115,29 @@ export function parseReals<T>(output: string, read: (words: readonly string[]) =
 }
 
 /** Reads a real server's limits from a row of `ipvsadm -Ln --thresholds`. */
-export function readLimits([upper, lower]: readonly string[]): Pick<TableReal, 'upper' | 'lower'> {
+export function readLimits([upper, lower]: readonly string[]): Pick<TableRealServer, 'upper' | 'lower'> {
   return { upper: whole(upper), lower: whole(lower) };
 }
 
 /** Reads a real server's tunnel from a row of `ipvsadm -Ln --tun-info`. */
-export function readTunnel([, tunnel = '']: readonly string[]): Pick<TableReal, 'tunnel'> {
+export function readTunnel([, tunnel = '']: readonly string[]): Pick<TableRealServer, 'tunnel'> {
   return { tunnel };
 }
 
 /** Reads a real server's counters from a row of `ipvsadm -Ln --stats --exact`, or `--rate`. */
-export function readCounters(words: readonly string[]): Counters {
+export function readCounters(words: readonly string[]): TrafficCounters {
   const [connections = 0, inPackets = 0, outPackets = 0, inBytes = 0, outBytes = 0] = words.slice(0, 5).map(whole);
   return { connections, inPackets, outPackets, inBytes, outBytes };
 }
 
 /** Additional real server fields from another listing, grouped by service. */
-type Listed = readonly (readonly Partial<TableReal>[])[];
+type RealServerDetails = readonly (readonly Partial<TableRealServer>[])[];
 
 /**
  * Merges additional listings into the table. A listing is ignored where it does not line up, which means that the table
  * changed between commands.
  */
-export function joinTable({ services, ...rest }: ServiceTable, lists: readonly Listed[]): ServiceTable {
+export function joinTable({ services, ...rest }: ServiceTable, lists: readonly RealServerDetails[]): ServiceTable {
   return {
     ...rest,
     services: services.map((service, s) => ({

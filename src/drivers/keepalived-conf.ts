@@ -2,12 +2,12 @@ import type { Lab } from '../model/lab.ts';
 import { bestOf, familyOf, found, holdingDevice, instancesOf, linksOf, memberOf, nodeOf } from '../model/lookup.ts';
 import type { HostAddress, LabNode } from '../model/node.ts';
 import type { VrrpInstance, VrrpMember } from '../model/vrrp.ts';
-import type { NodePart } from '../nodes/part.ts';
-import { type Block, writeBlocks } from './blocks.ts';
+import type { NodeConfig } from '../nodes/part.ts';
+import { type ConfigBlock, writeBlocks } from './blocks.ts';
 import { distinctEntries } from './entry.ts';
-import type { Dialect } from './keepalived-dialect.ts';
-import type { Kept } from './keepalived-kept.ts';
-import { type Script, scriptsOf, trackScript } from './keepalived-scripts.ts';
+import type { KeepalivedDialect } from './keepalived-dialect.ts';
+import type { KeepalivedScope } from './keepalived-kept.ts';
+import { type KeepalivedScript, scriptsOf, trackScript } from './keepalived-scripts.ts';
 import { quoted, seconds, serverBlocks, snatBlock } from './keepalived-server.ts';
 
 /** Returns the address family of an instance's adverts and of the addresses they list. */
@@ -19,7 +19,7 @@ function familyOfAdverts({ name, addresses }: VrrpInstance): 4 | 6 {
  * Builds the unicast peer list. IPv6 needs an explicit source, because keepalived defaults to the link-local address
  * and ignores adverts from unlisted peers. Both directors would then become master.
  */
-function unicast(lab: Lab, node: LabNode, instance: VrrpInstance): readonly (string | Block)[] {
+function unicast(lab: Lab, node: LabNode, instance: VrrpInstance): readonly (string | ConfigBlock)[] {
   if (!instance.unicast) return [];
   const family = familyOfAdverts(instance);
   const addressOf = (m: VrrpMember) => {
@@ -39,7 +39,7 @@ function scriptName(instance: VrrpInstance, index: number): string {
   return `${instance.name}_track_${index + 1}`;
 }
 
-function vrrpBlock(lab: Lab, node: LabNode, instance: VrrpInstance, dialect: Dialect): Block {
+function vrrpBlock(lab: Lab, node: LabNode, instance: VrrpInstance, dialect: KeepalivedDialect): ConfigBlock {
   const member = memberOf(instance, node.name);
   // nopreempt and preempt_delay only apply with state BACKUP (keepalived.conf(5)). With equal priorities the first
   // master keeps the role, so no director may start as MASTER.
@@ -81,13 +81,15 @@ function vrrpBlock(lab: Lab, node: LabNode, instance: VrrpInstance, dialect: Dia
       ...(instance.preempt ? [] : ['nopreempt']),
       ...(instance.preemptDelay > 0 ? [`preempt_delay ${seconds(instance.preemptDelay)}`] : []),
       ...(instance.refresh > 0 ? [`garp_master_refresh ${seconds(instance.refresh)}`] : []),
-      ...(password === undefined ? [] : [['authentication', ['auth_type PASS', `auth_pass ${password}`]] as Block]),
+      ...(password === undefined
+        ? []
+        : [['authentication', ['auth_type PASS', `auth_pass ${password}`]] as ConfigBlock]),
       ...unicast(lab, node, instance),
-      ...(scripts.length > 0 ? [['track_script', scripts] as Block] : []),
+      ...(scripts.length > 0 ? [['track_script', scripts] as ConfigBlock] : []),
       ...(notify ? [`notify ${quoted(notify)}`] : []),
-      ...(interfaces.length > 0 ? [['track_interface', interfaces] as Block] : []),
+      ...(interfaces.length > 0 ? [['track_interface', interfaces] as ConfigBlock] : []),
       ['virtual_ipaddress', held(advertised)],
-      ...(others.length > 0 ? [['virtual_ipaddress_excluded', held(others)] as Block] : []),
+      ...(others.length > 0 ? [['virtual_ipaddress_excluded', held(others)] as ConfigBlock] : []),
     ],
   ];
 }
@@ -104,8 +106,8 @@ export function addressText({ address, prefix }: HostAddress): string {
   return prefix === (familyOf(address) === 4 ? 32 : 128) ? address : `${address}/${prefix}`;
 }
 
-function scriptBlocks(instance: VrrpInstance): Block[] {
-  return instance.track.flatMap((t, i): Block[] =>
+function scriptBlocks(instance: VrrpInstance): ConfigBlock[] {
+  return instance.track.flatMap((t, i): ConfigBlock[] =>
     'script' in t
       ? [
           [
@@ -124,7 +126,7 @@ function scriptBlocks(instance: VrrpInstance): Block[] {
 }
 
 /** Builds the sync groups, whose instances change state together. */
-function syncBlocks(instances: readonly VrrpInstance[]): Block[] {
+function syncBlocks(instances: readonly VrrpInstance[]): ConfigBlock[] {
   const names = [...new Set(instances.flatMap((v) => v.sync ?? []))];
   return names.map((name) => [
     `vrrp_sync_group ${name}`,
@@ -133,21 +135,26 @@ function syncBlocks(instances: readonly VrrpInstance[]): Block[] {
 }
 
 /** By default keepalived manages all services and no SNAT rules. */
-export function everyService(lab: Lab): Kept {
+export function everyService(lab: Lab): KeepalivedScope {
   return { services: lab.services, snat: [] };
 }
 
 /** Returns every script referenced by a director's keepalived.conf. */
-function allScripts(lab: Lab, node: LabNode, dialect: Dialect, kept: Kept): readonly Script[] {
+function allScripts(
+  lab: Lab,
+  node: LabNode,
+  dialect: KeepalivedDialect,
+  kept: KeepalivedScope,
+): readonly KeepalivedScript[] {
   return [...scriptsOf(lab, node, kept), ...instancesOf(lab, node).flatMap((v) => dialect.notify(lab, node, v) ?? [])];
 }
 
-function runsScripts(lab: Lab, node: LabNode, dialect: Dialect, kept: Kept): boolean {
+function runsScripts(lab: Lab, node: LabNode, dialect: KeepalivedDialect, kept: KeepalivedScope): boolean {
   return allScripts(lab, node, dialect, kept).length + dialect.tracks(node).length > 0;
 }
 
 /** Renders a director's keepalived.conf(5) with its VRRP instances and the services in `scope`. */
-export function keepalivedConf(lab: Lab, node: LabNode, dialect: Dialect, kept = everyService(lab)): string {
+export function keepalivedConf(lab: Lab, node: LabNode, dialect: KeepalivedDialect, kept = everyService(lab)): string {
   const instances = instancesOf(lab, node);
   const group = instances.find((v) => v.group !== undefined)?.group;
   const startup = Math.max(0, ...instances.map((v) => v.startupDelay));
@@ -192,9 +199,9 @@ export const KEEPALIVED_CONF = '/etc/keepalived/keepalived.conf';
 export function keepalivedPart(
   lab: Lab,
   node: LabNode,
-  dialect: Dialect,
+  dialect: KeepalivedDialect,
   kept = everyService(lab),
-): Pick<NodePart, 'capabilities' | 'files'> {
+): Pick<NodeConfig, 'capabilities' | 'files'> {
   const scripts = allScripts(lab, node, dialect, kept).map(({ path, command }) => [
     path,
     `#!/usr/bin/dash\n${command}\n`,

@@ -11,7 +11,7 @@ export interface SnatServer {
 }
 
 /** The services and SNAT rules that keepalived manages on a director. */
-export interface Kept {
+export interface KeepalivedScope {
   readonly services: readonly Service[];
   readonly snat: readonly SnatServer[];
 }

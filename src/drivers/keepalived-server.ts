@@ -1,16 +1,16 @@
-import type { HealthCheck, Supervision } from '../model/health.ts';
+import type { HealthCheck, HealthMonitoring } from '../model/health.ts';
 import type { Lab } from '../model/lab.ts';
 import { checkedPort, familyOf } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
-import type { Persistence, Real, Service } from '../model/service.ts';
+import type { Persistence, RealServer, Service } from '../model/service.ts';
 import { SNAT_WEIGHT } from '../model/snat.ts';
 import { maskText } from '../net/cidr.ts';
 import { unreachable } from '../result.ts';
-import type { Block } from './blocks.ts';
+import type { ConfigBlock } from './blocks.ts';
 import { listedPort } from './entry.ts';
-import type { Dialect } from './keepalived-dialect.ts';
+import type { KeepalivedDialect } from './keepalived-dialect.ts';
 import type { SnatServer } from './keepalived-kept.ts';
-import { checkScript, quorumScript, type Script, snatScript } from './keepalived-scripts.ts';
+import { checkScript, type KeepalivedScript, quorumScript, snatScript } from './keepalived-scripts.ts';
 
 /** Converts milliseconds to seconds for keepalived.conf, with decimals only if needed. */
 export function seconds(ms: number): string {
@@ -18,14 +18,14 @@ export function seconds(ms: number): string {
 }
 
 /** Formats a script's path for keepalived.conf. */
-export function quoted({ path }: Script): string {
+export function quoted({ path }: KeepalivedScript): string {
   return `"${path}"`;
 }
 
 /** Builds the alpha, omega and quorum lines common to every kind of `virtual_server`. */
 function supervisionLines(
-  { quorum, alpha, omega }: Supervision,
-  hook: (when: 'up' | 'down', command: string) => Script,
+  { quorum, alpha, omega }: HealthMonitoring,
+  hook: (when: 'up' | 'down', command: string) => KeepalivedScript,
 ): readonly string[] {
   return [
     ...(alpha ? ['alpha'] : []),
@@ -37,10 +37,15 @@ function supervisionLines(
 }
 
 /** Builds a service's `virtual_server` block and the blocks that it refers to. */
-export function serverBlocks(lab: Lab, node: LabNode, service: Service, dialect: Dialect): readonly Block[] {
+export function serverBlocks(
+  lab: Lab,
+  node: LabNode,
+  service: Service,
+  dialect: KeepalivedDialect,
+): readonly ConfigBlock[] {
   const { health, sorry } = service;
   const { before, head } = dialect.server(node, service);
-  const block: Block = [
+  const block: ConfigBlock = [
     `virtual_server ${head}`,
     [
       ...(health ? [`delay_loop ${seconds(health.every)}`] : []),
@@ -52,7 +57,7 @@ export function serverBlocks(lab: Lab, node: LabNode, service: Service, dialect:
       ...(service.suspends === 'checks' ? ['ha_suspend'] : []),
       ...(sorry ? [`sorry_server ${sorry.address} ${service.entry ? 0 : sorry.port}`] : []),
       ...service.reals.map(
-        (real): Block => [
+        (real): ConfigBlock => [
           `real_server ${real.address} ${listedPort(real)}`,
           [
             `weight ${real.weight}`,
@@ -69,7 +74,7 @@ export function serverBlocks(lab: Lab, node: LabNode, service: Service, dialect:
 }
 
 /** Builds the `virtual_server` block for an SNAT rule (DPVS tutorial, SNAT mode). */
-export function snatBlock(server: SnatServer): Block {
+export function snatBlock(server: SnatServer): ConfigBlock {
   const { rule, protocol, lines } = server;
   const { health } = rule;
   return [
@@ -93,7 +98,7 @@ export function snatBlock(server: SnatServer): Block {
 }
 
 /** Returns the lines of a real server's checker (keepalived.conf(5), CHECKERS). */
-function checkLines(service: Service, health: HealthCheck, real: Real): (string | Block)[] {
+function checkLines(service: Service, health: HealthCheck, real: RealServer): (string | ConfigBlock)[] {
   const { probe } = health;
   const common = retryLines(health);
   const connect = [
@@ -102,7 +107,7 @@ function checkLines(service: Service, health: HealthCheck, real: Real): (string 
     ...common,
   ];
   const pinged = [`connect_timeout ${seconds(health.timeout)}`, ...common];
-  const checker = (): Block => {
+  const checker = (): ConfigBlock => {
     switch (probe.kind) {
       case 'tcp':
         return ['TCP_CHECK', connect];
@@ -118,7 +123,7 @@ function checkLines(service: Service, health: HealthCheck, real: Real): (string 
           probe.kind === 'http' ? 'HTTP_GET' : 'SSL_GET',
           [
             ...probe.pages.map(
-              ({ path, host, status, digest }): Block => [
+              ({ path, host, status, digest }): ConfigBlock => [
                 'url',
                 [
                   `path ${path}`,
@@ -159,7 +164,7 @@ function inhibitLines({ inhibit }: HealthCheck): readonly string[] {
   return inhibit ? ['inhibit_on_failure'] : [];
 }
 
-function miscBlock(health: HealthCheck, check: Script, more: readonly string[] = []): Block {
+function miscBlock(health: HealthCheck, check: KeepalivedScript, more: readonly string[] = []): ConfigBlock {
   const path = [`misc_path ${quoted(check)}`, `misc_timeout ${seconds(health.timeout)}`];
   return ['MISC_CHECK', [...path, ...retryLines(health), ...more]];
 }

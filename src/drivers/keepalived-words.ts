@@ -1,7 +1,7 @@
 import type { Service } from '../model/service.ts';
 
 /** What keepalived logged about its configuration at startup. */
-export interface StartWords {
+export interface KeepalivedStartup {
   /** Distinct warnings, verbatim, including the file and line where keepalived reports them. */
   readonly complaints: readonly string[];
   /** Whether "Startup complete" was logged, so no more warnings will follow. keepalived 2.0 never logs it. */
@@ -59,7 +59,7 @@ const HARMLESS = [
 const NO_PERSISTENCE = /^.* number '0' outside range .*\n.* persistence_timeout invalid$/gm;
 
 /** Parses keepalived's most recent startup from a node's log. */
-export function startWords(log: string): StartWords {
+export function startWords(log: string): KeepalivedStartup {
   const lines = log.split(/\r?\n/).flatMap((line) => LINE.exec(line.replace(/\r$/, ''))?.[1] ?? []);
   const start = lines.slice(
     Math.max(

@@ -1,9 +1,9 @@
 import { MODES, type Mode } from '../model/words.ts';
 import { modes } from '../modes/index.ts';
-import type { Wire } from '../modes/mode.ts';
+import type { ForwardingPath } from '../modes/mode.ts';
 
 /** How each tool spells a forwarding method. */
-export interface Method {
+export interface ForwardingMethod {
   /** After `lb_kind` and `lvs_method` in keepalived.conf(5). */
   readonly keepalived: string;
   /** In the Forward column of `ipvsadm -Ln`. */
@@ -13,14 +13,14 @@ export interface Method {
   readonly long: string;
 }
 
-const MASQUERADING: Method = { keepalived: 'NAT', column: 'Masq', option: '-m', long: '--masquerading' };
-const GATEWAYING: Method = { keepalived: 'DR', column: 'Route', option: '-g', long: '--gatewaying' };
-const TUNNELLING: Method = { keepalived: 'TUN', column: 'Tunnel', option: '-i', long: '--ipip' };
+const MASQUERADING: ForwardingMethod = { keepalived: 'NAT', column: 'Masq', option: '-m', long: '--masquerading' };
+const GATEWAYING: ForwardingMethod = { keepalived: 'DR', column: 'Route', option: '-g', long: '--gatewaying' };
+const TUNNELLING: ForwardingMethod = { keepalived: 'TUN', column: 'Tunnel', option: '-i', long: '--ipip' };
 /** DPVS only (see its `ipvsadm --help`). */
-const FULL_NAT: Method = { keepalived: 'FNAT', column: 'FullNat', option: '-b', long: '--fullnat' };
+const FULL_NAT: ForwardingMethod = { keepalived: 'FNAT', column: 'FullNat', option: '-b', long: '--fullnat' };
 
 /** Returns the method that implements a forwarding path. */
-export function methodFor({ source, target, outer }: Wire): Method {
+export function methodFor({ source, target, outer }: ForwardingPath): ForwardingMethod {
   if (target === 'real') return source === 'lip' ? FULL_NAT : MASQUERADING;
   return outer === 'none' ? GATEWAYING : TUNNELLING;
 }

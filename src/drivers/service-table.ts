@@ -29,10 +29,10 @@ export interface TableService {
   readonly mask?: number;
   /** Any other flags that the admin tool prints, such as `(sh-port)`, `ops` or `pe sip`. */
   readonly flags: readonly string[];
-  readonly reals: readonly TableReal[];
+  readonly reals: readonly TableRealServer[];
 }
 
-export interface TableReal {
+export interface TableRealServer {
   readonly address: string;
   /** Set if the real server is the director itself and is listed under this loopback address instead of `address`. */
   readonly loopback?: string;
@@ -51,9 +51,9 @@ export interface TableReal {
   /** The kind of tunnel, `n/a` if there is none; only if requested. */
   readonly tunnel?: string;
   /** Totals since the server was added; only if requested. */
-  readonly stats?: Counters;
+  readonly stats?: TrafficCounters;
   /** Per-second rates, averaged over the last few seconds; only if requested. */
-  readonly rate?: Counters;
+  readonly rate?: TrafficCounters;
 }
 
 /** A connection entry, or a persistence template if the client port is 0. */
@@ -66,13 +66,13 @@ export interface TableConnection {
 }
 
 /** An address on a node's interface, in CIDR notation (`192.168.100.254/32`). */
-export interface HeldAddress {
+export interface AssignedAddress {
   readonly interface: string;
   readonly address: string;
 }
 
 /** Connections, packets and bytes: in total, or per second. */
-export interface Counters {
+export interface TrafficCounters {
   readonly connections: number;
   readonly inPackets: number;
   readonly outPackets: number;

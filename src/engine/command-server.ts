@@ -2,7 +2,7 @@ import { PassThrough, type Readable } from 'node:stream';
 import type { ExecStream } from './engine.ts';
 
 /** A running command and its output streams. Its stdin stays open until `release` is called. */
-export interface Command {
+export interface CommandHandle {
   readonly stdout: Readable;
   readonly stderr: Readable;
   /** The exit code, after the streams have ended. */
@@ -11,7 +11,7 @@ export interface Command {
   release(): void;
 }
 
-interface Running {
+interface RunningCommand {
   readonly words: readonly string[];
   readonly stdout: PassThrough;
   readonly stderr: PassThrough;
@@ -55,7 +55,7 @@ export function fits(command: readonly string[]): boolean {
  */
 export class CommandServer {
   readonly #stream: ExecStream;
-  readonly #running = new Map<number, Running>();
+  readonly #running = new Map<number, RunningCommand>();
   #idle: NodeJS.Timeout | undefined;
   #last = 0;
   #closed = false;
@@ -114,7 +114,7 @@ export class CommandServer {
     return [...this.#running.values()].map((r) => r.words);
   }
 
-  run(words: readonly string[]): Command {
+  run(words: readonly string[]): CommandHandle {
     const number = ++this.#last;
     const stdout = new PassThrough();
     const stderr = new PassThrough();
@@ -138,7 +138,7 @@ export class CommandServer {
     else if (type === FRAME.exit) this.#end(number, running, payload[0] ?? KILLED);
   }
 
-  #end(number: number, running: Running, code: number | Promise<number>): void {
+  #end(number: number, running: RunningCommand, code: number | Promise<number>): void {
     this.#running.delete(number);
     running.stdout.end();
     running.stderr.end();

@@ -14,7 +14,7 @@ const PODMAN_PATHS = ['unmask=/proc/sys', `mask=${SYSCTLS.join(':')}`];
  * (docker-default, containers-default) deny writes to all of /proc/sys except kernel.shm*, however it is mounted.
  * Everything else they deny is read-only, masked, or requires SYS_ADMIN, which no lab container has.
  */
-function sysctlsBy({ podman, apparmor }: Pick<Dialect, 'podman' | 'apparmor'>): readonly string[] {
+function sysctlsBy({ podman, apparmor }: Pick<EngineTraits, 'podman' | 'apparmor'>): readonly string[] {
   return [...(podman ? PODMAN_PATHS : []), ...(apparmor ? ['apparmor=unconfined'] : [])];
 }
 
@@ -22,7 +22,7 @@ function sysctlsBy({ podman, apparmor }: Pick<Dialect, 'podman' | 'apparmor'>): 
 const MOST_PROCESSES = 1024;
 
 /** Differences between engines that implement the Docker API. */
-export interface Dialect {
+export interface EngineTraits {
   readonly podman: boolean;
   /** Docker's userns-remap is enabled, so a container has no privileges in another container's network namespace. */
   readonly remaps: boolean;
@@ -35,7 +35,7 @@ export interface Dialect {
 /**
  * Builds a least-privilege container creation request, to confine a compromised container to its own network and files.
  */
-export function createOptions(spec: ContainerSpec, { podman, remaps, apparmor, runtime }: Dialect) {
+export function createOptions(spec: ContainerSpec, { podman, remaps, apparmor, runtime }: EngineTraits) {
   const { needs } = spec;
   // The fabric configures other containers' networks, so it stays in the host user namespace. There it does not own its
   // files or its shared folder, hence DAC_OVERRIDE.

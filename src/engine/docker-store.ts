@@ -2,7 +2,7 @@ import type { Readable } from 'node:stream';
 import { stripVTControlCharacters } from 'node:util';
 import type Docker from 'dockerode';
 import { Failure } from '../failure.ts';
-import type { ImageSpec, ImageStore, OnBytes, StoredImage } from './image-store.ts';
+import type { ImageSpec, ImageStore, StoredImage, TransferProgressCallback } from './image-store.ts';
 import { FULL, isStatus } from './refusal.ts';
 import { credentialsFor } from './registry-login.ts';
 
@@ -16,15 +16,15 @@ interface Progress {
   readonly aux?: { readonly Digest?: string };
 }
 
-type Call = <T>(work: () => Promise<T>) => Promise<T>;
+type ApiCaller = <T>(work: () => Promise<T>) => Promise<T>;
 
 /** The images of a Docker engine. */
 export class DockerStore implements ImageStore {
   readonly #docker: Docker;
   /** Runs an API call and translates engine errors into Failures. */
-  readonly #call: Call;
+  readonly #call: ApiCaller;
 
-  constructor(docker: Docker, call: Call) {
+  constructor(docker: Docker, call: ApiCaller) {
     this.#docker = docker;
     this.#call = call;
   }
@@ -76,12 +76,12 @@ export class DockerStore implements ImageStore {
     }
   }
 
-  async pull(reference: string, onBytes?: OnBytes): Promise<void> {
+  async pull(reference: string, onBytes?: TransferProgressCallback): Promise<void> {
     const stream = await this.#call(() => this.#docker.pull(reference, { ...credentialsFor(reference) }));
     await this.#follow(stream, bytesOf('Downloading', onBytes));
   }
 
-  async push(reference: string, onBytes?: OnBytes): Promise<string> {
+  async push(reference: string, onBytes?: TransferProgressCallback): Promise<string> {
     const { tag } = named(reference);
     const stream = await this.#call(() => this.#docker.getImage(reference).push({ tag, ...credentialsFor(reference) }));
     const bytes = bytesOf('Pushing', onBytes);
@@ -166,7 +166,7 @@ function named(tag: string): { readonly repo: string; readonly tag: string } {
 }
 
 /** Returns a progress handler that sums the transferred bytes over all layers. */
-function bytesOf(word: string, onBytes: OnBytes | undefined): (event: Progress) => void {
+function bytesOf(word: string, onBytes: TransferProgressCallback | undefined): (event: Progress) => void {
   const layers = new Map<string, { done: number; total: number }>();
   return ({ id, status, progressDetail }) => {
     if (status !== word || id === undefined || !progressDetail?.total) return;

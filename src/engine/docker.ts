@@ -5,11 +5,11 @@ import { finished } from 'node:stream/promises';
 import Docker, { type DockerOptions } from 'dockerode';
 import * as z from 'zod';
 import { Failure } from '../failure.ts';
-import type { Owner } from '../failure-words.ts';
-import type { ContainerNeeds, ImageDetails } from '../model/container.ts';
+import type { ContainerOwner } from '../failure-words.ts';
+import type { ContainerRequirements, ImageDetails } from '../model/container.ts';
 import { LABEL } from '../model/docker-labels.ts';
 import { readSaid } from '../said.ts';
-import { createOptions, type Dialect } from './create-options.ts';
+import { createOptions, type EngineTraits } from './create-options.ts';
 import { DockerStore } from './docker-store.ts';
 import type {
   Container,
@@ -22,14 +22,14 @@ import type {
   ExecStream,
   StreamOptions,
 } from './engine.ts';
-import { Execs } from './execs.ts';
+import { ExecRunner } from './execs.ts';
 import { eachLine } from './line-reader.ts';
 import { isStatus, refusal } from './refusal.ts';
 import { quickRuntime } from './runtime.ts';
 import { SshTunnel } from './ssh-tunnel.ts';
 import { frames } from './streams.ts';
 import { Swarm } from './swarm.ts';
-import { type Where, whereIs } from './where.ts';
+import { type EngineEndpoint, whereIs } from './where.ts';
 
 interface ApiError {
   readonly statusCode?: number;
@@ -50,7 +50,7 @@ export function dockerEngine(): Engine {
 }
 
 /** Builds the dockerode options. Returns undefined if dockerode finds the engine by itself, as with DOCKER_HOST. */
-function optionsFor({ address, keys }: Where, tunnel: SshTunnel | undefined): DockerOptions | undefined {
+function optionsFor({ address, keys }: EngineEndpoint, tunnel: SshTunnel | undefined): DockerOptions | undefined {
   if (tunnel) return { socketPath: tunnel.socket, protocol: 'http', host: undefined } as unknown as DockerOptions;
   if (address === undefined || process.env['DOCKER_HOST']) return undefined;
   if (!address.startsWith('tcp://')) return { socketPath: address.replace(/^[a-z]+:\/\//, '') };
@@ -80,10 +80,10 @@ class DockerEngine implements Engine {
   /** Aborts running commands on close. The engine does not always terminate the execs of a removed container. */
   readonly #closing = new AbortController();
   /** The owner of each container that was listed or created. */
-  readonly #owners = new Map<string, Owner>();
-  readonly #execs: Execs;
+  readonly #owners = new Map<string, ContainerOwner>();
+  readonly #execs: ExecRunner;
   readonly #tunnel: SshTunnel | undefined;
-  #dialect: Dialect | undefined;
+  #dialect: EngineTraits | undefined;
   readonly store: DockerStore;
   readonly swarm: Swarm;
   readonly address: string;
@@ -94,7 +94,7 @@ class DockerEngine implements Engine {
     this.#tunnel = tunnel;
     this.store = new DockerStore(docker, (work) => this.#call(work));
     this.swarm = new Swarm(docker, (work) => this.#call(work));
-    this.#execs = new Execs(docker, (work, container) => this.#call(work, container), this.#closing.signal);
+    this.#execs = new ExecRunner(docker, (work, container) => this.#call(work, container), this.#closing.signal);
   }
 
   /**
@@ -286,7 +286,7 @@ class DockerEngine implements Engine {
   async runOnce(
     image: string,
     command: readonly string[],
-    needs: ContainerNeeds,
+    needs: ContainerRequirements,
     labels: Readonly<Record<string, string>>,
   ): Promise<ExecResult> {
     const spec = { name: '', image, hostname: 'probe', labels, needs, command };

@@ -1,6 +1,6 @@
 import type { Readable, Writable } from 'node:stream';
 import { Failure } from '../failure.ts';
-import type { ContainerNeeds, ImageInspector } from '../model/container.ts';
+import type { ContainerRequirements, ImageInspector } from '../model/container.ts';
 import type { ImageStore } from './image-store.ts';
 import type { Swarm } from './swarm.ts';
 
@@ -11,7 +11,7 @@ export interface ContainerSpec {
   /** ID of the container whose network namespace and hostname to share, if any. */
   readonly network?: string | undefined;
   readonly labels: Readonly<Record<string, string>>;
-  readonly needs: ContainerNeeds;
+  readonly needs: ContainerRequirements;
   readonly command: readonly string[];
   /** Path of a volume that other containers can mount. */
   readonly shares?: string;
@@ -96,7 +96,7 @@ export interface EngineInfo {
 }
 
 /** Thrown when a command exceeds its output limit or timeout. */
-export class Overrun extends Failure<'overrun'> {
+export class CommandLimitError extends Failure<'overrun'> {
   /** A verb phrase that follows the command in a message, such as "timed out after 5 s". */
   readonly what: string;
 
@@ -148,7 +148,7 @@ export interface Engine extends ImageInspector {
   runOnce(
     image: string,
     command: readonly string[],
-    needs: ContainerNeeds,
+    needs: ContainerRequirements,
     labels: Readonly<Record<string, string>>,
   ): Promise<ExecResult>;
   hasImage(tag: string): Promise<boolean>;

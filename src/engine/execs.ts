@@ -3,13 +3,13 @@ import { addAbortSignal, PassThrough, Writable } from 'node:stream';
 import { debuglog } from 'node:util';
 import type Docker from 'dockerode';
 import { Failure } from '../failure.ts';
-import { type Command, CommandServer, fits } from './command-server.ts';
-import { type ExecOptions, type ExecResult, type ExecStream, Overrun, type StreamOptions } from './engine.ts';
+import { type CommandHandle, CommandServer, fits } from './command-server.ts';
+import { CommandLimitError, type ExecOptions, type ExecResult, type ExecStream, type StreamOptions } from './engine.ts';
 import { isStatus } from './refusal.ts';
 import { collect, unlessAborted } from './streams.ts';
 
 /** Runs an API call and translates engine errors into Failures, naming the container if one is given. */
-type Call = <T>(work: () => Promise<T>, container?: string) => Promise<T>;
+type ApiCaller = <T>(work: () => Promise<T>, container?: string) => Promise<T>;
 
 /** With NODE_DEBUG=lvslab, each command is logged to stderr with its container ID as it starts. */
 const debug = debuglog('lvslab');
@@ -17,7 +17,7 @@ const trace = (id: string, command: readonly string[]) =>
   debug('%s %s', id.slice(0, 12), command.join(' ').replaceAll(/\s+/g, ' '));
 
 /** A command server started by this process. */
-interface Served {
+interface ServerEntry {
   readonly server: CommandServer;
   /** PID of the container's init process, used to detect a restart. */
   readonly pid: number;
@@ -26,15 +26,15 @@ interface Served {
 }
 
 /** Implements the exec methods of `Engine`. */
-export class Execs {
+export class ExecRunner {
   readonly #docker: Docker;
-  readonly #call: Call;
+  readonly #call: ApiCaller;
   /** Aborts running commands on close. The engine does not always terminate the execs of a removed container. */
   readonly #closing: AbortSignal;
   /** Keyed by container ID and lane. */
-  readonly #servers = new Map<string, Promise<Served>>();
+  readonly #servers = new Map<string, Promise<ServerEntry>>();
 
-  constructor(docker: Docker, call: Call, closing: AbortSignal) {
+  constructor(docker: Docker, call: ApiCaller, closing: AbortSignal) {
     this.#docker = docker;
     this.#call = call;
     this.#closing = closing;
@@ -58,7 +58,7 @@ export class Execs {
     const { within } = options;
     if (within === undefined) return this.#exec(id, command, options);
     const late = new AbortController();
-    const timer = setTimeout(() => late.abort(new Overrun(`timed out after ${within / 1000} s`)), within);
+    const timer = setTimeout(() => late.abort(new CommandLimitError(`timed out after ${within / 1000} s`)), within);
     const signal = options.signal ? AbortSignal.any([options.signal, late.signal]) : late.signal;
     try {
       return await this.#exec(id, command, { ...options, signal });
@@ -93,7 +93,7 @@ export class Execs {
   }
 
   /** Starts a command, using the command server if a lane is given. */
-  async #start(id: string, command: readonly string[], { lane, input }: ExecOptions): Promise<Command> {
+  async #start(id: string, command: readonly string[], { lane, input }: ExecOptions): Promise<CommandHandle> {
     const { stdin, stdout, stderr, exit } = await this.stream(
       id,
       command,
@@ -123,7 +123,7 @@ export class Execs {
     return (await server.ready) ? server : undefined;
   }
 
-  async #serve(id: string, lane: string, pid: number): Promise<Served> {
+  async #serve(id: string, lane: string, pid: number): Promise<ServerEntry> {
     const exec = await this.#create(id, ['nodectl', 'serve', lane], {});
     return { server: new CommandServer(await this.#attach(id, exec, false)), pid, exec: exec.id };
   }
@@ -198,7 +198,7 @@ export class Execs {
 }
 
 /** Adapts a command-server command to ExecStream. Its stdin can be closed but not written to. */
-function streamOf({ stdout, stderr, exit, release }: Command): ExecStream {
+function streamOf({ stdout, stderr, exit, release }: CommandHandle): ExecStream {
   const stdin = new Writable({
     write: (_chunk, _encoding, done) =>
       done(new Error('cannot write to the stdin of a command that runs on a command server')),

@@ -14,7 +14,7 @@ const MOST_BYTES = 32 * 1024 * 1024;
  */
 export async function glance(): Promise<readonly Lab[]> {
   try {
-    const containers = JSON.parse(await list()) as readonly Listed[];
+    const containers = JSON.parse(await list()) as readonly ContainerSummary[];
     return containers.flatMap(({ Names: [name = ''], Labels: labels }) => {
       const definition = labels[LABEL.definition];
       const fabric = name === `/${containerName(labels[LABEL.lab] ?? '')}`;
@@ -26,7 +26,7 @@ export async function glance(): Promise<readonly Lab[]> {
 }
 
 /** The fields used from GET /containers/json (Docker Engine API). */
-interface Listed {
+interface ContainerSummary {
   readonly Names: readonly string[];
   readonly Labels: Readonly<Record<string, string>>;
 }

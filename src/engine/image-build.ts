@@ -7,19 +7,19 @@ import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { pack } from 'tar-stream';
 import { Failure } from '../failure.ts';
-import type { ContainerNeeds } from '../model/container.ts';
+import type { ContainerRequirements } from '../model/container.ts';
 import { LABEL } from '../model/docker-labels.ts';
 import type { Engine } from './engine.ts';
 import { BASE_TAG, filesIn, type Image, imageTag, isOwn } from './images.ts';
-import { FULL, Refusal } from './refusal.ts';
+import { EngineError, FULL } from './refusal.ts';
 
-type Note = (line: string) => void;
+type LineLogger = (line: string) => void;
 
 const BASE_REFERENCE = 'debian:trixie-slim';
 /** Documentation and locales, excluded as in Debian's slim images. */
 const UNREAD = ['doc', 'man', 'info', 'locale'].map((folder) => `/usr/share/${folder}/*`);
 /** Enough for a container that only prints a file. */
-const NOTHING: ContainerNeeds = {
+const NOTHING: ContainerRequirements = {
   capabilities: [],
   devices: [],
   tmpfs: {},
@@ -31,7 +31,7 @@ const NOTHING: ContainerNeeds = {
 const ENGINES_OWN = /^(Removing intermediate container| ---> |Step \d)/;
 
 /** Builds an image and removes its intermediate stages. The parent image must already exist. */
-export async function buildImage(engine: Engine, image: Image, note: Note, detail: Note): Promise<void> {
+export async function buildImage(engine: Engine, image: Image, note: LineLogger, detail: LineLogger): Promise<void> {
   const tag = imageTag(image);
   const base = image.on ? imageTag(image.on) : BASE_TAG;
   note(`building image ${tag}`);
@@ -99,14 +99,14 @@ function context(image: Image): Readable {
 }
 
 /** Pulls the official Debian image as the base image, or falls back to building it from the Debian mirror. */
-export async function buildBase(engine: Engine, note: Note, detail: Note): Promise<void> {
+export async function buildBase(engine: Engine, note: LineLogger, detail: LineLogger): Promise<void> {
   note(`pulling ${BASE_REFERENCE}`);
   try {
     await engine.store.pull(BASE_REFERENCE);
     await engine.store.tag(BASE_REFERENCE, BASE_TAG);
     return;
   } catch (error) {
-    if (error instanceof Failure && !(error instanceof Refusal)) throw error;
+    if (error instanceof Failure && !(error instanceof EngineError)) throw error;
     note('no registry is reachable; building the base image from the Debian mirror with mmdebstrap');
   }
   const folder = mkdtempSync(join(tmpdir(), 'lvslab-base-'));

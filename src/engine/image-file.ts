@@ -46,7 +46,7 @@ export async function loadImages(engine: Engine, tags: readonly string[], file: 
   return [...found.keys()];
 }
 
-interface Described {
+interface ManifestEntry {
   readonly Config: string;
   readonly RepoTags: readonly string[] | null;
 }
@@ -74,7 +74,7 @@ async function labelsIn(file: string): Promise<ReadonlyMap<string, string | unde
     );
   });
   await pipeline(createReadStream(file), tar);
-  const described = JSON.parse(texts.get('manifest.json') ?? 'null') as readonly Described[] | null;
+  const described = JSON.parse(texts.get('manifest.json') ?? 'null') as readonly ManifestEntry[] | null;
   if (described === null) throw new Error('it was not created by `lab images save`: manifest.json is missing');
   return new Map(
     described.flatMap(({ Config: name, RepoTags: named }) => {

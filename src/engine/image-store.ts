@@ -19,7 +19,7 @@ export interface StoredImage {
 }
 
 /** Reports transfer progress in bytes. The total grows as the engine discovers more layers. */
-export type OnBytes = (done: number, total: number) => void;
+export type TransferProgressCallback = (done: number, total: number) => void;
 
 /** Manages the engine's images. */
 export interface ImageStore {
@@ -37,9 +37,9 @@ export interface ImageStore {
   /** Looks up the digest of an image in its registry. Returns undefined if it is not found. */
   held(reference: string): Promise<string | undefined>;
   /** Pulls an image by its name, or by its digest (`name@sha256:...`), which the engine then verifies. */
-  pull(reference: string, onBytes?: OnBytes): Promise<void>;
+  pull(reference: string, onBytes?: TransferProgressCallback): Promise<void>;
   /** Pushes an image and returns its registry digest. */
-  push(reference: string, onBytes?: OnBytes): Promise<string>;
+  push(reference: string, onBytes?: TransferProgressCallback): Promise<string>;
   /** Returns images as a tar (`docker save`). */
   save(tags: readonly string[]): Promise<Readable>;
   /** Loads images and their tags from a tar stream (`docker load`). */

@@ -3,7 +3,7 @@ import type { Engine } from './engine.ts';
 import { removeStages } from './image-build.ts';
 import type { StoredImage } from './image-store.ts';
 
-export interface Pruned {
+export interface PruneResult {
   readonly removed: readonly { readonly tag: string; readonly bytes: number }[];
   /** Outdated images that could not be removed. */
   readonly kept: readonly { readonly tag: string; readonly why: string }[];
@@ -22,7 +22,7 @@ export function isCurrent(image: StoredImage, current: ReadonlySet<string>, all:
  * Removes images built by other versions of lvslab, identified by a digest label that matches their tag. Keeps images
  * that are in use and custom images based on a current image.
  */
-export async function pruneImages(engine: Engine, tags: readonly string[]): Promise<Pruned> {
+export async function pruneImages(engine: Engine, tags: readonly string[]): Promise<PruneResult> {
   const current = new Set(tags);
   const all = await engine.store.list({ reference: 'lvslab/*' });
   const used = await engine.store.used();

@@ -1,11 +1,11 @@
 import { closeSync, openSync, readdirSync, readSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import type { Builds } from '../model/lab.ts';
+import type { CustomBuilds } from '../model/lab.ts';
 import { PROGRAM_VERSION } from '../model/words.ts';
 import type { Image } from './images.ts';
 
 /** A user-specified value. `origin` starts a sentence that the value completes, such as "the lab file specifies". */
-export interface Named {
+export interface ProgramOverride {
   readonly value: string;
   readonly by: string;
 }
@@ -14,7 +14,7 @@ export interface Named {
  * Resolves the override for a bundled program. The environment variable (which the flag sets) takes precedence over the
  * lab file, and an empty variable selects the bundled program. Returns undefined if there is no override.
  */
-export function ownNamed(variable: string, flag: string, inLab: string | undefined): Named | undefined {
+export function ownNamed(variable: string, flag: string, inLab: string | undefined): ProgramOverride | undefined {
   const value = process.env[variable];
   if (value === '') return undefined;
   if (value !== undefined) return { value, by: `${variable} or ${flag} specifies` };
@@ -22,12 +22,12 @@ export function ownNamed(variable: string, flag: string, inLab: string | undefin
 }
 
 /** A replacement for a bundled program: the absolute path of a custom build, or a Debian package version. */
-export interface Build extends Named {
+export interface CustomBuild extends ProgramOverride {
   readonly version: boolean;
 }
 
 /** Resolves the override for keepalived or FRR. See `resolveProgramOverride`. */
-export function ownBuild(program: 'keepalived' | 'frr', builds: Builds | undefined): Build | undefined {
+export function ownBuild(program: 'keepalived' | 'frr', builds: CustomBuilds | undefined): CustomBuild | undefined {
   const named = ownNamed(`LAB_${program.toUpperCase()}`, `--${program}`, builds?.[program]);
   if (!named) return undefined;
   return PROGRAM_VERSION.test(named.value)
@@ -36,7 +36,7 @@ export function ownBuild(program: 'keepalived' | 'frr', builds: Builds | undefin
 }
 
 /** Applies a lab's overrides to an image's `NAME VERSION` lines. */
-export function withOwn(software: readonly string[], builds: Builds | undefined): readonly string[] {
+export function withOwn(software: readonly string[], builds: CustomBuilds | undefined): readonly string[] {
   return software.map((line) => {
     const [name] = line.split(' ');
     const own = name === 'keepalived' || name === 'frr' ? ownBuild(name, builds) : undefined;
@@ -64,12 +64,12 @@ const MOST_DEEP = 8;
 const MAGIC = '\x7fELF';
 
 /** Paths of the files of a custom build, keyed by file name. */
-export type Built = Readonly<Record<string, string>>;
+export type BuildArtifacts = Readonly<Record<string, string>>;
 
 /**
  * Searches a folder recursively for the given programs and all shared libraries. The first match for each name wins.
  */
-export function builtIn(folder: string, programs: readonly string[]): Built {
+export function builtIn(folder: string, programs: readonly string[]): BuildArtifacts {
   const found: Record<string, string> = {};
   const look = (at: string, deep: number): void => {
     for (const entry of readdirSync(at, { withFileTypes: true }).sort((a, b) => (a.name < b.name ? -1 : 1))) {

@@ -4,21 +4,21 @@ import { buildBase, buildImage } from './image-build.ts';
 import { BASE_TAG, type Image, imageTag, inOrder, isOwn } from './images.ts';
 import { pullImage, registryNamed } from './registry.ts';
 
-type Note = (line: string) => void;
+type LineLogger = (line: string) => void;
 
-export interface Sources {
+export interface EnsureImagesOptions {
   /** The registry to pull from. Defaults to LAB_REGISTRY. */
   readonly registry?: string | undefined;
   /** Receives every line of a build. */
-  readonly detail?: Note;
+  readonly detail?: LineLogger;
 }
 
 /** Pulls missing images from the configured registry if possible, and builds them otherwise. */
 export async function ensureImages(
   engine: Engine,
   images: readonly Image[],
-  note: Note,
-  { registry, detail = () => undefined }: Sources = {},
+  note: LineLogger,
+  { registry, detail = () => undefined }: EnsureImagesOptions = {},
 ): Promise<void> {
   const from = registryNamed(registry);
   const make = async (image: Image): Promise<void> => {
@@ -44,7 +44,7 @@ export async function ensureImages(
 const making = new Map<string, Promise<void>>();
 
 /** Tries to pull an image. If it is unavailable or fails verification, logs the reason and returns false. */
-async function fromRegistry(engine: Engine, tag: string, registry: string, note: Note): Promise<boolean> {
+async function fromRegistry(engine: Engine, tag: string, registry: string, note: LineLogger): Promise<boolean> {
   try {
     const why = await pullImage(engine, tag, registry, note);
     if (why !== undefined) note(`cannot pull ${tag} from ${registry}: ${why}`);

@@ -1,15 +1,15 @@
 import { Failure } from '../failure.ts';
-import type { Facts, FailureReason, Owner } from '../failure-words.ts';
+import type { ContainerOwner, FailureFacts, FailureReason } from '../failure-words.ts';
 
 /**
  * An error response from the container engine, described in terms of the lab. Usually a container has exited or been
  * removed.
  */
-export class Refusal<R extends FailureReason = FailureReason> extends Failure<R> {
+export class EngineError<R extends FailureReason = FailureReason> extends Failure<R> {
   /** The HTTP status: 404 not found, 409 not in the right state. */
   readonly status: number;
 
-  constructor(status: number, reason: R, facts: Facts<R>) {
+  constructor(status: number, reason: R, facts: FailureFacts<R>) {
     super(reason, facts);
     this.status = status;
   }
@@ -22,15 +22,15 @@ const ANSWER = /^\(HTTP code \d+\) (.*?) - (.*)$/s;
 export const FULL = /no space left on device/i;
 
 /** Converts an error response to an EngineError. `owner` identifies the container involved, if any. */
-export function refusal(status: number, text: string, owner?: Owner): Refusal {
+export function refusal(status: number, text: string, owner?: ContainerOwner): EngineError {
   const [, kind = '', words = text] = ANSWER.exec(text) ?? [];
   const said = words.trim() || kind.trim() || 'no reason given';
   const state = owner && stateBy(status, said);
-  if (owner && state) return new Refusal(status, `container-${state}`, { owner });
-  if (FULL.test(said)) return new Refusal(status, 'disk-full', { said });
+  if (owner && state) return new EngineError(status, `container-${state}`, { owner });
+  if (FULL.test(said)) return new EngineError(status, 'disk-full', { said });
   // A proxy that guards the engine socket responds with an HTML page.
-  if (status === 403) return new Refusal(status, 'engine-forbids', { said: withoutTags(said), owner });
-  return new Refusal(status, 'engine-refuses', { status, said, owner });
+  if (status === 403) return new EngineError(status, 'engine-forbids', { said: withoutTags(said), owner });
+  return new EngineError(status, 'engine-refuses', { status, said, owner });
 }
 
 const withoutTags = (text: string) =>
@@ -50,6 +50,6 @@ function stateBy(status: number, said: string): 'paused' | 'going' | 'gone' | 'e
 }
 
 /** Returns whether an error is an EngineError with one of the given HTTP statuses. */
-export function isStatus(error: unknown, ...statuses: readonly number[]): error is Refusal {
-  return error instanceof Refusal && statuses.includes(error.status);
+export function isStatus(error: unknown, ...statuses: readonly number[]): error is EngineError {
+  return error instanceof EngineError && statuses.includes(error.status);
 }

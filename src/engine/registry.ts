@@ -4,10 +4,10 @@ import { Failure } from '../failure.ts';
 import { HOME } from '../home.ts';
 import { LABEL } from '../model/docker-labels.ts';
 import type { Engine } from './engine.ts';
-import type { OnBytes } from './image-store.ts';
+import type { TransferProgressCallback } from './image-store.ts';
 import { BASE_TAG } from './images.ts';
 
-type Note = (line: string) => void;
+type LineLogger = (line: string) => void;
 
 /** A registry in Docker's syntax: localhost or a host with a dot or a port, followed by an optional path. */
 const REGISTRY =
@@ -66,14 +66,18 @@ async function nameThere(engine: Engine, tag: string): Promise<string> {
 }
 
 /** An image in a registry, for one architecture (in GOARCH form). */
-export interface Pushed {
+export interface PushedImage {
   readonly arch: string;
   /** A reference by digest, so that the image cannot be substituted. */
   readonly image: string;
 }
 
 /** Returns the registry reference of an image for each architecture recorded in `pushed`. */
-export function pushedFor(tag: string, registry: string, pushed: Readonly<Record<string, string>>): readonly Pushed[] {
+export function pushedFor(
+  tag: string,
+  registry: string,
+  pushed: Readonly<Record<string, string>>,
+): readonly PushedImage[] {
   return Object.entries(pushed).flatMap(([name, digest]) =>
     name.startsWith(`${tag}-`)
       ? [{ arch: name.slice(tag.length + 1), image: `${registry}/${nameOf(tag)}@${digest}` }]
@@ -82,7 +86,7 @@ export function pushedFor(tag: string, registry: string, pushed: Readonly<Record
 }
 
 /** Pushes an image under its architecture-specific tag and records its digest. */
-export async function pushImage(engine: Engine, tag: string, registry: string, note: Note): Promise<void> {
+export async function pushImage(engine: Engine, tag: string, registry: string, note: LineLogger): Promise<void> {
   const name = await nameThere(engine, tag);
   const there = `${registry}/${name}`;
   await engine.store.tag(tag, there);
@@ -106,7 +110,7 @@ export async function pullImage(
   engine: Engine,
   tag: string,
   registry: string,
-  note: Note,
+  note: LineLogger,
 ): Promise<string | undefined> {
   const name = await nameThere(engine, tag);
   const wanted = recorded()[name];
@@ -142,7 +146,7 @@ export async function pullImage(
 const STEP = 25e6;
 
 /** Returns a callback that logs transfer progress every 25 MB. */
-function steps(what: string, note: Note): OnBytes {
+function steps(what: string, note: LineLogger): TransferProgressCallback {
   let last = 0;
   return (done, total) => {
     if (Math.floor(done / STEP) <= last) return;

@@ -3,7 +3,7 @@ import { constants } from 'node:os';
 import type { Engine, ExecStream } from './engine.ts';
 
 /** A command running in a container that can receive signals. */
-export interface Signalled extends ExecStream {
+export interface SignalableExec extends ExecStream {
   /** Sends a signal. Does nothing if the command has already exited. */
   signal(signal: NodeJS.Signals): Promise<void>;
 }
@@ -17,7 +17,7 @@ export async function startSignalled(
   container: string,
   argv: readonly string[],
   { tty, term }: { readonly tty: boolean; readonly term: string },
-): Promise<Signalled> {
+): Promise<SignalableExec> {
   const id = randomUUID();
   const run = await engine.execStream(container, argv, { tty, env: [`TERM=${term}`, `LAB_EXEC=${id}`] });
   const signal = async (name: NodeJS.Signals) => {

@@ -1,5 +1,5 @@
 import type { Readable } from 'node:stream';
-import { type Engine, Overrun } from './engine.ts';
+import { CommandLimitError, type Engine } from './engine.ts';
 import { eachLine } from './line-reader.ts';
 
 /**
@@ -34,7 +34,7 @@ export async function collect(stream: Readable, onLine?: (line: string) => void)
   if (onLine) eachLine(stream, onLine);
   for await (const chunk of stream) {
     bytes += (chunk as Buffer).length;
-    if (bytes > MOST_BYTES) throw new Overrun(`printed more than ${MOST_BYTES / 1024 / 1024} MB`);
+    if (bytes > MOST_BYTES) throw new CommandLimitError(`printed more than ${MOST_BYTES / 1024 / 1024} MB`);
     chunks.push(chunk as Buffer);
   }
   return Buffer.concat(chunks).toString('utf8');

@@ -99,15 +99,15 @@ interface ApiService {
   };
 }
 
-type Call = <T>(work: () => Promise<T>) => Promise<T>;
+type ApiCaller = <T>(work: () => Promise<T>) => Promise<T>;
 
 /** Client for the Swarm API. The engine must be a swarm manager. */
 export class Swarm {
   readonly #docker: Docker;
   /** Runs an API call and translates engine errors into Failures. */
-  readonly #call: Call;
+  readonly #call: ApiCaller;
 
-  constructor(docker: Docker, call: Call) {
+  constructor(docker: Docker, call: ApiCaller) {
     this.#docker = docker;
     this.#call = call;
   }

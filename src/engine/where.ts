@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { Failure } from '../failure.ts';
 
 /** The address of an engine and, for TLS, the folder with ca.pem, cert.pem and key.pem. */
-export interface Where {
+export interface EngineEndpoint {
   /** Such as unix:///var/run/docker.sock, tcp://HOST:PORT or ssh://USER@HOST; undefined: the default socket. */
   readonly address: string | undefined;
   /** Not set for DOCKER_HOST, where DOCKER_CERT_PATH applies instead. */
@@ -13,7 +13,7 @@ export interface Where {
 }
 
 /** The fields used from a context's meta.json (docker context export). */
-interface Meta {
+interface ContextMetadata {
   readonly Endpoints?: { readonly docker?: { readonly Host?: string } };
 }
 
@@ -21,14 +21,14 @@ interface Meta {
  * Locates the engine in the same order as the `docker` CLI: DOCKER_HOST, DOCKER_CONTEXT, then the context selected with
  * `docker context use`.
  */
-export function whereIs(env: NodeJS.ProcessEnv): Where {
+export function whereIs(env: NodeJS.ProcessEnv): EngineEndpoint {
   if (env['DOCKER_HOST']) return { address: env['DOCKER_HOST'] };
   const folder = env['DOCKER_CONFIG'] || join(homedir(), '.docker');
   const asked = env['DOCKER_CONTEXT'];
   const name = asked || read<{ readonly currentContext?: string }>(join(folder, 'config.json'))?.currentContext;
   if (!name || name === 'default') return { address: undefined };
   const id = createHash('sha256').update(name).digest('hex');
-  const address = read<Meta>(join(folder, 'contexts', 'meta', id, 'meta.json'))?.Endpoints?.docker?.Host;
+  const address = read<ContextMetadata>(join(folder, 'contexts', 'meta', id, 'meta.json'))?.Endpoints?.docker?.Host;
   if (!address) throw new Failure('no-context', { name, by: asked ? 'DOCKER_CONTEXT' : join(folder, 'config.json') });
   const keys = join(folder, 'contexts', 'tls', id, 'docker');
   return { address, ...(existsSync(keys) ? { keys } : {}) };

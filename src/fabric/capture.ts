@@ -6,7 +6,7 @@ import { parsePacket } from '../net/parse-packet.ts';
 import { type Frame, PcapReader } from '../net/pcap.ts';
 
 /** Receives raw pcap data as it arrives, so that it can be saved as evidence. */
-export type KeepBytes = (segment: string, bytes: Buffer) => void;
+export type PcapSink = (segment: string, bytes: Buffer) => void;
 
 /**
  * Capturing stops above this many buffered packets. It is nearly twice the most observed in one step (333,000 in 49 s
@@ -28,7 +28,7 @@ const DEADLINE_MS = 10_000;
  * Captures all segments of a lab from inside the fabric. Once `startPacketCapture` returns, every frame that enters a
  * segment is recorded exactly once. Frames are parsed on arrival and timestamped with the engine's wall clock.
  */
-export class Wire {
+export class PacketCapture {
   /** Each segment's packets, ordered by time, from its own capture. */
   readonly #packets = new Map<string, Packet[]>();
   #count = 0;
@@ -98,8 +98,8 @@ export class Wire {
     engine: Engine,
     fabric: string,
     segment: string,
-    keep: KeepBytes,
-    { signal, filter = [] }: Listening = {},
+    keep: PcapSink,
+    { signal, filter = [] }: PacketCaptureOptions = {},
   ): Promise<void> {
     const run = await engine.execStream(fabric, [
       'nodectl',
@@ -205,7 +205,7 @@ function firstAt(packets: readonly Packet[], at: number): number {
   return low;
 }
 
-export interface Listening {
+export interface PacketCaptureOptions {
   readonly signal?: AbortSignal;
   /** Aborted when the lab is removed. */
   readonly gone?: AbortSignal;
@@ -228,10 +228,10 @@ export async function openWire(
   engine: Engine,
   fabric: string,
   segments: readonly string[],
-  keep: KeepBytes,
-  listening: Listening = {},
-): Promise<Wire> {
-  const wire = new Wire(listening.most ?? MOST_PACKETS);
+  keep: PcapSink,
+  listening: PacketCaptureOptions = {},
+): Promise<PacketCapture> {
+  const wire = new PacketCapture(listening.most ?? MOST_PACKETS);
   const begun = await Promise.allSettled(segments.map((s) => wire.capture(engine, fabric, s, keep, listening)));
   const failed = begun.find((b) => b.status === 'rejected');
   if (!failed) return wire;

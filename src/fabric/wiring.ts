@@ -17,7 +17,7 @@ const LACP = 4;
 const FIRST_NETNS = 100;
 
 /** A node to connect, with the token that identifies it to the fabric and the files to install, keyed by path. */
-export interface WireTarget {
+export interface WiringTarget {
   readonly node: LabNode;
   readonly token: string;
   readonly files: Readonly<Record<string, NodeFile>>;
@@ -29,7 +29,7 @@ export interface WireTarget {
  */
 export function linkBatch(
   lab: Lab,
-  targets: readonly WireTarget[],
+  targets: readonly WiringTarget[],
   { bridges }: { readonly bridges: boolean },
 ): string {
   const lines: string[] = [];
@@ -75,7 +75,7 @@ export const LINKS_FOLLOW = '-- links';
  */
 export async function wiringJob(
   lab: Lab,
-  targets: readonly WireTarget[],
+  targets: readonly WiringTarget[],
   options: { readonly bridges: boolean; readonly deadlineMs: number },
 ): Promise<Buffer> {
   const batch = Buffer.from(linkBatch(lab, targets, options));
@@ -110,7 +110,7 @@ async function tarOf(files: Readonly<Record<string, NodeFile>>): Promise<Buffer>
   return Buffer.concat(chunks);
 }
 
-interface Link {
+interface IpLink {
   readonly ifname: string;
   readonly master?: string;
   readonly flags: readonly string[];
@@ -121,7 +121,7 @@ interface Link {
  * wrong segment, or without carrier.
  */
 export function verifyWiring(nodes: readonly LabNode[], json: string): readonly string[] {
-  const links = new Map((JSON.parse(json) as Link[]).map((l) => [l.ifname, l]));
+  const links = new Map((JSON.parse(json) as IpLink[]).map((l) => [l.ifname, l]));
   return nodes.flatMap((node) =>
     node.interfaces.flatMap((iface, i) => {
       const link = links.get(portName(node.name, i));

@@ -1,4 +1,4 @@
-import type { Domain } from '../model/bgp.ts';
+import type { RoutingDomain } from '../model/bgp.ts';
 import type { Fault } from '../model/fault.ts';
 import type { Lab } from '../model/lab.ts';
 import type { VrrpInstance } from '../model/vrrp.ts';
@@ -7,7 +7,7 @@ import type { VrrpInstance } from '../model/vrrp.ts';
  * The target of a fault: `NODE`, `NODE/PROGRAM`, `NODE@SEGMENT`, or `NODE+NODE`; an announcer is a director that
  * announces its VIPs by OSPF.
  */
-export type Aim =
+export type FaultTargetKind =
   | 'node'
   | 'program'
   | 'node or program'
@@ -18,7 +18,7 @@ export type Aim =
   | 'server or announcer';
 
 /** The value after `=`. */
-export interface Amount {
+export interface FaultParameter {
   /** A description of valid values, for users. */
   readonly expects: string;
   /** The default value; without one, the value is required. */
@@ -32,33 +32,33 @@ export interface Amount {
  * The effect of a fault on a director's adverts for one VRRP instance. `split` means that they continue but another
  * member does not receive them.
  */
-export type Adverts = 'go on' | 'stop' | 'resign' | 'split';
+export type AdvertEffect = 'go on' | 'stop' | 'resign' | 'split';
 
 /**
  * What a director's routing neighbours observe during a fault: no change, silence, silence while BFD stays up, or an
  * explicit withdrawal.
  */
-export type Routing = 'stays' | 'silent' | 'silent beside BFD' | 'notified';
+export type RoutingEffect = 'stays' | 'silent' | 'silent beside BFD' | 'notified';
 
 /**
  * How a real server appears to health checks and clients during a fault: it `keeps` its connections, `refuses` them, is
  * `silent`, or `accepts` them without responding. `open` means that no configured timer bounds the effect.
  */
-export type Serving = 'keeps' | 'refuses' | 'silent' | 'accepts' | 'open';
+export type ServerEffect = 'keeps' | 'refuses' | 'silent' | 'accepts' | 'open';
 
 /** Microseconds on the engine's wall clock, read at the injection point immediately before the fault is injected. */
-export type Stamp = number;
+export type TimestampUs = number;
 
 /** The interval within which a change took effect. On a busy machine, a command can take seconds to complete. */
-export interface Span {
-  readonly at: Stamp;
-  readonly done: Stamp;
+export interface ChangeWindow {
+  readonly at: TimestampUs;
+  readonly done: TimestampUs;
 }
 
 /** A kind of fault: its syntax, and how to inject, verify and heal it. */
-export interface FaultStory {
-  readonly aim: Aim;
-  readonly amount?: Amount;
+export interface FaultDefinition {
+  readonly aim: FaultTargetKind;
+  readonly amount?: FaultParameter;
   /** Restricts the fault to these programs on directors. By default it can target any program on any node. */
   readonly programs?: readonly string[];
   /** A line for `lab fault --help`. */
@@ -70,13 +70,13 @@ export interface FaultStory {
   /** Returns the netem arguments, for faults that shape a node's outgoing traffic. */
   readonly netem?: (amount: string) => string;
   /** Returns its effect on the adverts that its node sends. */
-  readonly adverts: (fault: Fault, vrrp: VrrpInstance, lab: Lab) => Adverts;
+  readonly adverts: (fault: Fault, vrrp: VrrpInstance, lab: Lab) => AdvertEffect;
   /** Whether the peer on a point-to-point link also loses carrier. */
   readonly darkens?: true;
   /** Returns its effect on an OSPF domain in which its node announces VIPs. */
-  readonly routing: (fault: Fault, domain: Domain, lab: Lab) => Routing;
+  readonly routing: (fault: Fault, domain: RoutingDomain, lab: Lab) => RoutingEffect;
   /** Returns its effect on its node as a real server. */
-  readonly serving: (fault: Fault) => Serving;
+  readonly serving: (fault: Fault) => ServerEffect;
   /** If set, injecting or healing the fault must not lose any request, for this reason. */
   readonly spares?: string;
   /** Whether injecting the fault on a backup director leaves it a backup, so that clients are unaffected. */
@@ -99,7 +99,7 @@ export interface FaultStory {
 }
 
 /** An active fault and the definition of its kind. */
-export interface Standing {
+export interface FaultWithDefinition {
   readonly fault: Fault;
-  readonly story: FaultStory;
+  readonly story: FaultDefinition;
 }

@@ -1,7 +1,7 @@
 import type { Fault } from '../model/fault.ts';
 import { notPutBack } from '../plan/changes.ts';
-import type { Hand } from '../plan/hand.ts';
-import { type Change, noted, wordsOf } from '../plan/journal.ts';
+import type { LabExecutor } from '../plan/hand.ts';
+import { type JournalEntry, noted, wordsOf } from '../plan/journal.ts';
 import { faults } from './index.ts';
 import { parseFault } from './parse.ts';
 import { endedAgain } from './program.ts';
@@ -11,13 +11,13 @@ import { putBack, renew } from './standing.ts';
 const ENDING_MS = 20_000;
 
 /** A progress message from `healAll`. `timeUs` is on the engine's wall clock. */
-export interface Healed {
+export interface HealProgress {
   readonly text: string;
   readonly at?: number;
 }
 
 /** Returns whether there may be something to heal: an injected fault, or a node or program that exited on its own. */
-async function isActive(hand: Hand, fault: Fault): Promise<boolean> {
+async function isActive(hand: LabExecutor, fault: Fault): Promise<boolean> {
   const injected = (await noted(hand)).some((change) => 'fault' in change && change.fault === fault.text);
   return injected || fault.program !== undefined || hand.running.nodes.get(fault.node)?.running !== true;
 }
@@ -28,10 +28,10 @@ async function isActive(hand: Hand, fault: Fault): Promise<boolean> {
  * @throws Failure listing the changes that could not be undone.
  */
 export async function healAll(
-  hand: Hand,
+  hand: LabExecutor,
   wanted: Fault | undefined,
   bootDeadline: number,
-  tell: (healed: Healed) => void,
+  tell: (healed: HealProgress) => void,
 ): Promise<void> {
   const { signal } = hand;
   // A change that a killed process had started must not take effect after it is undone.
@@ -40,9 +40,9 @@ export async function healAll(
     tell({ text: `${wanted.text} is not active` });
     return;
   }
-  const all: readonly Change[] = wanted ? [{ fault: wanted.text }] : [...(await noted(hand))].reverse();
+  const all: readonly JournalEntry[] = wanted ? [{ fault: wanted.text }] : [...(await noted(hand))].reverse();
   if (all.length === 0) tell({ text: 'no active faults' });
-  const attempt = async (change: Change): Promise<string | undefined> => {
+  const attempt = async (change: JournalEntry): Promise<string | undefined> => {
     const one = 'fault' in change ? parseFault(change.fault, hand.lab) : undefined;
     const text = one?.ok ? faults[one.value.kind].words(one.value)[1] : `undone: ${wordsOf(change)}`;
     try {
@@ -54,7 +54,7 @@ export async function healAll(
       return `${wordsOf(change)} (${(error as Error).message})`;
     }
   };
-  const failed: Change[] = [];
+  const failed: JournalEntry[] = [];
   for (const change of all) {
     signal.throwIfAborted();
     if ((await attempt(change)) !== undefined) failed.push(change);

@@ -2,12 +2,12 @@ import { kernels } from '../kernels/index.ts';
 import { segmentMtu } from '../model/mtu.ts';
 import type { Interface, LabNode } from '../model/node.ts';
 import { portName } from '../model/port-name.ts';
-import { CannotObserve, type Hand } from '../plan/hand.ts';
+import { type LabExecutor, ObservationError } from '../plan/hand.ts';
 import { runningKernels } from '../plan/reconcile.ts';
 import { script } from '../shell.ts';
 
 /** The names of a hop's devices in the fabric: its bridge with the node's port, and its two ends. */
-interface Names {
+interface HopNames {
   readonly port: string;
   readonly bridge: string;
   readonly nodeEnd: string;
@@ -19,7 +19,7 @@ interface Names {
  * Generates device names for a hop. `~` cannot clash with node or segment names, and using the interface's index keeps
  * the names within the length limit.
  */
-function namesOf(hand: Hand, node: LabNode, card: Interface): Names {
+function namesOf(hand: LabExecutor, node: LabNode, card: Interface): HopNames {
   const port = portName(node.name, node.interfaces.indexOf(card));
   const all = hand.lab.nodes.flatMap((n) => n.interfaces.map((_, i) => portName(n.name, i)));
   const bridge = `hop~${all.indexOf(port)}`;
@@ -31,10 +31,10 @@ function namesOf(hand: Hand, node: LabNode, card: Interface): Names {
  * link stays up until the hop is ready.
  * @throws ObservationError if no guest kernel is available.
  */
-export async function putHop(hand: Hand, node: LabNode, card: Interface, netem: string): Promise<void> {
+export async function putHop(hand: LabExecutor, node: LabNode, card: Interface, netem: string): Promise<void> {
   const [hop] = [...runningKernels(hand.running).values()].flatMap((name) => kernels[name].hop ?? []);
   if (!hop)
-    throw new CannotObserve(
+    throw new ObservationError(
       `the kernel of ${node.name} does not support netem, and the lab has no guest kernel that could run it instead`,
     );
   await takeHop(hand, node, card);
@@ -45,7 +45,7 @@ export async function putHop(hand: Hand, node: LabNode, card: Interface, netem: 
 }
 
 /** Removes the hop from a link, if there is one. */
-export async function takeHop(hand: Hand, node: LabNode, card: Interface): Promise<void> {
+export async function takeHop(hand: LabExecutor, node: LabNode, card: Interface): Promise<void> {
   const { port, bridge, nodeEnd, segmentEnd, folder } = namesOf(hand, node, card);
   await hand.runInFabric(script('hop', 'remove', folder, port, card.segment, bridge, nodeEnd, segmentEnd));
 }

@@ -1,5 +1,5 @@
 import type { FaultKind } from '../model/words.ts';
-import type { FaultStory } from './fault.ts';
+import type { FaultDefinition } from './fault.ts';
 import { cut } from './kinds/cut.ts';
 import { deaf } from './kinds/deaf.ts';
 import { delay } from './kinds/delay.ts';
@@ -23,7 +23,7 @@ import { stop } from './kinds/stop.ts';
 import { withdraw } from './kinds/withdraw.ts';
 
 /** The definition of every fault kind. */
-export const faults: Readonly<Record<FaultKind, FaultStory>> = {
+export const faults: Readonly<Record<FaultKind, FaultDefinition>> = {
   kill,
   stop,
   hang,

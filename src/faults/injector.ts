@@ -1,6 +1,6 @@
 import type { Fault } from '../model/fault.ts';
-import type { Hand } from '../plan/hand.ts';
-import type { Stamp, Standing } from './fault.ts';
+import type { LabExecutor } from '../plan/hand.ts';
+import type { FaultWithDefinition, TimestampUs } from './fault.ts';
 
 /** Injects and heals one kind of fault in a running lab. */
 export interface FaultInjector {
@@ -8,7 +8,12 @@ export interface FaultInjector {
    * Injects the fault alongside the other active faults.
    * @throws ObservationError if it has no effect.
    */
-  inject(hand: Hand, fault: Fault, beside: readonly Standing[]): Promise<Stamp>;
+  inject(hand: LabExecutor, fault: Fault, beside: readonly FaultWithDefinition[]): Promise<TimestampUs>;
   /** Heals the fault, leaving the other active faults in place. Safe to call if it is not active. */
-  heal(hand: Hand, fault: Fault, beside: readonly Standing[], bootDeadline: number): Promise<Stamp>;
+  heal(
+    hand: LabExecutor,
+    fault: Fault,
+    beside: readonly FaultWithDefinition[],
+    bootDeadline: number,
+  ): Promise<TimestampUs>;
 }

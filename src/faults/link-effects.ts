@@ -1,8 +1,8 @@
-import type { Domain } from '../model/bgp.ts';
+import type { RoutingDomain } from '../model/bgp.ts';
 import type { Fault } from '../model/fault.ts';
 import type { Lab } from '../model/lab.ts';
 import type { VrrpInstance } from '../model/vrrp.ts';
-import type { Adverts, Routing } from './fault.ts';
+import type { AdvertEffect, RoutingEffect } from './fault.ts';
 
 /** Describes the links that a fault targets: "lb1 on lan". */
 export function where({ node, segments }: Fault): string {
@@ -13,13 +13,13 @@ export function where({ node, segments }: Fault): string {
  * Returns the effect of a blocked link on an instance's adverts. Backups only take over if adverts stop for every
  * instance in the sync group.
  */
-export function overWires(fault: Fault, vrrp: VrrpInstance, { vrrp: all }: Pick<Lab, 'vrrp'>): Adverts {
+export function overWires(fault: Fault, vrrp: VrrpInstance, { vrrp: all }: Pick<Lab, 'vrrp'>): AdvertEffect {
   const group = all.filter((v) => v === vrrp || (v.sync !== undefined && v.sync === vrrp.sync));
   return group.every((v) => fault.segments.includes(v.segment)) ? 'stop' : 'go on';
 }
 
 /** Returns the effect of a failed link on a director in a routing domain. */
-export function overWiresTo(fault: Fault, domain: Domain): Routing {
+export function overWiresTo(fault: Fault, domain: RoutingDomain): RoutingEffect {
   return fault.segments.some((s) => domain.segments.includes(s)) ? 'silent' : 'stays';
 }
 
@@ -27,7 +27,7 @@ export function overWiresTo(fault: Fault, domain: Domain): Routing {
  * Returns the effect of carrier loss on an instance's adverts. Instances that track the link stop too, along with their
  * sync groups.
  */
-export function seenDead(fault: Fault, vrrp: VrrpInstance, all: readonly VrrpInstance[]): Adverts {
+export function seenDead(fault: Fault, vrrp: VrrpInstance, all: readonly VrrpInstance[]): AdvertEffect {
   const hit = (v: VrrpInstance) =>
     fault.segments.includes(v.segment) ||
     v.track.some((t) => 'segment' in t && t.weight === 0 && fault.segments.includes(t.segment));

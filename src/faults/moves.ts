@@ -1,5 +1,5 @@
 import type { DataPlane } from '../drivers/driver.ts';
-import type { Domain } from '../model/bgp.ts';
+import type { RoutingDomain } from '../model/bgp.ts';
 import type { Fault } from '../model/fault.ts';
 import type { Lab } from '../model/lab.ts';
 import { bestOf, domainsIn, isCable, linkTo, nodeOf, serviceOf } from '../model/lookup.ts';
@@ -10,7 +10,7 @@ import { dataPlaneOf, noticesCable } from './data-plane.ts';
 import { faults } from './index.ts';
 
 /** The expected failover of a VRRP instance during a fault. */
-export interface Move {
+export interface VrrpFailover {
   readonly vrrp: VrrpInstance;
   readonly from: LabNode;
   readonly to: LabNode;
@@ -69,8 +69,8 @@ function isDarkened(lab: Lab, fault: Fault, vrrp: VrrpInstance, other: string): 
  * Predicts which VRRP instances fail over during a fault, and to which director. The master is the director with the
  * highest priority. In a tie it is the fault's target, which is made master beforehand.
  */
-export function movesOf(lab: Lab, fault: Fault): readonly Move[] {
-  return lab.vrrp.flatMap((vrrp): Move[] => {
+export function movesOf(lab: Lab, fault: Fault): readonly VrrpFailover[] {
+  return lab.vrrp.flatMap((vrrp): VrrpFailover[] => {
     const best = bestOf(vrrp).find((m) => m.node === fault.node);
     const rest = vrrp.members.filter((m) => m !== best && !isDarkened(lab, fault, vrrp, m.node));
     const [successor] = rest;
@@ -115,7 +115,10 @@ export function orphanedBy(lab: Lab, fault: Fault): readonly VrrpInstance[] {
 }
 
 /** Returns the directors that may take over an instance. */
-export function successorsOf({ to, or = [] }: Pick<Move, 'to'> & Partial<Pick<Move, 'or'>>): readonly LabNode[] {
+export function successorsOf({
+  to,
+  or = [],
+}: Pick<VrrpFailover, 'to'> & Partial<Pick<VrrpFailover, 'or'>>): readonly LabNode[] {
   return [to, ...or];
 }
 
@@ -126,7 +129,7 @@ export function splitBy(lab: Lab, fault: Fault): readonly VrrpInstance[] {
 
 /** A director that stops announcing a VIP because of a fault. */
 export interface Withdrawal {
-  readonly domain: Domain;
+  readonly domain: RoutingDomain;
   readonly from: string;
   /** The neighbours are notified; otherwise they must notice the silence. */
   readonly notified: boolean;
@@ -143,7 +146,7 @@ export interface Withdrawal {
  * on routing is only predictable if the quorum-down commands remove every VIP of the domain, so the list is empty
  * otherwise.
  */
-function quorumLost(lab: Lab, fault: Fault, domain: Domain): readonly Service[] {
+function quorumLost(lab: Lab, fault: Fault, domain: RoutingDomain): readonly Service[] {
   const story = faults[fault.kind];
   if (story.aim !== 'wires' || story.serving(fault) !== 'silent') return [];
   const node = nodeOf(lab, fault.node);

@@ -1,8 +1,8 @@
-import type { Amount, FaultStory } from './fault.ts';
+import type { FaultDefinition, FaultParameter } from './fault.ts';
 
-interface Shaping {
+interface ShapingOptions {
   readonly summary: string;
-  readonly amount: Amount;
+  readonly amount: FaultParameter;
   /** Completes "traffic from NODE on SEGMENT ...". `%` stands for the amount. */
   readonly word: string;
   /** Returns the arguments for netem (tc-netem(8)). */
@@ -10,7 +10,7 @@ interface Shaping {
 }
 
 /** Defines a fault that shapes a node's outgoing traffic. */
-export function shaping({ summary, amount, word, netem }: Shaping): FaultStory {
+export function shaping({ summary, amount, word, netem }: ShapingOptions): FaultDefinition {
   return {
     aim: 'wires',
     amount,

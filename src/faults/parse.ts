@@ -4,10 +4,10 @@ import type { FaultKind } from '../model/words.ts';
 import { didYouMean } from '../nearest.ts';
 import { fail, ok, type Result } from '../result.ts';
 import { announcedBy } from './announcements.ts';
-import type { Aim, FaultStory } from './fault.ts';
+import type { FaultDefinition, FaultTargetKind } from './fault.ts';
 import { faults } from './index.ts';
 
-const FORMS: Readonly<Record<Aim, string>> = {
+const FORMS: Readonly<Record<FaultTargetKind, string>> = {
   node: 'NODE',
   program: 'NODE/PROGRAM',
   'node or program': 'NODE or NODE/PROGRAM',
@@ -24,7 +24,7 @@ export function formOf(kind: FaultKind): string {
   return `${kind}:${FORMS[aim].replaceAll(' or ', `${amountForm(amount)} or ${kind}:`)}${amountForm(amount)}`;
 }
 
-function amountForm(amount: FaultStory['amount']): string {
+function amountForm(amount: FaultDefinition['amount']): string {
   if (amount === undefined) return '';
   if (amount.standard === undefined) return `=${amount.called ?? 'AMOUNT'}`;
   return `[=${amount.standard}]`;
@@ -56,7 +56,7 @@ export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | '
       )}`,
     );
   const has = { program: program !== undefined, segment: segment !== undefined, other: other !== undefined };
-  const fits: Readonly<Record<Aim, boolean>> = {
+  const fits: Readonly<Record<FaultTargetKind, boolean>> = {
     node: !has.program && !has.segment && !has.other,
     program: has.program && !has.segment && !has.other,
     'node or program': !has.segment && !has.other,

@@ -1,10 +1,10 @@
 import { KEEPALIVED } from '../drivers/keepalived-conf.ts';
-import { type Domain, isBgp } from '../model/bgp.ts';
+import { isBgp, type RoutingDomain } from '../model/bgp.ts';
 import type { Fault } from '../model/fault.ts';
 import type { Lab } from '../model/lab.ts';
 import { daemonOf } from '../nodes/domain.ts';
 import { dataPlaneOf } from './data-plane.ts';
-import type { Adverts, Routing } from './fault.ts';
+import type { AdvertEffect, RoutingEffect } from './fault.ts';
 
 /** The program name that refers to a node's guest kernel, which runs as a process in its container. */
 export const KERNEL = 'kernel';
@@ -21,8 +21,8 @@ export function stopOf(node: string, program: string): Fault {
 export function advertsOf(
   lab: Lab,
   fault: Fault,
-  effect: { readonly own: Adverts; readonly dataPlane: Adverts },
-): Adverts {
+  effect: { readonly own: AdvertEffect; readonly dataPlane: AdvertEffect },
+): AdvertEffect {
   const { program: name } = fault;
   if (name === undefined || name === KEEPALIVED || name === KERNEL) return effect.own;
   const dataPlane = dataPlaneOf(lab, fault);
@@ -45,7 +45,7 @@ export function isWholeNode({ program: name }: Fault): boolean {
  * silent. A routing daemon has `daemonEffect`, since FRR's OSPF daemons do not notify their neighbours. Without its
  * data plane, the director withdraws its routes or goes silent.
  */
-export function routingOf(lab: Lab, fault: Fault, domain: Domain, program: Routing): Routing {
+export function routingOf(lab: Lab, fault: Fault, domain: RoutingDomain, program: RoutingEffect): RoutingEffect {
   if (isWholeNode(fault)) return 'silent';
   const dataPlane = dataPlaneOf(lab, fault);
   if (dataPlane) return dataPlane.noticed ? 'notified' : 'silent';

@@ -1,10 +1,10 @@
 import { eventually } from '../eventually.ts';
 import { kernels, PLAIN } from '../kernels/index.ts';
 import type { Fault } from '../model/fault.ts';
-import { CannotObserve, type Hand, type Timed } from '../plan/hand.ts';
+import { type LabExecutor, ObservationError, type TimedExecResult } from '../plan/hand.ts';
 import { runningKernels } from '../plan/reconcile.ts';
 import { script, shell } from '../shell.ts';
-import type { Stamp, Standing } from './fault.ts';
+import type { FaultWithDefinition, TimestampUs } from './fault.ts';
 import { revive } from './node.ts';
 import { isWholeNode, KERNEL, target } from './program-effects.ts';
 
@@ -12,27 +12,27 @@ const DEADLINE_MS = 5000;
 
 /** Returns a function that runs commands where the program runs, and the program's process name. */
 function where(
-  hand: Hand,
+  hand: LabExecutor,
   node: string,
   name: string,
-): [run: (command: readonly string[]) => Promise<Timed>, file: string] {
+): [run: (command: readonly string[]) => Promise<TimedExecResult>, file: string] {
   return name === KERNEL
     ? [(command) => hand.timedOutside(node, command), processOf(hand, node)]
     : [(command) => hand.timed(node, command), name];
 }
 
 /** Sends SIGCONT to all processes of a program. */
-export async function goOn(hand: Hand, { node, program: name = '' }: Fault): Promise<Stamp> {
+export async function goOn(hand: LabExecutor, { node, program: name = '' }: Fault): Promise<TimestampUs> {
   if (name === KERNEL && kernelOf(hand, node) === undefined) return hand.now();
   const [run, file] = where(hand, node, name);
   return (await run(shell('pids=$(pidof $1 || true); [ -z "$pids" ] || kill -s CONT $pids', file))).at;
 }
 
-function noKernel(node: string): CannotObserve {
-  return new CannotObserve(`${node} does not run a guest kernel`);
+function noKernel(node: string): ObservationError {
+  return new ObservationError(`${node} does not run a guest kernel`);
 }
 
-function kernelOf(hand: Hand, node: string): string | undefined {
+function kernelOf(hand: LabExecutor, node: string): string | undefined {
   return kernels[runningKernels(hand.running).get(node) ?? PLAIN].process;
 }
 
@@ -40,7 +40,7 @@ function kernelOf(hand: Hand, node: string): string | undefined {
  * Returns the process name of a node's guest kernel.
  * @throws ObservationError if it has none.
  */
-function processOf(hand: Hand, node: string): string {
+function processOf(hand: LabExecutor, node: string): string {
   const process = kernelOf(hand, node);
   if (process === undefined) throw noKernel(node);
   return process;
@@ -54,11 +54,11 @@ const SIGNAL = '[ $1 != KILL ] || kill -s STOP $(pidof $2); kill -s $1 $(pidof $
 
 /** Sends a signal to every process of a program, and waits until /proc shows the expected state. */
 export async function signalTo(
-  hand: Hand,
+  hand: LabExecutor,
   { node, program: name = '' }: Fault,
   signal: string,
   state: string,
-): Promise<Stamp> {
+): Promise<TimestampUs> {
   const [run, file] = where(hand, node, name);
   if (name === KERNEL && (await run(shell('pidof $1 || true', file))).stdout.trim() === '') throw noKernel(node);
   const { at } = await run(shell(SIGNAL, signal, file));
@@ -76,7 +76,7 @@ export async function signalTo(
     },
     { within: DEADLINE_MS, every: 20, signal: hand.signal },
   );
-  if (!shown) throw new CannotObserve(`${name} on ${node} did not react to SIG${signal}`);
+  if (!shown) throw new ObservationError(`${name} on ${node} did not react to SIG${signal}`);
   return at;
 }
 
@@ -88,16 +88,22 @@ const ENDED = 'the service exited before it was ready';
  * consequences.
  * @throws ObservationError if it cannot be started.
  */
-export async function again(hand: Hand, fault: Fault, _: readonly Standing[], bootDeadline: number): Promise<Stamp> {
+export async function again(
+  hand: LabExecutor,
+  fault: Fault,
+  _: readonly FaultWithDefinition[],
+  bootDeadline: number,
+): Promise<TimestampUs> {
   if (isWholeNode(fault)) return revive(hand, bootDeadline);
   const start = script('restart-program', fault.program ?? '');
   const { at, code, stderr } = await hand.tryTimed(fault.node, start);
-  if (code !== 0 && !stderr.includes(ENDED)) throw new CannotObserve(`cannot start ${target(fault)}: ${stderr.trim()}`);
+  if (code !== 0 && !stderr.includes(ENDED))
+    throw new ObservationError(`cannot start ${target(fault)}: ${stderr.trim()}`);
   return at;
 }
 
 /** Returns a message if a restarted program has exited again. */
-export async function endedAgain(hand: Hand, fault: Fault): Promise<string | undefined> {
+export async function endedAgain(hand: LabExecutor, fault: Fault): Promise<string | undefined> {
   if (isWholeNode(fault)) return undefined;
   const { stdout } = await hand.tryRun(fault.node, ['svc', 'status', fault.program ?? '']);
   return / ended/.test(stdout)

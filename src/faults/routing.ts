@@ -1,18 +1,18 @@
 import { driverOf } from '../drivers/index.ts';
 import type { Lab } from '../model/lab.ts';
 import { nodeOf } from '../model/lookup.ts';
-import type { Announcement } from '../nodes/domain.ts';
+import type { VipAnnouncement } from '../nodes/domain.ts';
 import { announcements } from '../nodes/frr-conf.ts';
-import type { Hand } from '../plan/hand.ts';
-import type { Stamp } from './fault.ts';
+import type { LabExecutor } from '../plan/hand.ts';
+import type { TimestampUs } from './fault.ts';
 
 /** Applies configuration commands to a node's FRR with vtysh(1). */
-export async function configure(hand: Hand, node: string, lines: readonly string[]): Promise<Stamp> {
+export async function configure(hand: LabExecutor, node: string, lines: readonly string[]): Promise<TimestampUs> {
   const words = ['configure terminal', ...lines].flatMap((line) => ['-c', line]);
   return (await hand.timed(node, ['vtysh', ...words])).at;
 }
 
-function announcedAt(lab: Lab, name: string): readonly Announcement[] {
+function announcedAt(lab: Lab, name: string): readonly VipAnnouncement[] {
   const node = nodeOf(lab, name);
   return announcements(lab, node, driverOf(node).announces);
 }

@@ -2,9 +2,9 @@ import type { Fault } from '../model/fault.ts';
 import { nodeOf } from '../model/lookup.ts';
 import type { Interface } from '../model/node.ts';
 import { FAULTS } from '../model/words.ts';
-import { CannotObserve, type Hand } from '../plan/hand.ts';
+import { type LabExecutor, ObservationError } from '../plan/hand.ts';
 import { shell } from '../shell.ts';
-import type { Stamp, Standing } from './fault.ts';
+import type { FaultWithDefinition, TimestampUs } from './fault.ts';
 import { putHop, takeHop } from './hop.ts';
 import { faults } from './index.ts';
 import type { FaultInjector } from './injector.ts';
@@ -13,7 +13,7 @@ import type { FaultInjector } from './injector.ts';
  * Combines the active shaping faults on a link into netem arguments. The latest fault of each kind wins. Returns an
  * empty string if there are none.
  */
-export function netemOf(standing: readonly Standing[], node: string, segment: string): string {
+export function netemOf(standing: readonly FaultWithDefinition[], node: string, segment: string): string {
   const own = standing.filter(({ fault }) => fault.node === node && fault.segments.includes(segment));
   const words = FAULTS.flatMap((kind) => {
     const newest = own.findLast(({ fault }) => fault.kind === kind);
@@ -23,7 +23,11 @@ export function netemOf(standing: readonly Standing[], node: string, segment: st
 }
 
 /** Applies all active shaping faults to the links that the given fault targets. */
-async function shape(hand: Hand, { node: name, segments }: Fault, standing: readonly Standing[]): Promise<Stamp> {
+async function shape(
+  hand: LabExecutor,
+  { node: name, segments }: Fault,
+  standing: readonly FaultWithDefinition[],
+): Promise<TimestampUs> {
   const at = await hand.now();
   const node = nodeOf(hand.lab, name);
   for (const card of node.interfaces.filter((i) => segments.includes(i.segment))) {
@@ -37,7 +41,7 @@ async function shape(hand: Hand, { node: name, segments }: Fault, standing: read
 }
 
 /** Configures netem in the node's network stack. Returns false if that fails. */
-async function shapeInside(hand: Hand, node: string, { name }: Interface, netem: string): Promise<boolean> {
+async function shapeInside(hand: LabExecutor, node: string, { name }: Interface, netem: string): Promise<boolean> {
   if (netem === '') {
     await hand.run(node, shell('tc qdisc del dev $1 root 2> /dev/null || true', name));
     return true;
@@ -45,7 +49,7 @@ async function shapeInside(hand: Hand, node: string, { name }: Interface, netem:
   const put = shell('modprobe -q sch_netem || true; tc qdisc replace dev $1 root $2', name, netem);
   if ((await hand.tryRun(node, put)).code !== 0) return false;
   const shown = await hand.run(node, ['tc', 'qdisc', 'show', 'dev', name]);
-  if (!shown.includes('netem')) throw new CannotObserve(`${name} on ${node} has no netem qdisc`);
+  if (!shown.includes('netem')) throw new ObservationError(`${name} on ${node} has no netem qdisc`);
   return true;
 }
 

@@ -4,10 +4,10 @@ import type { Fault } from '../model/fault.ts';
 import { nodeOf } from '../model/lookup.ts';
 import type { Interface } from '../model/node.ts';
 import { portName } from '../model/port-name.ts';
-import { CannotObserve, type Hand } from '../plan/hand.ts';
+import { type LabExecutor, ObservationError } from '../plan/hand.ts';
 import { runningKernels } from '../plan/reconcile.ts';
 import { shell } from '../shell.ts';
-import type { Stamp } from './fault.ts';
+import type { TimestampUs } from './fault.ts';
 
 const SET = 'state=$1; shift; for port; do ip link set $port $state; done';
 
@@ -16,11 +16,11 @@ const SET = 'state=$1; shift; for port; do ip link set $port $state; done';
  * both ends, so that bonds and VRRP detect the change.
  */
 export async function wires(
-  hand: Hand,
+  hand: LabExecutor,
   node: string,
   segments: readonly string[],
   to: 'cut' | 'mended',
-): Promise<Stamp> {
+): Promise<TimestampUs> {
   const state = to === 'cut' ? 'down' : 'up';
   const ends = hand.lab.nodes.flatMap((n) =>
     n.interfaces.flatMap((card, i) =>
@@ -42,14 +42,20 @@ export async function wires(
     .trim()
     .split('\n')
     .map((flags) => (Number(flags) & 1) === 1);
-  if (up.some((u) => u !== (to === 'mended'))) throw new CannotObserve(`failed to set the links of ${node} ${state}`);
+  if (up.some((u) => u !== (to === 'mended')))
+    throw new ObservationError(`failed to set the links of ${node} ${state}`);
   // A link is not restored until the guest has carrier, even if the fabric port is up.
   const each = own.map((e) => plugged.find((p) => p.end === e)?.at ?? at);
   return to === 'mended' ? Math.min(...each) : at;
 }
 
 /** Sets the carrier of an interface and returns the time, or undefined if the node's kernel does not control it. */
-async function plug(hand: Hand, name: string, card: Interface, state: 'up' | 'down'): Promise<Stamp | undefined> {
+async function plug(
+  hand: LabExecutor,
+  name: string,
+  card: Interface,
+  state: 'up' | 'down',
+): Promise<TimestampUs | undefined> {
   const node = nodeOf(hand.lab, name);
   if (!stackOf(hand.lab, node).cards) return undefined;
   const device = kernels[runningKernels(hand.running).get(name) ?? PLAIN].carrier(node, card);
@@ -57,7 +63,7 @@ async function plug(hand: Hand, name: string, card: Interface, state: 'up' | 'do
 }
 
 /** Returns the fabric's ports of a node on segments. */
-export function portsOf(hand: Hand, node: string, segments: readonly string[]): readonly string[] {
+export function portsOf(hand: LabExecutor, node: string, segments: readonly string[]): readonly string[] {
   return nodeOf(hand.lab, node).interfaces.flatMap((card, i) =>
     segments.includes(card.segment) ? [portName(node, i)] : [],
   );
@@ -69,7 +75,7 @@ export function tableOf(fault: Fault): string {
 }
 
 /** Adds rules for the frames that the fabric's bridges forward, and verifies them. */
-export async function rules(hand: Hand, fault: Fault, lines: readonly string[]): Promise<Stamp> {
+export async function rules(hand: LabExecutor, fault: Fault, lines: readonly string[]): Promise<TimestampUs> {
   const table = tableOf(fault);
   const nft = [
     `table bridge ${table}`,
@@ -79,11 +85,11 @@ export async function rules(hand: Hand, fault: Fault, lines: readonly string[]):
   const { at } = await hand.timedInFabric(shell('printf %s "$1" | nft -f -', nft));
   const shown = await hand.runInFabric(['nft', 'list', 'table', 'bridge', table]);
   if ((shown.match(/counter/g) ?? []).length !== lines.length)
-    throw new CannotObserve(`the nftables rules for ${fault.text} are missing from the fabric`);
+    throw new ObservationError(`the nftables rules for ${fault.text} are missing from the fabric`);
   return at;
 }
 
 /** Removes a fault's nftables rules, if any, and returns the time of removal. */
-export async function lift(hand: Hand, fault: Fault): Promise<Stamp> {
+export async function lift(hand: LabExecutor, fault: Fault): Promise<TimestampUs> {
   return (await hand.timedInFabric(shell('nft delete table bridge $1 2>/dev/null || true', tableOf(fault)))).at;
 }

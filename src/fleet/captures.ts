@@ -3,13 +3,13 @@ import { join, relative } from 'node:path';
 import { CAPTURES } from '../engine/swarm.ts';
 import { Failure } from '../failure.ts';
 import { copyRestricted } from '../permissions.ts';
-import { type Environment, Store, storeEnvironment } from './store.ts';
+import { type EnvironmentVariables, S3Store, storeEnvironment } from './store.ts';
 
 /**
  * Where tasks save full packet captures: a volume on each machine, or an object store described by environment
  * variables.
  */
-export interface Captures {
+export interface CaptureStorageOptions {
   readonly volume?: string | undefined;
   readonly store?: Readonly<Record<string, string>>;
 }
@@ -18,7 +18,7 @@ export interface Captures {
  * Interprets `target` as an object store URL or a volume name.
  * @throws Failure if the store is misconfigured.
  */
-export function capturesOn(where: string | undefined, job: string): Captures {
+export function capturesOn(where: string | undefined, job: string): CaptureStorageOptions {
   const store = where === undefined ? undefined : storeEnvironment(where, job);
   return store ? { store } : { volume: where };
 }
@@ -27,7 +27,7 @@ export function capturesOn(where: string | undefined, job: string): Captures {
 const KEEP_MS = 300_000;
 
 /** A destination for full packet captures. */
-export interface Place {
+export interface CaptureDestination {
   /** Describes where a lab's captures are saved. */
   readonly of: (lab: string) => string;
   /**
@@ -42,12 +42,12 @@ export interface Place {
  * that supplies the variables instead.
  * @throws Failure if the store is misconfigured.
  */
-export function placeIn(given: Environment, machine: string): Place | undefined {
+export function placeIn(given: EnvironmentVariables, machine: string): CaptureDestination | undefined {
   const file = given['LAB_STORE'];
-  const env = file ? (JSON.parse(readFileSync(file, 'utf8')) as Environment) : given;
+  const env = file ? (JSON.parse(readFileSync(file, 'utf8')) as EnvironmentVariables) : given;
   const where = env['LAB_CAPTURES'];
   if (!where) return undefined;
-  const store = Store.named(where, env);
+  const store = S3Store.named(where, env);
   if (store)
     return {
       of: (lab) => store.addressOf(lab),
@@ -71,7 +71,7 @@ export function placeIn(given: Environment, machine: string): Place | undefined 
 }
 
 /** The outcome of saving a lab's captures, with a message for the user. */
-export interface Kept {
+export interface CaptureSaveResult {
   readonly text: string;
   readonly refused: boolean;
 }
@@ -83,10 +83,10 @@ export interface Kept {
 export async function keepCaptures(
   folder: string,
   lab: string,
-  place: Place,
+  place: CaptureDestination,
   signal: AbortSignal,
   within = KEEP_MS,
-): Promise<Kept | undefined> {
+): Promise<CaptureSaveResult | undefined> {
   const names = readdirSync(folder).filter((name) => name.endsWith('.pcap'));
   if (names.length === 0) return undefined;
   const until = AbortSignal.any([signal, AbortSignal.timeout(within)]);

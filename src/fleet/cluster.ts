@@ -21,7 +21,7 @@ wait $proxy`;
 const WITHIN_MS = 60_000;
 
 /** A failed API request, with the cluster's error message. */
-export class Refused extends Error {
+export class KubernetesApiError extends Error {
   /** The HTTP status, or 0 if there was no response. */
   readonly status: number;
 
@@ -33,7 +33,7 @@ export class Refused extends Error {
 
 /** Converts an API error to a user-facing Failure. Other errors are returned unchanged. */
 export function asFailure(error: unknown): unknown {
-  if (!(error instanceof Refused)) return error;
+  if (!(error instanceof KubernetesApiError)) return error;
   const { status, message: said } = error;
   // The proxy returns 502 when the cluster does not respond.
   return status === 0 || status >= 500 ? new Failure('no-cluster', { said }) : new Failure('cluster-forbids', { said });
@@ -43,7 +43,7 @@ export function asFailure(error: unknown): unknown {
  * A client for the cluster and namespace of the current `kubectl` context. Requests go through `kubectl proxy`, so the
  * user's credentials, auth plugins and proxy settings apply.
  */
-export class Cluster {
+export class KubernetesClient {
   readonly #folder = mkdtempSync(join(tmpdir(), 'lvslab-kubectl-'));
   readonly #socket = join(this.#folder, 'api.sock');
   readonly #remove = () => rmSync(this.#folder, { recursive: true, force: true });
@@ -60,11 +60,11 @@ export class Cluster {
    * Connects to the cluster.
    * @throws Failure if `kubectl` is missing or the cluster does not respond.
    */
-  static async open(): Promise<Cluster> {
+  static async open(): Promise<KubernetesClient> {
     const view = ['config', 'view', '--minify', '--output', 'jsonpath={..namespace}'];
     const { error, stdout } = spawnSync('kubectl', view, { encoding: 'utf8' });
     if (error) throw new Failure('no-kubectl', { said: error.message });
-    const cluster = new Cluster(stdout.trim() || 'default');
+    const cluster = new KubernetesClient(stdout.trim() || 'default');
     try {
       await cluster.#listens();
       await cluster.#ask('GET', '/version');
@@ -76,7 +76,7 @@ export class Cluster {
   }
 
   /** Lists the objects in the namespace that match a label selector. */
-  async list<T>(kind: Kind, label: string): Promise<readonly T[]> {
+  async list<T>(kind: ResourceKind, label: string): Promise<readonly T[]> {
     const query = `?labelSelector=${encodeURIComponent(label)}`;
     return (await this.#ask<{ readonly items: readonly T[] }>('GET', `${this.#path(kind)}${query}`)).items;
   }
@@ -96,22 +96,22 @@ export class Cluster {
         status.conditions?.some((c) => c.type === 'Ready' && c.status === 'True');
       return items.filter(takesPods).map((m) => m.metadata.name ?? '');
     } catch (error) {
-      if (error instanceof Refused && error.status === 403) return undefined;
+      if (error instanceof KubernetesApiError && error.status === 403) return undefined;
       throw error;
     }
   }
 
   /** Creates an object and returns its UID. */
-  async create(kind: Kind, object: object, options: { readonly try?: boolean } = {}): Promise<string> {
+  async create(kind: ResourceKind, object: object, options: { readonly try?: boolean } = {}): Promise<string> {
     const path = `${this.#path(kind)}${options.try ? '?dryRun=All' : ''}`;
     return (await this.#ask<{ readonly metadata: { readonly uid: string } }>('POST', path, object)).metadata.uid;
   }
 
   /** Deletes an object and its pods. A missing object is not an error. */
-  async remove(kind: Kind, name: string): Promise<void> {
+  async remove(kind: ResourceKind, name: string): Promise<void> {
     const how = { ...{ apiVersion: 'v1', kind: 'DeleteOptions' }, propagationPolicy: 'Background' };
     await this.#ask('DELETE', `${this.#path(kind)}/${name}`, how).catch((error: unknown) => {
-      if (!(error instanceof Refused && error.status === 404)) throw error;
+      if (!(error instanceof KubernetesApiError && error.status === 404)) throw error;
     });
   }
 
@@ -141,7 +141,7 @@ export class Cluster {
     throw new Error((await said).trim() || '`kubectl proxy` exited');
   }
 
-  #path(kind: Kind): string {
+  #path(kind: ResourceKind): string {
     return `${KINDS[kind]}/namespaces/${this.#namespace}/${kind}`;
   }
 
@@ -153,7 +153,7 @@ export class Cluster {
     try {
       return JSON.parse(await text(await this.#send(method, path, body, AbortSignal.timeout(WITHIN_MS)))) as T;
     } catch (error) {
-      throw error instanceof Refused ? error : new Refused(0, (error as Error).message);
+      throw error instanceof KubernetesApiError ? error : new KubernetesApiError(0, (error as Error).message);
     }
   }
 
@@ -171,14 +171,14 @@ export class Cluster {
     });
     const { statusCode = 0 } = answer;
     if (statusCode < 300) return answer;
-    throw new Refused(statusCode, messageIn(await text(answer)));
+    throw new KubernetesApiError(statusCode, messageIn(await text(answer)));
   }
 }
 
 /** The API base path of each resource kind that jobs use. */
 const KINDS = { jobs: '/apis/batch/v1', pods: '/api/v1', secrets: '/api/v1' } as const;
 
-type Kind = keyof typeof KINDS;
+type ResourceKind = keyof typeof KINDS;
 
 /** Extracts the message from an error body, which is a Status object or plain text. */
 function messageIn(said: string): string {

@@ -1,22 +1,28 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Event } from '../events.ts';
-import type { Kept } from '../report/merge.ts';
+import type { StoredReport } from '../report/merge.ts';
 import { junit } from '../report/report.ts';
 import type { Report } from '../report/report-types.ts';
 import { visibleJson } from '../visible.ts';
-import { type From, type Heard, LineReader, type Message, unpackFile } from './lines.ts';
+import {
+  type ReceivedTaskMessage,
+  type TaskAttemptId,
+  type TaskMessage,
+  TaskMessageReader,
+  unpackFile,
+} from './lines.ts';
 
 /** Everything received so far from one attempt at a task. */
-interface Try {
-  readonly from: From;
+interface Attempt {
+  readonly from: TaskAttemptId;
   machine: string;
   readonly events: { readonly at: string; readonly event: Event }[];
   readonly files: Map<string, string>;
 }
 
 /** A task that has produced a verdict. */
-export interface Settled extends Kept {
+export interface CompletedTask extends StoredReport {
   readonly task: number;
   readonly machine: string;
   readonly events: readonly Event[];
@@ -31,27 +37,27 @@ const LAB = /^[a-z][a-z0-9-]{0,60}$/;
  * Collects the output of a job's tasks, in any order, and writes each report to a subfolder of `folder`. If a task runs
  * twice, its first verdict is used.
  */
-export class Collector {
-  readonly #reader = new LineReader();
+export class TaskResultCollector {
+  readonly #reader = new TaskMessageReader();
   readonly #folder: string;
-  readonly #onSettled: (settled: Settled) => void;
-  readonly #tries = new Map<string, Try>();
-  readonly #settled = new Map<number, Settled>();
+  readonly #onSettled: (settled: CompletedTask) => void;
+  readonly #tries = new Map<string, Attempt>();
+  readonly #settled = new Map<number, CompletedTask>();
   readonly #notes: string[] = [];
   readonly #unable = new Map<number, string>();
-  readonly #refusals = new Map<number, { readonly one: Try; readonly report: Report }[]>();
+  readonly #refusals = new Map<number, { readonly one: Attempt; readonly report: Report }[]>();
   #job: string | undefined;
   #names: readonly string[] = [];
 
   /** `onCompleted` is called as each task produces its verdict. */
-  constructor(folder: string, job?: string, onSettled: (settled: Settled) => void = () => undefined) {
+  constructor(folder: string, job?: string, onSettled: (settled: CompletedTask) => void = () => undefined) {
     this.#folder = folder;
     this.#job = job;
     this.#onSettled = onSettled;
   }
 
   /** Processes an output line and returns the task it completes, if any. Lines from other jobs are ignored. */
-  line(text: string): Settled | undefined {
+  line(text: string): CompletedTask | undefined {
     const heard = this.#reader.read(text);
     if (!heard) return undefined;
     this.#job ??= heard.from.job;
@@ -75,7 +81,7 @@ export class Collector {
   }
 
   /** The tasks that have a verdict, by number. */
-  get settled(): ReadonlyMap<number, Settled> {
+  get settled(): ReadonlyMap<number, CompletedTask> {
     return this.#settled;
   }
 
@@ -91,7 +97,7 @@ export class Collector {
   }
 
   /** Marks a task that no machine can run as skipped, with each machine's reason. */
-  skip(task: number): Settled | undefined {
+  skip(task: number): CompletedTask | undefined {
     const last = this.#refusals.get(task)?.at(-1);
     if (!last || this.#settled.has(task)) return undefined;
     const error = [...this.refusals(task)].map(([machine, why]) => `${machine}: ${why}`).join('\n');
@@ -103,7 +109,7 @@ export class Collector {
     return this.#notes;
   }
 
-  #hear({ from, message }: Heard): Settled | undefined {
+  #hear({ from, message }: ReceivedTaskMessage): CompletedTask | undefined {
     const key = `${from.task} ${from.try}`;
     const one = this.#tries.get(key) ?? { from, machine: '', events: [], files: new Map<string, string>() };
     this.#tries.set(key, one);
@@ -128,7 +134,7 @@ export class Collector {
     }
   }
 
-  #end(one: Try, { report, cannot, unkept }: Extract<Message, { type: 'end' }>): Settled | undefined {
+  #end(one: Attempt, { report, cannot, unkept }: Extract<TaskMessage, { type: 'end' }>): CompletedTask | undefined {
     const { task } = one.from;
     if (!LAB.test(report.lab)) return undefined;
     const before = this.#settled.get(task);
@@ -146,7 +152,7 @@ export class Collector {
     return this.#settle(one, report);
   }
 
-  #settle(one: Try, report: Report): Settled {
+  #settle(one: Attempt, report: Report): CompletedTask {
     const folder = join(this.#folder, report.lab);
     this.#write(folder, one, report);
     const { task } = one.from;
@@ -157,7 +163,7 @@ export class Collector {
   }
 
   /** Writes the folder of a report as `lab test --report` does. */
-  #write(folder: string, one: Try, report: Report): void {
+  #write(folder: string, one: Attempt, report: Report): void {
     mkdirSync(folder, { recursive: true });
     for (const [name, gz] of one.files) writeFileSync(join(folder, name), unpackFile(gz));
     const events = one.events.map(({ at, event }) => `${visibleJson({ at, ...event })}\n`);

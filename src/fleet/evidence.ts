@@ -7,7 +7,7 @@ import type { Report } from '../report/report-types.ts';
 const MOST_BYTES = 4 * 1024 * 1024;
 
 /** A report file that a task sends to the collector. */
-export interface SentFile {
+export interface ReportAttachment {
   readonly name: string;
   readonly bytes: Buffer;
 }
@@ -16,7 +16,7 @@ export interface SentFile {
  * Collects the report files to send, skipping any that are too large. Captures are reduced to the frames that checks
  * refer to, which the HTML report displays. Results and events are sent separately.
  */
-export function filesToSend(folder: string, report: Report): readonly SentFile[] {
+export function filesToSend(folder: string, report: Report): readonly ReportAttachment[] {
   const sentAlone = ['results.json', 'junit.xml', 'events.ndjson'];
   return readdirSync(folder, { withFileTypes: true })
     .filter((e) => e.isFile() && !sentAlone.includes(e.name))

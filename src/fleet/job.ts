@@ -1,7 +1,7 @@
 import { gunzipSync, gzipSync } from 'node:zlib';
 import * as z from 'zod';
 import { imageTag, LAB } from '../engine/images.ts';
-import { type Pushed, pushedFor } from '../engine/registry.ts';
+import { type PushedImage, pushedFor } from '../engine/registry.ts';
 import { Failure } from '../failure.ts';
 import { DRIVERS, KERNEL_CHOICES, PROGRAM_VERSION } from '../model/words.ts';
 
@@ -41,10 +41,10 @@ const job = z.object({
 });
 
 /** The unit of scheduling: one lab, or one matrix combination of a lab. */
-export type Task = z.infer<typeof task>;
+export type FleetTask = z.infer<typeof task>;
 
 /** A test run distributed over several machines. Tasks are listed in start order. */
-export type Job = z.infer<typeof job>;
+export type FleetJob = z.infer<typeof job>;
 
 /** Generates a random job ID. */
 export function newId(): string {
@@ -56,8 +56,12 @@ export function newId(): string {
  * Sorts tasks by recorded duration, longest first. Tasks with no recorded duration go first, so that they cannot hold
  * up the end of the job.
  */
-export function longestFirst(tasks: readonly Task[], durations: ReadonlyMap<string, number>): readonly Task[] {
-  const of = ({ name, argument }: Task) => durations.get(name) ?? durations.get(argument) ?? Number.POSITIVE_INFINITY;
+export function longestFirst(
+  tasks: readonly FleetTask[],
+  durations: ReadonlyMap<string, number>,
+): readonly FleetTask[] {
+  const of = ({ name, argument }: FleetTask) =>
+    durations.get(name) ?? durations.get(argument) ?? Number.POSITIVE_INFINITY;
   const compare = (a: number, b: number) => {
     if (a === b) return 0;
     return a < b ? -1 : 1;
@@ -69,7 +73,7 @@ export function longestFirst(tasks: readonly Task[], durations: ReadonlyMap<stri
  * Finds the CLI image in the job's registry, preferring the local architecture. Undefined if there is no registry or
  * the image was not pushed.
  */
-export function taskImage({ registry, pushed = {} }: Job): Pushed | undefined {
+export function taskImage({ registry, pushed = {} }: FleetJob): PushedImage | undefined {
   const all = registry === undefined ? [] : pushedFor(imageTag(LAB), registry, pushed);
   const own = process.arch === 'x64' ? 'amd64' : process.arch;
   return all.find(({ arch }) => arch === own) ?? all[0];
@@ -78,7 +82,7 @@ export function taskImage({ registry, pushed = {} }: Job): Pushed | undefined {
 const PACKED = 'gz:';
 
 /** Compresses a job to fit in an environment variable, which is limited to 128 kB. */
-export function packJob(value: Job): string {
+export function packJob(value: FleetJob): string {
   return PACKED + gzipSync(JSON.stringify(value)).toString('base64');
 }
 
@@ -89,7 +93,7 @@ const MOST_BYTES = 8 * 1024 * 1024;
  * Parses a job from JSON or from the output of `packJob`.
  * @throws Failure if the job is invalid.
  */
-export function parseJob(text: string): Job {
+export function parseJob(text: string): FleetJob {
   let value: unknown;
   try {
     const json = text.startsWith(PACKED)
@@ -132,7 +136,7 @@ function inRange(name: string, index: number | undefined, given: string, count: 
 const LONGEST_NAME = 41;
 
 /** Builds a lab name that cannot collide with other attempts, other jobs or a user's labs. */
-export function copyName(id: string, task: Task, tried: string): string {
+export function copyName(id: string, task: FleetTask, tried: string): string {
   const mark = `-job-${id}${tried.slice(0, 2)}`;
   return `${task.name.slice(0, LONGEST_NAME - mark.length)}${mark}`;
 }

@@ -1,25 +1,25 @@
 import type { IJob, IJobSpec } from 'kubernetes-models/batch/v1';
 import type { IContainer, IEnvVar, IPod, IPodSpec, ISecret } from 'kubernetes-models/v1';
-import type { Pushed } from '../engine/registry.ts';
+import type { PushedImage } from '../engine/registry.ts';
 import { CAPTURES } from '../engine/swarm.ts';
-import type { Captures } from './captures.ts';
-import { type Job, packJob } from './job.ts';
-import type { Moved, Room } from './run.ts';
+import type { CaptureStorageOptions } from './captures.ts';
+import { type FleetJob, packJob } from './job.ts';
+import type { TaskReassignment, TaskResources } from './run.ts';
 
 /** Whether a task uses a privileged Docker sidecar or the node's Docker socket. */
-export type EngineOf = 'sidecar' | 'socket';
+export type KubernetesEngineMode = 'sidecar' | 'socket';
 
 /** How a job runs on Kubernetes. */
-export interface OnKubernetes {
+export interface KubernetesJobOptions {
   /** The CLI image. */
-  readonly image: Pushed;
-  readonly engine: EngineOf;
+  readonly image: PushedImage;
+  readonly engine: KubernetesEngineMode;
   /** Resources reserved for each task. */
-  readonly room: Room;
+  readonly room: TaskResources;
   /** Maximum number of concurrent tasks. */
   readonly atOnce: number;
   /** Where full captures are saved. `volume` names a PersistentVolumeClaim, and `store` is passed in a Secret. */
-  readonly captures?: Captures;
+  readonly captures?: CaptureStorageOptions;
 }
 
 /** The metadata that lvslab sets on every Kubernetes object it creates. */
@@ -64,14 +64,14 @@ const TASKS = 'LAB_TASKS';
  * Builds the Indexed Job for a job (Kubernetes 1.29 or newer). Failed indexes are retried, and tasks report results on
  * stdout.
  */
-export function indexedJob(job: Job, how: OnKubernetes): IndexedJob {
+export function indexedJob(job: FleetJob, how: KubernetesJobOptions): IndexedJob {
   return jobOf(`lvslab-${job.id}`, job.id, { count: job.tasks.length, atOnce: how.atOnce }, podSpec(job, how));
 }
 
 /**
  * Builds a follow-up Indexed Job that avoids the machines which rejected its tasks. `sequence` makes the name unique.
  */
-export function movedJob(first: IndexedJob, { tasks, without }: Moved, number: number): IndexedJob {
+export function movedJob(first: IndexedJob, { tasks, without }: TaskReassignment, number: number): IndexedJob {
   const { spec } = first.spec.template;
   const id = first.metadata.labels[JOB_LABEL] ?? '';
   const matchFields = without.map((name) => ({ key: 'metadata.name', operator: 'NotIn' as const, values: [name] }));
@@ -167,7 +167,10 @@ function withEnv(spec: PodSpec, name: string, value: string): PodSpec {
   return { ...spec, containers: [{ ...task, env: [...task.env.filter((e) => e.name !== name), { name, value }] }] };
 }
 
-function podSpec(job: Job, { image: { image, arch }, engine, room, captures = {} }: OnKubernetes): PodSpec {
+function podSpec(
+  job: FleetJob,
+  { image: { image, arch }, engine, room, captures = {} }: KubernetesJobOptions,
+): PodSpec {
   const requests = { cpu: `${Math.round(room.cpus * 1000)}m`, memory: `${room.memoryMb}Mi` };
   // Resources are requested for the sidecar, which runs the lab. With the host engine, the task requests them on the
   // lab's behalf.

@@ -7,7 +7,7 @@ import type { Report } from '../report/report-types.ts';
 import { visibleJson } from '../visible.ts';
 
 /** A message that a task writes to stdout for the collector. */
-export type Message =
+export type TaskMessage =
   /** The task has started. `names` lists all tasks in the job by index. */
   | { readonly type: 'begin'; readonly machine: string; readonly names: readonly string[] }
   | { readonly type: 'event'; readonly at: string; readonly event: Event }
@@ -34,20 +34,20 @@ const shape = z.discriminatedUnion('type', [
 ]);
 
 /** Identifies the sender of a message. */
-export interface From {
+export interface TaskAttemptId {
   readonly job: string;
   readonly task: number;
   /** Distinguishes attempts at the same task. */
   readonly try: string;
 }
 
-export interface Heard {
-  readonly from: From;
-  readonly message: Message;
+export interface ReceivedTaskMessage {
+  readonly from: TaskAttemptId;
+  readonly message: TaskMessage;
 }
 
 /** One output line, carrying a message or a chunk of one. Log drivers split lines longer than 16 kB. */
-interface Line extends From {
+interface Envelope extends TaskAttemptId {
   readonly lvslab: 1;
   readonly seq: number;
   readonly part: number;
@@ -59,14 +59,14 @@ interface Line extends From {
 const PART = 5000;
 
 /** Returns a function that writes each message as one or more lines. */
-export function lineWriter(from: From, write: (line: string) => void): (message: Message) => void {
+export function lineWriter(from: TaskAttemptId, write: (line: string) => void): (message: TaskMessage) => void {
   let seq = 0;
   return (message) => {
     const text = visibleJson(message);
     const of = Math.max(1, Math.ceil(text.length / PART));
     for (let part = 0; part < of; part++) {
       const piece = text.slice(part * PART, (part + 1) * PART);
-      const line: Line = { lvslab: 1, ...from, seq, part, of, text: piece };
+      const line: Envelope = { lvslab: 1, ...from, seq, part, of, text: piece };
       write(JSON.stringify(line));
     }
     seq++;
@@ -80,12 +80,12 @@ const MOST_PARTS = 20_000;
  * Reassembles messages from the output of any number of tasks. Lines may be reordered or repeated, and each message is
  * delivered once. Unrelated lines are ignored.
  */
-export class LineReader {
+export class TaskMessageReader {
   readonly #open = new Map<string, { readonly parts: string[]; left: number }>();
   readonly #given = new Set<string>();
 
   /** Returns the message that a line completes, if it completes one. */
-  read(text: string): Heard | undefined {
+  read(text: string): ReceivedTaskMessage | undefined {
     const line = parse(text);
     if (!line) return undefined;
     const key = `${line.job} ${line.task} ${line.try} ${line.seq}`;
@@ -98,7 +98,7 @@ export class LineReader {
     this.#open.delete(key);
     this.#given.add(key);
     try {
-      const message = upgradeMessage(JSON.parse(open.parts.join('')) as Message);
+      const message = upgradeMessage(JSON.parse(open.parts.join('')) as TaskMessage);
       if (!shape.safeParse(message).success) return undefined;
       return { from: { job: line.job, task: line.task, try: line.try }, message };
     } catch {
@@ -112,10 +112,10 @@ export function jobIn(text: string): string | undefined {
   return parse(text)?.job;
 }
 
-function parse(text: string): Line | undefined {
+function parse(text: string): Envelope | undefined {
   if (!text.includes('"lvslab":1')) return undefined;
   try {
-    const line = JSON.parse(text.slice(text.indexOf('{'))) as Line | null;
+    const line = JSON.parse(text.slice(text.indexOf('{'))) as Envelope | null;
     const numbers = line ? [line.task, line.seq, line.part, line.of] : [];
     if (line?.lvslab !== 1 || typeof line.text !== 'string' || typeof line.job !== 'string') return undefined;
     return numbers.every((n) => Number.isInteger(n) && n >= 0) && line.of <= MOST_PARTS && line.part < line.of
@@ -140,7 +140,7 @@ export function unpackFile(gz: string): Buffer {
 }
 
 /** Saved task output may have been written by an earlier version. */
-function upgradeMessage(message: Message): Message {
+function upgradeMessage(message: TaskMessage): TaskMessage {
   if (message.type === 'end') return { ...message, report: upgradeReport(message.report) as Report };
   if (message.type === 'event') return { ...message, event: upgradeEvent(message.event) as Event };
   return message;

@@ -2,9 +2,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { eventually } from '../eventually.ts';
 import { Failure } from '../failure.ts';
 import { formatMs } from '../net/duration.ts';
-import { type Cluster, Refused } from './cluster.ts';
-import type { Collector } from './collect.ts';
-import { type Job, parseJob } from './job.ts';
+import { KubernetesApiError, type KubernetesClient } from './cluster.ts';
+import type { TaskResultCollector } from './collect.ts';
+import { type FleetJob, parseJob } from './job.ts';
 import {
   firstPod,
   type IndexedJob,
@@ -18,10 +18,10 @@ import {
   usesMachines,
 } from './kubernetes.ts';
 import { endingOf, hasStarted, indexesIn, isOver, isStranded, machineOf, type Pod, waitsFor } from './pods.ts';
-import { elsewhere, movedText, type Run, SILENT_MS, stillWithout } from './run.ts';
+import { elsewhere, type FleetRun, movedText, SILENT_MS, stillWithout } from './run.ts';
 
 /** Intervals and timeouts for following a job. */
-export interface Patience {
+export interface KubernetesTimings {
   readonly poll: number;
   /** How long to wait for a finished pod's last output, and before reporting that a pod is blocked. */
   readonly settle: number;
@@ -29,7 +29,7 @@ export interface Patience {
   readonly part: number;
 }
 
-const PATIENCE: Patience = { poll: 1000, settle: 5000, part: 120_000 };
+const PATIENCE: KubernetesTimings = { poll: 1000, settle: 5000, part: 120_000 };
 /** Time allowed for cancelled tasks to tear down their labs. */
 const CANCEL_MS = 120_000;
 
@@ -37,25 +37,25 @@ const CANCEL_MS = 120_000;
 const BATCH = 'batch.kubernetes.io';
 const NO_VERDICT = 'the task exited without a verdict';
 
-interface Found extends IndexedJob {
+interface JobWithStatus extends IndexedJob {
   readonly status?: { readonly failedIndexes?: string };
 }
 
 /** State shared while following a job. */
-interface Following {
-  readonly collector: Collector;
+interface FollowContext {
+  readonly collector: TaskResultCollector;
   readonly signal: AbortSignal;
   /** Tasks that will never have a verdict, with the reason. */
   readonly given: Map<number, string>;
 }
 
 /** A job on a Kubernetes cluster. */
-export class KubernetesRun implements Run {
-  readonly #cluster: Cluster;
-  readonly #job: Job;
+export class KubernetesRun implements FleetRun {
+  readonly #cluster: KubernetesClient;
+  readonly #job: FleetJob;
   readonly #note: (text: string) => void;
   readonly #label: string;
-  readonly #patience: Patience;
+  readonly #patience: KubernetesTimings;
   readonly #first: IndexedJob;
   /** Active and finished log readers, by pod name. */
   readonly #reading = new Map<string, Promise<void>>();
@@ -71,7 +71,13 @@ export class KubernetesRun implements Run {
   /** Whether a task ended without a verdict, and may have left its lab. */
   #lost = false;
 
-  constructor(cluster: Cluster, job: Job, first: IndexedJob, note: (text: string) => void, patience = PATIENCE) {
+  constructor(
+    cluster: KubernetesClient,
+    job: FleetJob,
+    first: IndexedJob,
+    note: (text: string) => void,
+    patience = PATIENCE,
+  ) {
     this.#patience = patience;
     this.#cluster = cluster;
     this.#job = job;
@@ -88,12 +94,13 @@ export class KubernetesRun implements Run {
     try {
       // Dry-run a pod first, because the cluster reports a Job's rejected pods only as events.
       await this.#cluster.create('pods', firstPod(this.#first), { try: true }).catch((error: unknown) => {
-        if (!(error instanceof Refused && /cannot create resource "pods"/.test(error.message))) throw error;
+        if (!(error instanceof KubernetesApiError && /cannot create resource "pods"/.test(error.message))) throw error;
       });
       const uid = await this.#cluster.create('jobs', this.#first);
       if (store) await this.#keepStore(uid, store);
     } catch (error) {
-      if (error instanceof Refused && error.status > 0) throw new Failure('cluster-refuses', { said: error.message });
+      if (error instanceof KubernetesApiError && error.status > 0)
+        throw new Failure('cluster-refuses', { said: error.message });
       throw error;
     }
   }
@@ -110,10 +117,10 @@ export class KubernetesRun implements Run {
 
   /** Attaches to a previously submitted job. Returns undefined if it does not exist. */
   static async attach(
-    cluster: Cluster,
+    cluster: KubernetesClient,
     id: string,
     note: (text: string) => void,
-  ): Promise<{ readonly run: KubernetesRun; readonly job: Job } | undefined> {
+  ): Promise<{ readonly run: KubernetesRun; readonly job: FleetJob } | undefined> {
     const jobs = await cluster.list<IndexedJob>('jobs', `${JOB_LABEL}=${id}`);
     const first = jobs.find(({ metadata }) => metadata.name === `lvslab-${id}`);
     if (!first) return undefined;
@@ -121,7 +128,7 @@ export class KubernetesRun implements Run {
     return { run: new KubernetesRun(cluster, job, first, note), job };
   }
 
-  async follow(collector: Collector, signal: AbortSignal): Promise<ReadonlyMap<number, string>> {
+  async follow(collector: TaskResultCollector, signal: AbortSignal): Promise<ReadonlyMap<number, string>> {
     const stop = new AbortController();
     const on = {
       collector,
@@ -147,7 +154,7 @@ export class KubernetesRun implements Run {
     }
   }
 
-  #isDone(task: number, { collector, given }: Following): boolean {
+  #isDone(task: number, { collector, given }: FollowContext): boolean {
     return collector.settled.has(task) || given.has(task);
   }
 
@@ -161,8 +168,8 @@ export class KubernetesRun implements Run {
   }
 
   /** Polls once, starting log readers for new pods and handling tasks that ended without a verdict. */
-  async #look(on: Following): Promise<void> {
-    const jobs = await this.#cluster.list<Found>('jobs', this.#label);
+  async #look(on: FollowContext): Promise<void> {
+    const jobs = await this.#cluster.list<JobWithStatus>('jobs', this.#label);
     if (jobs.length === 0) throw new Failure('job-gone', { job: this.#job.id });
     const pods = await this.#cluster.list<Pod>('pods', this.#label);
     for (const pod of pods) {
@@ -183,7 +190,7 @@ export class KubernetesRun implements Run {
   }
 
   /** Detects a pod that will not produce a verdict. `isLast` means that the cluster will not retry its index. */
-  #judge(pod: Pod, task: number | undefined, { isLast }: { readonly isLast: boolean }, on: Following): void {
+  #judge(pod: Pod, task: number | undefined, { isLast }: { readonly isLast: boolean }, on: FollowContext): void {
     const { name } = pod.metadata;
     if (task === undefined || this.#isDone(task, on) || this.#over.has(name)) return;
     const why = this.#trouble(pod) ?? (this.#isDrained(pod) ? on.collector.unable.get(task) || NO_VERDICT : undefined);
@@ -195,7 +202,7 @@ export class KubernetesRun implements Run {
   }
 
   /** Reports an attempt without a verdict, and abandons the task unless it will be retried. */
-  #lose(task: number, why: string, { again }: { readonly again: boolean }, { given }: Following): void {
+  #lose(task: number, why: string, { again }: { readonly again: boolean }, { given }: FollowContext): void {
     const name = this.#job.tasks[task]?.name ?? '';
     this.#lost = true;
     this.#note(again ? `retrying ${name}: ${why}` : `${name} has no verdict: ${why}`);
@@ -204,7 +211,7 @@ export class KubernetesRun implements Run {
   }
 
   /** Stops waiting for a retry. The cluster may mark an index as failed some time after its last pod finishes. */
-  #giveUp(task: number | undefined, pods: readonly Pod[], on: Following): void {
+  #giveUp(task: number | undefined, pods: readonly Pod[], on: FollowContext): void {
     if (task === undefined || this.#isDone(task, on) || pods.some((p) => !this.#over.has(p.metadata.name))) return;
     const why = this.#retried.get(task);
     if (why !== undefined) this.#lose(task, why, { again: false }, on);
@@ -242,7 +249,7 @@ export class KubernetesRun implements Run {
   }
 
   /** Streams a pod's log, reconnecting on errors. The collector ignores repeated lines. */
-  async #read(pod: Pod, { collector, signal }: Following): Promise<void> {
+  async #read(pod: Pod, { collector, signal }: FollowContext): Promise<void> {
     const { name } = pod.metadata;
     let hasVerdict = false;
     const onLine = (line: string) => {
@@ -256,15 +263,15 @@ export class KubernetesRun implements Run {
         if (!hasVerdict && !isOver(pod)) this.#reading.delete(name);
         return;
       } catch (error) {
-        if (error instanceof Refused && error.status === 404) return; // the pod is gone
-        if (error instanceof Refused) this.#noteOnce(`cannot read the logs of ${name}: ${error.message}`);
+        if (error instanceof KubernetesApiError && error.status === 404) return; // the pod is gone
+        if (error instanceof KubernetesApiError) this.#noteOnce(`cannot read the logs of ${name}: ${error.message}`);
       }
       await delay(this.#patience.poll, undefined, { signal }).catch(() => undefined);
     }
   }
 
   /** Reassigns tasks to machines that have not rejected them, and skips those with no machine left. */
-  async #elsewhere(jobs: number, { collector }: Following): Promise<void> {
+  async #elsewhere(jobs: number, { collector }: FollowContext): Promise<void> {
     const machines = await this.#cluster.machines(this.#first.spec.template.spec.nodeSelector);
     const moved = elsewhere([...this.#refused], collector, machines ?? []);
     this.#refused.clear();
@@ -283,7 +290,7 @@ export class KubernetesRun implements Run {
   async end({ brokenOff }: { readonly brokenOff: boolean }): Promise<readonly string[]> {
     const pods = await this.#cluster.list<Pod>('pods', this.#label);
     const machines = [...new Set(pods.flatMap((p) => p.spec.nodeName ?? []))];
-    for (const { metadata } of await this.#cluster.list<Found>('jobs', this.#label))
+    for (const { metadata } of await this.#cluster.list<JobWithStatus>('jobs', this.#label))
       await this.#cluster.remove('jobs', metadata.name);
     const troubles = await this.#gone();
     const left = brokenOff || this.#lost;

@@ -12,11 +12,11 @@ import {
 import { eventually } from '../eventually.ts';
 import { Failure } from '../failure.ts';
 import { formatMs } from '../net/duration.ts';
-import type { Captures } from './captures.ts';
-import type { Collector } from './collect.ts';
-import { type Job, LOOK_MS, packJob, parseJob, taskImage } from './job.ts';
-import { LineReader, type Message } from './lines.ts';
-import { elsewhere, movedText, type Room, type Run, SILENT_MS, stillWithout } from './run.ts';
+import type { CaptureStorageOptions } from './captures.ts';
+import type { TaskResultCollector } from './collect.ts';
+import { type FleetJob, LOOK_MS, packJob, parseJob, taskImage } from './job.ts';
+import { type TaskMessage, TaskMessageReader } from './lines.ts';
+import { elsewhere, type FleetRun, movedText, SILENT_MS, stillWithout, type TaskResources } from './run.ts';
 
 /** Labels of a job's services. */
 const JOB_LABEL = 'lvslab.job';
@@ -31,24 +31,27 @@ const DRAIN_MS = 5000;
 /** Time allowed for cancelled tasks to tear down their labs. */
 const CANCEL_MS = 120_000;
 
-type Note = (text: string) => void;
+type Logger = (text: string) => void;
 
 /** Returns how many tasks the nodes can run concurrently. */
-export function roomFor(nodes: readonly Pick<SwarmNode, 'cpus' | 'memoryMb'>[], { cpus, memoryMb }: Room): number {
+export function roomFor(
+  nodes: readonly Pick<SwarmNode, 'cpus' | 'memoryMb'>[],
+  { cpus, memoryMb }: TaskResources,
+): number {
   return nodes.reduce((sum, n) => sum + Math.floor(Math.min(n.cpus / cpus, n.memoryMb / memoryMb) + 1e-9), 0);
 }
 
-interface Seen {
+interface SwarmState {
   readonly tasks: readonly SwarmTask[];
   readonly nodes: readonly SwarmNode[];
 }
 
 /** A job on a swarm. */
-export class SwarmRun implements Run {
+export class SwarmRun implements FleetRun {
   readonly #swarm: Swarm;
-  readonly #job: Job;
-  readonly #note: Note;
-  readonly #captures: Captures;
+  readonly #job: FleetJob;
+  readonly #note: Logger;
+  readonly #captures: CaptureStorageOptions;
   /** The object store settings and credentials. Only tasks that run labs receive them. */
   #secret: SwarmSecret | undefined;
   /** Maps each service, oldest first, to its tasks by slot. */
@@ -58,9 +61,9 @@ export class SwarmRun implements Run {
   readonly #overSince = new Map<string, number>();
   readonly #lost = new Set<string>();
   #atOnce = 1;
-  #room: Room = { cpus: 1, memoryMb: 1024 };
+  #room: TaskResources = { cpus: 1, memoryMb: 1024 };
 
-  constructor(swarm: Swarm, job: Job, note: Note, captures: Captures = {}) {
+  constructor(swarm: Swarm, job: FleetJob, note: Logger, captures: CaptureStorageOptions = {}) {
     this.#swarm = swarm;
     this.#job = job;
     this.#note = note;
@@ -111,8 +114,8 @@ export class SwarmRun implements Run {
     signal: AbortSignal,
   ): Promise<readonly string[]> {
     const service = await this.#swarm.create(this.#spec(does, { without: [], env }));
-    const said = new Map<string, Extract<Message, { type: 'machine' | 'unable' }>>();
-    const reader = new LineReader();
+    const said = new Map<string, Extract<TaskMessage, { type: 'machine' | 'unable' }>>();
+    const reader = new TaskMessageReader();
     const stop = new AbortController();
     const ended = AbortSignal.any([signal, stop.signal]);
     const reading = this.#reread(service, ended, (line) => {
@@ -157,7 +160,7 @@ export class SwarmRun implements Run {
   }
 
   /** Submits all tasks, reserving `resources` for each. */
-  async start(atOnce: number, room: Room): Promise<void> {
+  async start(atOnce: number, room: TaskResources): Promise<void> {
     this.#atOnce = atOnce;
     this.#room = room;
     await this.#give([...this.#job.tasks.keys()]);
@@ -196,7 +199,7 @@ export class SwarmRun implements Run {
     return this.#secret ? { secret: this.#secret, env: { LAB_STORE: SECRET } } : { env: {} };
   }
 
-  async follow(collector: Collector, signal: AbortSignal): Promise<ReadonlyMap<number, string>> {
+  async follow(collector: TaskResultCollector, signal: AbortSignal): Promise<ReadonlyMap<number, string>> {
     const stop = new AbortController();
     const ended = AbortSignal.any([signal, stop.signal]);
     const reading = new Map<string, Promise<void>>();
@@ -229,15 +232,15 @@ export class SwarmRun implements Run {
     }
   }
 
-  async #seen(): Promise<Seen> {
+  async #seen(): Promise<SwarmState> {
     const [tasks, nodes] = await Promise.all([this.#swarm.tasks([...this.#services.keys()]), this.#swarm.nodes()]);
     return { tasks, nodes };
   }
 
   /** Retries tasks that ended without a verdict and reassigns those that a machine rejected. */
   async #again(
-    { tasks, nodes, open }: Seen & { readonly open: readonly number[] },
-    collector: Collector,
+    { tasks, nodes, open }: SwarmState & { readonly open: readonly number[] },
+    collector: TaskResultCollector,
     given: Map<number, string>,
   ): Promise<void> {
     const nameOf = (id: string | undefined) => nodes.find((n) => n.id === id)?.name ?? 'a removed machine';
@@ -284,7 +287,11 @@ export class SwarmRun implements Run {
   }
 
   /** Reassigns tasks to machines that have not rejected them, and skips those with no machine left. */
-  async #elsewhere(refused: readonly number[], collector: Collector, nodes: readonly SwarmNode[]): Promise<void> {
+  async #elsewhere(
+    refused: readonly number[],
+    collector: TaskResultCollector,
+    nodes: readonly SwarmNode[],
+  ): Promise<void> {
     const ready = nodes.filter((n) => n.ready).map((n) => n.name);
     for (const { tasks, without } of elsewhere(refused, collector, ready)) {
       for (const task of tasks) this.#note(movedText(this.#job.tasks[task]?.name ?? '', collector.refusals(task)));
@@ -299,8 +306,8 @@ export class SwarmRun implements Run {
   static async attach(
     swarm: Swarm,
     id: string,
-    note: Note,
-  ): Promise<{ readonly run: SwarmRun; readonly job: Job } | undefined> {
+    note: Logger,
+  ): Promise<{ readonly run: SwarmRun; readonly job: FleetJob } | undefined> {
     const services = (await swarm.jobs(`${JOB_LABEL}=${id}`)).filter((s) => s.labels[DOES_LABEL] === 'run');
     const [first] = services;
     if (!first) return undefined;

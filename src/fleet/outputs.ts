@@ -1,8 +1,8 @@
 import { createReadStream } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { Failure } from '../failure.ts';
-import { type Merged, unreported } from '../report/merge.ts';
-import { Collector } from './collect.ts';
+import { type MergedReports, unreported } from '../report/merge.ts';
+import { TaskResultCollector } from './collect.ts';
 import { jobIn } from './lines.ts';
 
 /**
@@ -10,8 +10,8 @@ import { jobIn } from './lines.ts';
  * tasks. Tasks without a verdict are returned in `missing`.
  * @throws Failure if a file is unreadable or has no output from the job.
  */
-export async function readOutputs(files: readonly string[], folder: string): Promise<Merged> {
-  const collector = new Collector(folder);
+export async function readOutputs(files: readonly string[], folder: string): Promise<MergedReports> {
+  const collector = new TaskResultCollector(folder);
   for (const file of files) {
     let has = false;
     try {

@@ -1,5 +1,5 @@
 /** A set of identical machines, for simulating a schedule. */
-export interface Fleet {
+export interface FleetModel {
   readonly machines: number;
   /** Concurrent tasks per machine. */
   readonly slots: number;
@@ -8,7 +8,7 @@ export interface Fleet {
 }
 
 /** Returns the total run time if each task, in order, starts in the first free slot. */
-export function makespan(durations: readonly number[], { machines, slots, overheadMs }: Fleet): number {
+export function makespan(durations: readonly number[], { machines, slots, overheadMs }: FleetModel): number {
   const free = Array.from({ length: machines * slots }, () => 0);
   let end = 0;
   for (const ms of durations) {
@@ -26,7 +26,7 @@ export function makespan(durations: readonly number[], { machines, slots, overhe
  */
 export function lowerBound(
   durations: readonly number[],
-  { machines, slots }: Pick<Fleet, 'machines' | 'slots'>,
+  { machines, slots }: Pick<FleetModel, 'machines' | 'slots'>,
 ): number {
   const sum = durations.reduce((total, ms) => total + ms, 0);
   return Math.max(sum / (machines * slots), ...durations);

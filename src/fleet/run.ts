@@ -1,29 +1,29 @@
-import type { Collector } from './collect.ts';
+import type { TaskResultCollector } from './collect.ts';
 
 /** How long a scheduler may be unresponsive before the job is abandoned. */
 export const SILENT_MS = 120_000;
 
 /** A job that has been submitted to a scheduler. */
-export interface Run {
+export interface FleetRun {
   /**
    * Follows the job until every task has a verdict or has run out of attempts. Returns the reason for each task without
    * a verdict, by index.
    * @throws if the signal is aborted.
    */
-  follow(collector: Collector, signal: AbortSignal): Promise<ReadonlyMap<number, string>>;
+  follow(collector: TaskResultCollector, signal: AbortSignal): Promise<ReadonlyMap<number, string>>;
 
   /** Removes the job and anything that aborted tasks left behind. Returns any problems. */
   end(how: { readonly brokenOff: boolean }): Promise<readonly string[]>;
 }
 
 /** Resources reserved for each task. */
-export interface Room {
+export interface TaskResources {
   readonly cpus: number;
   readonly memoryMb: number;
 }
 
 /** Tasks to resubmit, and the machines that cannot run them. */
-export interface Moved {
+export interface TaskReassignment {
   readonly without: readonly string[];
   readonly tasks: readonly number[];
 }
@@ -33,10 +33,10 @@ export interface Moved {
  */
 export function elsewhere(
   refused: readonly number[],
-  collector: Collector,
+  collector: TaskResultCollector,
   machines: readonly string[],
-): readonly Moved[] {
-  const groups = new Map<string, Moved>();
+): readonly TaskReassignment[] {
+  const groups = new Map<string, TaskReassignment>();
   for (const task of refused) {
     const without = [...collector.refusals(task).keys()].sort();
     const key = without.join(' ');
@@ -47,7 +47,10 @@ export function elsewhere(
 }
 
 /** Drops the abandoned tasks whose verdict arrived late. */
-export function stillWithout(given: ReadonlyMap<number, string>, { settled }: Collector): ReadonlyMap<number, string> {
+export function stillWithout(
+  given: ReadonlyMap<number, string>,
+  { settled }: TaskResultCollector,
+): ReadonlyMap<number, string> {
   return new Map([...given].filter(([task]) => !settled.has(task)));
 }
 

@@ -3,7 +3,7 @@ import { AwsClient } from 'aws4fetch';
 import { Failure } from '../failure.ts';
 
 /** Environment variables by name. */
-export type Environment = Readonly<Record<string, string | undefined>>;
+export type EnvironmentVariables = Readonly<Record<string, string | undefined>>;
 
 const NEEDED: readonly string[] = ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY'];
 /** The standard AWS variables for the endpoint and credentials. */
@@ -20,23 +20,23 @@ const ADDRESS = /^s3:\/\/([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])(?:\/(.*))?$/;
 export function storeEnvironment(
   where: string,
   job: string,
-  env: Environment = process.env,
+  env: EnvironmentVariables = process.env,
 ): Readonly<Record<string, string>> | undefined {
-  const store = Store.named(where, env);
+  const store = S3Store.named(where, env);
   if (!store) return undefined;
   const given = VARIABLES.flatMap((name) => (env[name] ? [[name, env[name]]] : []));
   return { ...Object.fromEntries(given), LAB_CAPTURES: store.addressOf(job) };
 }
 
 /** A bucket and key prefix in an S3-compatible object store. */
-export class Store {
+export class S3Store {
   readonly #bucket: string;
   readonly #prefix: readonly string[];
   /** The bucket's base URL. */
   readonly #url: string;
   readonly #client: AwsClient;
 
-  private constructor(bucket: string, prefix: readonly string[], env: Environment) {
+  private constructor(bucket: string, prefix: readonly string[], env: EnvironmentVariables) {
     this.#bucket = bucket;
     this.#prefix = prefix;
     const region = env['AWS_REGION'] || 'us-east-1';
@@ -57,7 +57,7 @@ export class Store {
    * Creates a store from `s3://BUCKET/PREFIX` and the AWS variables. Returns undefined if `uri` is not a URI.
    * @throws Failure if either is invalid. The message omits the values, which may contain credentials.
    */
-  static named(where: string, env: Environment): Store | undefined {
+  static named(where: string, env: EnvironmentVariables): S3Store | undefined {
     if (!/^(s3:|\w+:\/\/)/i.test(where)) return undefined;
     const [, bucket, prefix = ''] = ADDRESS.exec(where) ?? [];
     const folders = prefix.split('/').filter((name) => name !== '');
@@ -66,7 +66,7 @@ export class Store {
     // Header values must be printable ASCII.
     const wrong = VARIABLES.filter((name) => (env[name] ? !/^[!-~]+$/.test(env[name]) : NEEDED.includes(name)));
     if (wrong.length > 0) throw new Failure('no-store-variables', { names: wrong });
-    return new Store(bucket, folders, env);
+    return new S3Store(bucket, folders, env);
   }
 
   /** Returns the s3:// URI of a path under the prefix. */
@@ -104,7 +104,7 @@ export class Store {
 }
 
 /** Returns the configured endpoint of a non-AWS store, if any. */
-function endpointIn(env: Environment): string | undefined {
+function endpointIn(env: EnvironmentVariables): string | undefined {
   const name = env['AWS_ENDPOINT_URL_S3'] ? 'AWS_ENDPOINT_URL_S3' : 'AWS_ENDPOINT_URL';
   const given = env[name];
   if (!given) return undefined;

@@ -12,27 +12,27 @@ import { vipDevice } from '../nodes/realserver.ts';
  */
 export interface Graph {
   readonly title: string;
-  readonly columns: readonly Column[];
-  readonly rows: readonly Row[];
+  readonly columns: readonly GraphColumn[];
+  readonly rows: readonly GraphRow[];
   /** A description of each service's packet path. */
-  readonly paths: readonly Path[];
+  readonly paths: readonly GraphPath[];
 }
 
-export interface Column {
+export interface GraphColumn {
   readonly name: string;
   readonly kind: string;
   /** The node's virtual devices, and addresses that are not on a segment. */
   readonly notes: readonly string[];
 }
 
-export interface Row {
+export interface GraphRow {
   readonly segment: string;
   readonly subnets: readonly string[];
   /** The addresses of each column on the segment; undefined if the node is not on it. */
   readonly ends: readonly (readonly string[] | undefined)[];
 }
 
-export interface Path {
+export interface GraphPath {
   readonly head: string;
   readonly request: string;
   readonly reply: string;
@@ -88,7 +88,7 @@ function notes(lab: Lab, node: LabNode): readonly string[] {
   return [...devices, ...vips(lab, node, 'lo').map((vip) => `VIP ${vip} on lo`), ...new Set(silent)];
 }
 
-function path(lab: Lab, service: Service): Path {
+function path(lab: Lab, service: Service): GraphPath {
   const balancers = directors(lab)
     .map((d) => d.name)
     .join(' or ');
@@ -124,7 +124,7 @@ function replyWords(lab: Lab, service: Service, client: string): string {
   return `${words.join('; ')}, from ${service.vip}`;
 }
 
-function snatPath(rule: Lab['snat'][number]): Path {
+function snatPath(rule: Lab['snat'][number]): GraphPath {
   return {
     head: `${rule.name}  ${rule.protocols.join(', ')} from ${rule.from}  snat`,
     request: `${rule.inside} → ${rule.director} → ${rule.outside}, from ${rule.to}`,

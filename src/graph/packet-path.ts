@@ -1,6 +1,6 @@
 import { appOf } from '../apps/index.ts';
 import { driverOf } from '../drivers/index.ts';
-import type { Promised } from '../model/check-summary.ts';
+import type { CheckExpectation } from '../model/check-summary.ts';
 import type { Lab } from '../model/lab.ts';
 import {
   addressesOf,
@@ -15,28 +15,28 @@ import {
   realName,
 } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
-import type { Real, Service } from '../model/service.ts';
+import type { RealServer, Service } from '../model/service.ts';
 import { askingAddress } from '../model/way.ts';
 import { wireOf } from '../modes/index.ts';
-import type { Wire } from '../modes/mode.ts';
+import type { ForwardingPath } from '../modes/mode.ts';
 import { endpoint } from '../net/cidr.ts';
 import { vipDevice } from '../nodes/realserver.ts';
-import { follow, type Hop, type Standing, type Way } from './route.ts';
+import { follow, type Hop, type RoutingState, type TracedPath } from './route.ts';
 
 /** A part of a packet's path over which its addresses do not change. */
-export interface Leg extends Way {
+export interface PathLeg extends TracedPath {
   readonly name: string;
   readonly direction: 'there' | 'back';
   /** What the first node does with the packet, and why. */
   readonly action: string;
   /** The contract checks that verify this leg. */
-  readonly checks: readonly Promised[];
+  readonly checks: readonly CheckExpectation[];
 }
 
 /** A packet's round trip to one real server, or through an SNAT rule. */
-export interface Walk {
+export interface PacketWalkthrough {
   readonly title: string;
-  readonly legs: readonly Leg[];
+  readonly legs: readonly PathLeg[];
   /** Other real servers with an equivalent path. */
   readonly similarNodes: readonly string[];
 }
@@ -48,8 +48,8 @@ export interface Walk {
 export function walksByMode(
   lab: Lab,
   service: Service,
-  promised: readonly Promised[],
-): readonly (readonly (Omit<Walk, 'similarNodes'> & { readonly real: Real })[])[] {
+  promised: readonly CheckExpectation[],
+): readonly (readonly (Omit<PacketWalkthrough, 'similarNodes'> & { readonly real: RealServer })[])[] {
   const standing = { active: activeOf(lab, service), vip: service.vip };
   return byMode(service).map((part) => part.reals.map((real) => walk(lab, part, real, { standing, promised })));
 }
@@ -63,19 +63,19 @@ function activeOf(lab: Lab, service: Service): LabNode | undefined {
   return name === undefined ? lab.nodes.find((n) => n.kind === 'director') : nodeOf(lab, name);
 }
 
-interface Known {
-  readonly standing: Standing;
-  readonly promised: readonly Promised[];
+interface WalkthroughContext {
+  readonly standing: RoutingState;
+  readonly promised: readonly CheckExpectation[];
 }
 
-function walk(lab: Lab, service: Service, real: Real, { standing, promised }: Known) {
+function walk(lab: Lab, service: Service, real: RealServer, { standing, promised }: WalkthroughContext) {
   const wire = wireOf(service);
   const client = clientOf(lab, service);
   const director = standing.active ?? client;
   const server = nodeOf(lab, real.node);
   const asking = askingAddress(client, service) ?? '';
   const own = addressTowards(director, real.address);
-  const sources: Readonly<Record<Wire['source'], string>> = {
+  const sources: Readonly<Record<ForwardingPath['source'], string>> = {
     client: asking,
     lip: lipsOf(director, service)[0]?.address ?? '',
     director: own,
@@ -97,7 +97,7 @@ function walk(lab: Lab, service: Service, real: Real, { standing, promised }: Kn
       });
   // If replies pass through the director, this leg ends there, whatever its destination address.
   const back = sources[wire.back];
-  const replied: Way = local ? { hops: [] } : follow(lab, standing, server, back, { src: seen, dst: back });
+  const replied: TracedPath = local ? { hops: [] } : follow(lab, standing, server, back, { src: seen, dst: back });
   const cut = wire.reply === 'director' ? upTo(replied, director.name) : replied;
   const answered = follow(lab, standing, director, asking, { src: vip, dst: asking });
   // A custom setup script or manual configuration may add other routes.
@@ -108,7 +108,7 @@ function walk(lab: Lab, service: Service, real: Real, { standing, promised }: Kn
     server.setup === undefined &&
     !server.manual &&
     cut.hops.at(-1)?.to.node !== director.name;
-  const legs: Leg[] = [
+  const legs: PathLeg[] = [
     {
       ...strip(asked),
       name: 'request',
@@ -148,16 +148,16 @@ function walk(lab: Lab, service: Service, real: Real, { standing, promised }: Kn
   return { title: headOf(service, real), legs, real };
 }
 
-function headOf(service: Service, real: Real): string {
+function headOf(service: Service, real: RealServer): string {
   return `${service.name}: ${service.protocol} ${endpoint(service.vip, service.port)}, ${service.mode}, to ${realName(real)}`;
 }
 
-export function strip({ hops, open, unrouted }: Way): Way {
+export function strip({ hops, open, unrouted }: TracedPath): TracedPath {
   return { hops, ...(open === undefined ? {} : { open }), ...(unrouted ? { unrouted } : {}) };
 }
 
 /** Cuts a path where it first reaches `node`, where the next leg starts. */
-export function upTo(way: Way, node: string): Way {
+export function upTo(way: TracedPath, node: string): TracedPath {
   const end = way.hops.findIndex((h: Hop) => h.to.node === node);
   return end < 0 ? way : { hops: way.hops.slice(0, end + 1) };
 }
@@ -180,8 +180,8 @@ function holdWords(lab: Lab, service: Service, director: LabNode): string {
 function forwardWords(
   service: Service,
   director: LabNode,
-  sources: Readonly<Record<Wire['source'], string>>,
-  { source, target, outer }: Wire,
+  sources: Readonly<Record<ForwardingPath['source'], string>>,
+  { source, target, outer }: ForwardingPath,
 ): string {
   const by = `${director.name} (${driverOf(director).name}, ${service.scheduler}) chooses a real server and `;
   if (outer !== 'none') return `${by}encapsulates the unchanged packet in a tunnel to it`;
@@ -193,7 +193,13 @@ function forwardWords(
 }
 
 /** Describes why a real server accepts the packet and where it replies. */
-function replyWords(service: Service, server: LabNode, real: Real, { target, back, reply }: Wire, to: string): string {
+function replyWords(
+  service: Service,
+  server: LabNode,
+  real: RealServer,
+  { target, back, reply }: ForwardingPath,
+  to: string,
+): string {
   const device = vipDevice(service);
   const takes =
     target === 'vip'
@@ -206,7 +212,7 @@ function replyWords(service: Service, server: LabNode, real: Real, { target, bac
   return `${action}, which belongs to the director`;
 }
 
-function restoreWords(director: LabNode, vip: string, { back }: Wire): string {
+function restoreWords(director: LabNode, vip: string, { back }: ForwardingPath): string {
   const both = back === 'client' ? '' : " and the client's address as the destination";
   return `${director.name} looks up the connection and restores ${vip} as the source${both}`;
 }

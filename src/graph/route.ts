@@ -18,14 +18,14 @@ import { holdersOf } from '../model/way.ts';
 const MOST_HOPS = 16;
 
 /** A packet's addresses (with ports where relevant) and its tunnel header, if any. */
-export interface PacketWords {
+export interface PacketAddresses {
   readonly src: string;
   readonly dst: string;
   readonly outer?: { readonly kind: string; readonly src: string; readonly dst: string };
 }
 
 /** One end of a hop: a node, its link there, and the MAC address of that link. */
-export interface End {
+export interface HopEndpoint {
   readonly node: string;
   readonly link: string;
   readonly mac: string;
@@ -33,19 +33,19 @@ export interface End {
 
 /** A frame on one segment. */
 export interface Hop {
-  readonly from: End;
-  readonly to: End;
+  readonly from: HopEndpoint;
+  readonly to: HopEndpoint;
   /** The segment on which the frame is sent. */
   readonly segment: string;
   /** Nodes that bridge the frame to the receiver's segment. */
   readonly bridged: readonly string[];
-  readonly packet: PacketWords;
+  readonly packet: PacketAddresses;
   /** Why this next hop is chosen. */
   readonly why: string;
 }
 
 /** The path of a packet through a lab, as far as the lab file determines it. */
-export interface Way {
+export interface TracedPath {
   readonly hops: readonly Hop[];
   /** Why the trace is incomplete, if it is. */
   readonly open?: string;
@@ -54,7 +54,7 @@ export interface Way {
 }
 
 /** Run-time state that affects routing, in addition to the static routes. */
-export interface Standing {
+export interface RoutingState {
   /** The active director, which owns the floating addresses. */
   readonly active: LabNode | undefined;
   /** The VIP, which routers may only learn through a routing protocol. */
@@ -64,11 +64,11 @@ export interface Standing {
 /** Traces a packet from a node to the owner of the address `to`. */
 export function follow(
   lab: Lab,
-  standing: Standing,
+  standing: RoutingState,
   from: LabNode,
   to: string,
-  packet: PacketWords,
-): Way & { readonly end: LabNode } {
+  packet: PacketAddresses,
+): TracedPath & { readonly end: LabNode } {
   const hops: Hop[] = [];
   let at = from;
   while (hops.length < MOST_HOPS) {
@@ -109,7 +109,7 @@ export function follow(
 }
 
 /** Returns the node that has an address. Among several candidates, prefers the active director, then the first. */
-export function holderOf(lab: Lab, { active, vip }: Standing, address: string, near: LabNode): LabNode | undefined {
+export function holderOf(lab: Lab, { active, vip }: RoutingState, address: string, near: LabNode): LabNode | undefined {
   if (address === vip && active) return active;
   // A local address wins, even if another subnet reuses it.
   if (hasAddress(near, address)) return near;
@@ -121,7 +121,7 @@ export function holderOf(lab: Lab, { active, vip }: Standing, address: string, n
   return moved ?? lab.nodes.find((n) => n.name === outside?.director);
 }
 
-interface Next {
+interface NextHop {
   readonly node: LabNode;
   readonly link: Link;
   /** The address that is resolved to the destination MAC. */
@@ -129,7 +129,7 @@ interface Next {
   readonly why: string;
 }
 
-function nextOf(lab: Lab, standing: Standing, at: LabNode, to: string): Next | undefined {
+function nextOf(lab: Lab, standing: RoutingState, at: LabNode, to: string): NextHop | undefined {
   const near = linkTo(at, to);
   const announced = near ? undefined : byProtocol(lab, standing, at, to);
   if (announced) return announced;
@@ -151,7 +151,7 @@ function nextOf(lab: Lab, standing: Standing, at: LabNode, to: string): Next | u
 }
 
 /** Returns the next hop to a VIP on a router that learns it through OSPF or BGP. */
-function byProtocol(lab: Lab, { active, vip }: Standing, at: LabNode, to: string): Next | undefined {
+function byProtocol(lab: Lab, { active, vip }: RoutingState, at: LabNode, to: string): NextHop | undefined {
   if (to !== vip || !active) return undefined;
   const domain = domainsIn(lab).find((d) => d.routers.includes(at.name) && d.members.includes(active.name));
   if (!domain) return undefined;

@@ -1,4 +1,4 @@
-import { type Element, element, writeXml } from '../xml.ts';
+import { element, writeXml, type XmlElement } from '../xml.ts';
 import type { Graph } from './graph.ts';
 
 /** Sizes in pixels. */
@@ -18,7 +18,7 @@ const COLOURS: Readonly<Record<string, string>> = {
 const BOLD = { 'font-weight': 'bold' };
 const GREY = { fill: '#5b6b7b' };
 
-function text(x: number, y: number, value: string, more: Readonly<Record<string, string>> = {}): Element {
+function text(x: number, y: number, value: string, more: Readonly<Record<string, string>> = {}): XmlElement {
   return element('text', { x, y, ...more }, value);
 }
 
@@ -41,8 +41,8 @@ export function graphSvg(graph: Graph): string {
   const parts = [text(MARGIN, MARGIN + 6, graph.title, BOLD)];
   const top = MARGIN + 24;
   let y = top + BOX + 28;
-  const wires: Element[] = [];
-  const dots: Element[] = [];
+  const wires: XmlElement[] = [];
+  const dots: XmlElement[] = [];
   const bottoms = columns.map(() => top + BOX);
   for (const row of rows) {
     wires.push(element('line', { x1: MARGIN, y1: y, x2: wide, y2: y, stroke: '#5b6b7b', 'stroke-width': 3 }));

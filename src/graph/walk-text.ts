@@ -1,23 +1,23 @@
 import stringWidth from 'fast-string-width';
 import { padded } from '../columns.ts';
 import { mapStrings, visibleLine } from '../visible.ts';
-import type { Walk } from './packet-path.ts';
-import type { End, Hop, PacketWords } from './route.ts';
+import type { PacketWalkthrough } from './packet-path.ts';
+import type { Hop, HopEndpoint, PacketAddresses } from './route.ts';
 
 /** Renders a packet's path as a sequence diagram, followed by a description of each hop. */
-export function walkText(raw: Walk): string {
+export function walkText(raw: PacketWalkthrough): string {
   const walk = mapStrings(raw, visibleLine);
   const alike = walk.similarNodes.length > 0 ? [`  the same to ${walk.similarNodes.join(', ')}`] : [];
   return [walk.title, ...alike, '', ...picture(walk), '', ...words(walk)].join('\n');
 }
 
 /** Formats a packet as `src → dst`, with its tunnel header if any. */
-function packetText({ src, dst, outer }: PacketWords): string {
+function packetText({ src, dst, outer }: PacketAddresses): string {
   return `${src} → ${dst}${outer ? `, in ${outer.kind} ${outer.src} → ${outer.dst}` : ''}`;
 }
 
 /** Draws nodes as columns, in the order the packet visits them, and hops as arrows. */
-function picture({ legs }: Walk): readonly string[] {
+function picture({ legs }: PacketWalkthrough): readonly string[] {
   const hops = legs.flatMap((leg) => leg.hops);
   const nodes = [...new Set(hops.flatMap((h) => [h.from.node, h.to.node]))];
   const widths = nodes.map((name) => Math.max(stringWidth(name), 8) + 4);
@@ -50,7 +50,7 @@ function arrow(
   return cells.join('');
 }
 
-function words({ legs }: Walk): readonly string[] {
+function words({ legs }: PacketWalkthrough): readonly string[] {
   let number = 0;
   return legs.flatMap((leg) => [
     `${leg.name}: ${leg.action}`,
@@ -71,6 +71,6 @@ function words({ legs }: Walk): readonly string[] {
   ]);
 }
 
-function endText({ node, link, mac }: End): string {
+function endText({ node, link, mac }: HopEndpoint): string {
   return `${node} ${[link, mac === '' ? '' : `(${mac})`].filter((t) => t !== '').join(' ')}`.trimEnd();
 }

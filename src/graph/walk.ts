@@ -5,8 +5,8 @@ import type { Service } from '../model/service.ts';
 import type { SnatRule } from '../model/snat.ts';
 import { contains, parseAddress, parseSubnet } from '../net/cidr.ts';
 import { promisesOf } from '../scenario/run.ts';
-import { type Leg, strip, upTo, type Walk, walksByMode } from './packet-path.ts';
-import { follow, type Way } from './route.ts';
+import { type PacketWalkthrough, type PathLeg, strip, upTo, walksByMode } from './packet-path.ts';
+import { follow, type TracedPath } from './route.ts';
 
 /** Returns the packet path to each real server, grouped by forwarding mode, with the contract checks that verify it. */
 export function traceServicePaths(lab: Lab, service: Service): ReturnType<typeof walksByMode> {
@@ -14,7 +14,7 @@ export function traceServicePaths(lab: Lab, service: Service): ReturnType<typeof
 }
 
 /** Returns one walkthrough per distinct path and forwarding mode. */
-export function walksOf(lab: Lab, service: Service): readonly Walk[] {
+export function walksOf(lab: Lab, service: Service): readonly PacketWalkthrough[] {
   return traceServicePaths(lab, service).flatMap((ways) => {
     // Merge real servers whose paths use the same nodes and segments.
     const shapes = new Map<string, typeof ways>();
@@ -30,12 +30,12 @@ export function walksOf(lab: Lab, service: Service): readonly Walk[] {
   });
 }
 
-function shapeOf({ hops, open }: Leg, real: string) {
+function shapeOf({ hops, open }: PathLeg, real: string) {
   const name = (node: string) => (node === real ? 'real' : node);
   return [hops.map((h) => [name(h.from.node), name(h.to.node), h.segment]), open === undefined];
 }
 
-export function snatWalk(lab: Lab, rule: SnatRule): Walk {
+export function snatWalk(lab: Lab, rule: SnatRule): PacketWalkthrough {
   const promised = promisesOf(lab, { kind: 'snat', rule: rule.name });
   const of = (...ids: readonly string[]) => promised.filter((p) => ids.includes(p.id));
   const [inside, outside, director] = [rule.inside, rule.outside, rule.director].map((name) => nodeOf(lab, name));
@@ -44,7 +44,7 @@ export function snatWalk(lab: Lab, rule: SnatRule): Walk {
   const to = addressesOf(outside).find((a) => familyOf(a) === familyOf(rule.to)) ?? '';
   const standing = { active: director, vip: undefined };
   const answers = rule.protocols.map((protocol) => `snat.${protocol}`);
-  const leg = (name: string, does: string, way: Way, ids: readonly string[]): Leg => ({
+  const leg = (name: string, does: string, way: TracedPath, ids: readonly string[]): PathLeg => ({
     ...strip(way),
     name,
     direction: name === 'reply' || name === 'answer' ? 'back' : 'there',

@@ -4,7 +4,7 @@ import { type Address, contains, formatAddress, networkOf, parseAddress, type Su
 const LAST_OF_6 = 0xfffen;
 
 /** Allocates unused addresses for an imported lab. */
-export class Addresses {
+export class AddressAllocator {
   readonly #used = new Set<string>();
 
   /** Marks addresses as in use. */

@@ -1,11 +1,15 @@
 import { ok } from '../result.ts';
-import type { Files } from './files.ts';
-import type { Notes } from './notes.ts';
-import type { Omission, Statement } from './syntax-tree.ts';
+import type { ConfigFileSource } from './files.ts';
+import type { ImportNotes } from './notes.ts';
+import type { ConfigStatement, Omission } from './syntax-tree.ts';
 import { tokensOf, withoutComment } from './words.ts';
 
 /** Wraps a file source so that the given statements are commented out and reported. */
-export function omitting(files: Files, omissions: readonly Omission[], notes: Notes): Files {
+export function omitting(
+  files: ConfigFileSource,
+  omissions: readonly Omission[],
+  notes: ImportNotes,
+): ConfigFileSource {
   if (omissions.length === 0) return files;
   return {
     ...files,
@@ -17,12 +21,12 @@ export function omitting(files: Files, omissions: readonly Omission[], notes: No
   };
 }
 
-function commented(bytes: Buffer, omissions: readonly Omission[], notes: Notes): Buffer {
+function commented(bytes: Buffer, omissions: readonly Omission[], notes: ImportNotes): Buffer {
   // latin1 round-trips arbitrary bytes.
   const lines = bytes.toString('latin1').split('\n');
   const given = [...lines];
   /** Keyed by reason, then by line number. */
-  const done = new Map<string, Map<number, Statement>>();
+  const done = new Map<string, Map<number, ConfigStatement>>();
   for (const omission of omissions) {
     const { at, text } = omission;
     const all = [at, ...(omission.with ?? []).filter(({ place }) => place.file === at.place.file)];
@@ -30,7 +34,7 @@ function commented(bytes: Buffer, omissions: readonly Omission[], notes: Notes):
     if (tail !== undefined) lines[at.place.line - 1] = tail;
     else if (!all.every((each) => isAlone(given.slice(each.place.line - 1, each.until), each))) continue;
     else for (const { place, until } of all) for (let i = place.line - 1; i < until; i++) lines[i] = `#${given[i]}`;
-    const same = done.get(text) ?? new Map<number, Statement>();
+    const same = done.get(text) ?? new Map<number, ConfigStatement>();
     done.set(text, same.set(at.place.line, at));
   }
   for (const [text, same] of done) {
@@ -45,7 +49,7 @@ function commented(bytes: Buffer, omissions: readonly Omission[], notes: Notes):
  * Comments out a statement that follows an opening brace on a latin1 line, as in `authentication { // a C-style
  * comment`. Returns undefined if anything else follows the brace.
  */
-function tailOf(line: string, { words, place, until, block }: Statement): string | undefined {
+function tailOf(line: string, { words, place, until, block }: ConfigStatement): string | undefined {
   const plain = withoutComment(line);
   const at = plain.lastIndexOf('{') + 1;
   if (at === 0 || block || until !== place.line || /["']/.test(plain.slice(at))) return undefined;
@@ -56,7 +60,7 @@ function tailOf(line: string, { words, place, until, block }: Statement): string
 }
 
 /** Returns whether these latin1 lines contain only the statement and its block. */
-function isAlone(lines: readonly string[], { words }: Statement): boolean {
+function isAlone(lines: readonly string[], { words }: ConfigStatement): boolean {
   const tokens = lines.flatMap((line) => tokensOf(withoutComment(line)).tokens);
   const [first] = tokens;
   if (words[0] === '}') return tokens.length === 1;

@@ -1,60 +1,60 @@
-import type { Limit, Tunnel } from '../model/service.ts';
+import type { ConnectionLimit, TunnelOptions } from '../model/service.ts';
 import type { Mode } from '../model/words.ts';
 import type { Address } from '../net/cidr.ts';
-import type { Place } from './source-location.ts';
-import type { Omission, Statement } from './syntax-tree.ts';
+import type { ConfigLocation } from './source-location.ts';
+import type { ConfigStatement, Omission } from './syntax-tree.ts';
 
 /** The parts of a director's keepalived.conf that a lab can represent. Times are in milliseconds. */
-export interface Director {
+export interface DirectorConfig {
   /** The file that it was read from. */
   readonly file: string;
   /** The director's name in `@host` conditionals, if the configuration uses them. */
   readonly host?: string | undefined;
-  readonly instances: readonly Instance[];
-  readonly services: readonly Virtual[];
+  readonly instances: readonly VrrpInstanceConfig[];
+  readonly services: readonly VirtualServerConfig[];
   /** Firewall marks of services whose addresses and ports are not known. */
   readonly marks: readonly number[];
-  readonly scripts: ReadonlyMap<string, TrackScript>;
-  readonly statics: readonly Held[];
+  readonly scripts: ReadonlyMap<string, TrackScriptConfig>;
+  readonly statics: readonly ConfiguredAddress[];
   /** Gateways of the routes that keepalived sets. */
   readonly gateways: readonly Address[];
   /** Local addresses of Full-NAT (DPVS). */
   readonly lips: readonly Address[];
   readonly timeouts?: { readonly tcp: number; readonly fin: number; readonly udp: number } | undefined;
   /** One entry for each reference to a program. */
-  readonly programs: readonly Program[];
+  readonly programs: readonly ReferencedProgram[];
   /** The keepalived fork that this configuration requires. Undefined if Debian's keepalived accepts it. */
   readonly readBy: string | undefined;
 }
 
 /** A program that the configuration runs, or a process that keepalived tracks directly. */
-export interface Program {
+export interface ReferencedProgram {
   /** The name or path on the original machine. Undefined if keepalived runs nothing. */
   readonly path?: string;
   /** Set if this only tests that a process exists, as with `killall -0 haproxy` or vrrp_track_process. */
   readonly seeks?: string;
   /** The statement that runs the program. For a tracked item, this is its entire block. */
-  readonly at: Statement;
+  readonly at: ConfigStatement;
   /** The statements that refer to the tracked item. */
-  readonly named: readonly Statement[];
+  readonly named: readonly ConfigStatement[];
 }
 
 /** An address that a configuration puts on a device. */
-export interface Held {
+export interface ConfiguredAddress {
   readonly address: Address;
   /** Undefined for a host address written without a prefix. */
   readonly prefix: number | undefined;
   readonly dev: string | undefined;
   /** False for a deprecated IPv6 address, which the kernel does not select as a source. */
   readonly sends: boolean;
-  readonly place: Place;
+  readonly place: ConfigLocation;
 }
 
-export interface Instance {
+export interface VrrpInstanceConfig {
   readonly name: string;
-  readonly place: Place;
+  readonly place: ConfigLocation;
   /** The last occurrence of each keyword. */
-  readonly places: ReadonlyMap<string, Place>;
+  readonly places: ReadonlyMap<string, ConfigLocation>;
   readonly master: boolean;
   readonly device: string | undefined;
   readonly id: number;
@@ -62,9 +62,9 @@ export interface Instance {
   readonly advert: number;
   readonly version: 2 | 3 | undefined;
   readonly password: string | undefined;
-  readonly vips: readonly Held[];
+  readonly vips: readonly ConfiguredAddress[];
   readonly source: Address | undefined;
-  readonly peers: readonly { readonly address: Address; readonly place: Place }[];
+  readonly peers: readonly { readonly address: Address; readonly place: ConfigLocation }[];
   readonly group: string | undefined;
   readonly preempt: boolean;
   readonly preemptDelay: number;
@@ -72,38 +72,38 @@ export interface Instance {
   readonly refresh: number;
   readonly sync: string | undefined;
   readonly syncDaemon: boolean;
-  readonly tracked: readonly Tracked[];
+  readonly tracked: readonly TrackedItemConfig[];
   /** What uses the virtual MAC address: both addresses and adverts (`all`), or only the addresses. */
   readonly vmac: 'all' | 'addresses' | undefined;
   /** The director's own address on an IPvlan device that holds the addresses. */
   readonly ipvlan: string | undefined;
   readonly promote: boolean;
   /** The keyword that makes keepalived drop packets to the VIPs with netfilter rules, unless the priority is 255. */
-  readonly drops: Place | undefined;
+  readonly drops: ConfigLocation | undefined;
   /** Set if the instance cannot be imported. */
-  readonly beyond: { readonly place: Place; readonly text: string } | undefined;
+  readonly beyond: { readonly place: ConfigLocation; readonly text: string } | undefined;
 }
 
 /** A script or device that an instance tracks. */
-export interface Tracked {
+export interface TrackedItemConfig {
   readonly kind: 'script' | 'device';
   readonly name: string;
   readonly weight: number | undefined;
-  readonly place: Place;
+  readonly place: ConfigLocation;
 }
 
-export interface TrackScript {
+export interface TrackScriptConfig {
   readonly command: string;
   readonly every: number;
   readonly weight: number;
   readonly rise: number;
   readonly fall: number;
-  readonly place: Place;
+  readonly place: ConfigLocation;
 }
 
 /** A virtual service: one address and port. */
-export interface Virtual {
-  readonly place: Place;
+export interface VirtualServerConfig {
+  readonly place: ConfigLocation;
   readonly vip: Address;
   readonly port: number;
   /** The firewall mark, for an fwmark service. */
@@ -117,51 +117,51 @@ export interface Virtual {
   readonly persistence: { readonly time: number; readonly mask: number | undefined } | undefined;
   /** One-packet scheduling: each datagram is scheduled separately. */
   readonly ops: boolean;
-  readonly reals: readonly RealServer[];
+  readonly reals: readonly RealServerConfig[];
   readonly every: number;
   readonly quorum: { readonly weight: number; readonly up?: string; readonly down?: string } | undefined;
   /** The margin above the quorum needed to gain it, and below the quorum needed to lose it. */
-  readonly hysteresis: { readonly weight: number; readonly place: Place } | undefined;
+  readonly hysteresis: { readonly weight: number; readonly place: ConfigLocation } | undefined;
   /** With `alpha`, servers start as down. With `omega`, quorum_down also runs at shutdown. */
   readonly alpha: boolean;
   readonly omega: boolean;
   /** The ha_suspend statement, if effective. It suspends health checks on a director that does not have the VIP. */
-  readonly suspends: Place | undefined;
-  readonly sorry: { readonly address: Address; readonly port: number; readonly place: Place } | undefined;
+  readonly suspends: ConfigLocation | undefined;
+  readonly sorry: { readonly address: Address; readonly port: number; readonly place: ConfigLocation } | undefined;
   /** Statements that a lab file cannot express. The service can be imported without them. */
   readonly unsupported: readonly Omission[];
   /** Set if the service cannot be imported. */
-  readonly beyond: { readonly place: Place; readonly text: string } | undefined;
+  readonly beyond: { readonly place: ConfigLocation; readonly text: string } | undefined;
 }
 
-export interface RealServer {
-  readonly at: Statement;
+export interface RealServerConfig {
+  readonly at: ConfigStatement;
   readonly address: Address;
   readonly port: number;
   /** The port in the `real_server` statement, which is the default port for health checks. */
   readonly written: number | undefined;
   /** The server's forwarding mode, which defaults to that of the service. */
   readonly mode: Mode;
-  readonly tunnel: Wrapped;
+  readonly tunnel: ImportedTunnel;
   readonly weight: number;
-  readonly limit: Limit | undefined;
+  readonly limit: ConnectionLimit | undefined;
   readonly inhibit: boolean;
-  readonly checkers: readonly Checker[];
+  readonly checkers: readonly CheckerConfig[];
 }
 
 export type CheckerKind = 'tcp' | 'http' | 'ssl' | 'misc' | 'dns' | 'udp' | 'ping';
 
 /** A page that HTTP_GET or SSL_GET requests. */
-export interface Page {
+export interface CheckerUrl {
   readonly path: string;
   /** The Host header, if it is not the real server's address. */
   readonly host: string | undefined;
 }
 
 /** A health check of a real server. */
-export interface Checker {
+export interface CheckerConfig {
   readonly kind: CheckerKind;
-  readonly at: Statement;
+  readonly at: ConfigStatement;
   readonly timeout: number;
   readonly every: number | undefined;
   readonly retry: number;
@@ -172,7 +172,7 @@ export interface Checker {
   /** The command that is run, or the name that is looked up. */
   readonly asks: string;
   /** The URLs that HTTP_GET or SSL_GET requests in order. Empty for other checks. */
-  readonly pages: readonly Page[];
+  readonly pages: readonly CheckerUrl[];
   /** The record type of a DNS query. */
   readonly type: string;
   readonly dynamic: boolean;
@@ -183,4 +183,4 @@ export interface Checker {
 }
 
 /** A tunnel encapsulation: undefined for plain IP-in-IP, or `unknown` if a lab file cannot express it. */
-export type Wrapped = Tunnel | 'unknown' | undefined;
+export type ImportedTunnel = TunnelOptions | 'unknown' | undefined;

@@ -2,14 +2,14 @@ import { existsSync, statSync } from 'node:fs';
 import { basename, join, normalize, resolve } from 'node:path';
 import { megabytes, takeFile } from '../lab/take.ts';
 import { getCopyMode } from '../permissions.ts';
-import type { Director } from './conf.ts';
+import type { DirectorConfig } from './conf.ts';
 import { HOME_OF_CONF, localOf, realFolder } from './files.ts';
-import type { Copies } from './given.ts';
+import type { CopiedFiles } from './given.ts';
 import { isAbsent } from './health.ts';
 import { IMPORT_LIMITS } from './limits.ts';
-import type { Notes } from './notes.ts';
+import type { ImportNotes } from './notes.ts';
 import { soughtBy } from './read-director.ts';
-import type { Conf } from './reader.ts';
+import type { PreprocessedConfig } from './reader.ts';
 
 /** A file that the import writes next to the lab file. */
 export interface Written {
@@ -23,7 +23,7 @@ export interface Written {
 
 /** The copies of a director's files: their locations in the lab folder, and their contents. */
 export interface Taken {
-  readonly copies: Copies;
+  readonly copies: CopiedFiles;
   readonly written: readonly Written[];
   /** The copied scripts by their production path, each with the name of the process it checks for, if any. */
   readonly programs: ReadonlyMap<string, string | undefined>;
@@ -40,10 +40,10 @@ const MAX_CONFIG_MODE = 0o644;
  * receives the copies.
  */
 export function takeCopies(
-  conf: Conf,
-  director: Director,
+  conf: PreprocessedConfig,
+  director: DirectorConfig,
   { folder: targetFolder, allowOutside }: { readonly folder: string; readonly allowOutside: boolean },
-  notes: Notes,
+  notes: ImportNotes,
 ): Taken {
   const [main, ...included] = conf.files;
   const folder = realFolder(director.file);

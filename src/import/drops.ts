@@ -1,12 +1,12 @@
-import { type Dropped, type Given, keyOf, type Out, serviceWords } from './given.ts';
+import { type GeneratedLine, type ImportExclusions, type ImportInput, keyOf, serviceWords } from './given.ts';
 import { failingCheck } from './health.ts';
 import { duplicates } from './omissions.ts';
 import { isLocalAlone, isUnconfigured } from './parties.ts';
 import { tunnelOf } from './tunnels.ts';
 
 /** Finds the instances and services that cannot be imported at all, with the reason for each. */
-export function firstDropped(given: Given): Dropped {
-  const dropped = new Map<string, { place: Out['place']; text: string }>();
+export function firstDropped(given: ImportInput): ImportExclusions {
+  const dropped = new Map<string, { place: GeneratedLine['place']; text: string }>();
   for (const { name, instance } of given.shared) {
     const why =
       instance.beyond ??

@@ -3,15 +3,15 @@ import { join } from 'node:path';
 import { takeFile } from '../lab/take.ts';
 import { type Address, isLinkLocal, isLoopback, parseAddress, parseSubnet } from '../net/cidr.ts';
 import { IMPORT_LIMITS } from './limits.ts';
-import { type Marked, marksIn } from './marks.ts';
-import type { Notes } from './notes.ts';
+import { type FirewallMark, marksIn } from './marks.ts';
+import type { ImportNotes } from './notes.ts';
 
 /** A machine's addresses, routes and firewall marks. */
-export interface Machine {
+export interface MachineFacts {
   readonly name: string;
   readonly addresses: readonly { readonly address: Address; readonly prefix: number; readonly dev: string }[];
   readonly routes: readonly { readonly to: string; readonly via: Address }[];
-  readonly marks: readonly Marked[];
+  readonly marks: readonly FirewallMark[];
 }
 
 /** File name parts that describe the content rather than the machine. */
@@ -22,10 +22,10 @@ const CONTENT =
  * Reads a folder of `ip addr` and `ip route` output (text or JSON) and firewall rules. Each file or subfolder name
  * starts with the machine's name: `lb1.txt`, `lb1-addr.json`, `lb1/route`.
  */
-export function readFacts(folder: string, notes: Notes): readonly Machine[] {
+export function readFacts(folder: string, notes: ImportNotes): readonly MachineFacts[] {
   const machines = new Map<
     string,
-    { addresses: Machine['addresses'][number][]; routes: Machine['routes'][number][]; marks: Marked[] }
+    { addresses: MachineFacts['addresses'][number][]; routes: MachineFacts['routes'][number][]; marks: FirewallMark[] }
   >();
   for (const { machine, file } of filesIn(folder, notes)) {
     const taken = takeFile(file, { within: undefined, most: IMPORT_LIMITS.bytes });
@@ -53,7 +53,7 @@ export function readFacts(folder: string, notes: Notes): readonly Machine[] {
   return [...machines].map(([name, found]) => ({ name, ...found }));
 }
 
-function filesIn(folder: string, notes: Notes): readonly { readonly machine: string; readonly file: string }[] {
+function filesIn(folder: string, notes: ImportNotes): readonly { readonly machine: string; readonly file: string }[] {
   try {
     return readdirSync(folder, { withFileTypes: true })
       .slice(0, IMPORT_LIMITS.files)
@@ -85,16 +85,16 @@ function machineOf(name: string): string {
   return parts.slice(0, end).join('');
 }
 
-type Found = Pick<Machine, 'addresses' | 'routes'>;
+type NetworkFacts = Pick<MachineFacts, 'addresses' | 'routes'>;
 
 function isUsable(address: Address, dev: string): boolean {
   return dev !== 'lo' && !isLoopback(address) && !isLinkLocal(address);
 }
 
 /** Reads `ip addr`, `ip -o addr`, `ip -br addr` and `ip route` (ip-address(8), ip-route(8)). */
-function readPlain(text: string): Found {
-  const addresses: Machine['addresses'][number][] = [];
-  const routes: Machine['routes'][number][] = [];
+function readPlain(text: string): NetworkFacts {
+  const addresses: MachineFacts['addresses'][number][] = [];
+  const routes: MachineFacts['routes'][number][] = [];
   let dev = '';
   for (const line of text.split('\n')) {
     const head = /^\d+: ([^\s:@]+)(?:@\S+)?:?\s/.exec(line);
@@ -115,14 +115,17 @@ function readPlain(text: string): Found {
 }
 
 /** Reads `ip -j addr` and `ip -j route`. */
-function readJson(text: string): Found | undefined {
+function readJson(text: string): NetworkFacts | undefined {
   let rows: unknown;
   try {
     rows = JSON.parse(text);
   } catch {
     return undefined;
   }
-  const found = { addresses: [] as Machine['addresses'][number][], routes: [] as Machine['routes'][number][] };
+  const found = {
+    addresses: [] as MachineFacts['addresses'][number][],
+    routes: [] as MachineFacts['routes'][number][],
+  };
   for (const row of Array.isArray(rows) ? (rows as unknown[]) : []) {
     const { ifname, addr_info, dst, gateway } = (row ?? {}) as Record<string, unknown>;
     for (const info of Array.isArray(addr_info) ? (addr_info as unknown[]) : []) {

@@ -10,23 +10,23 @@ import { shownPath } from './source-location.ts';
 export const HOME_OF_CONF = '/etc/keepalived';
 
 /** A configuration file's path on this machine and on the original machine. */
-export interface FileAt {
+export interface ConfigFilePath {
   readonly local: string;
   readonly there: string;
 }
 
 /** Provides the files that a configuration includes. */
-export interface Files {
+export interface ConfigFileSource {
   /** Returns the files matching an original path, in shell order. The last component may contain wildcards. */
-  find(path: string): readonly FileAt[];
+  find(path: string): readonly ConfigFilePath[];
   /** Reads a file. The error is phrased to follow the file name, as in "does not exist". */
-  take(file: FileAt): Result<Buffer, string>;
+  take(file: ConfigFilePath): Result<Buffer, string>;
   /** Explains why `find` matched nothing and how to fix it. */
   missing(path: string): string;
 }
 
 /** Reads from the folder of the main configuration file, or from anywhere with `allowOutside`. */
-export function filesBeside(main: string, { allowOutside }: { readonly allowOutside: boolean }): Files {
+export function filesBeside(main: string, { allowOutside }: { readonly allowOutside: boolean }): ConfigFileSource {
   const folder = realFolder(main);
   return {
     find: (path) => {
@@ -45,7 +45,10 @@ export function filesBeside(main: string, { allowOutside }: { readonly allowOuts
 }
 
 /** Reads from a director's custom keepalived.conf and `files`. `folder` contains the lab file. */
-export function filesOf({ keepalived, files }: Pick<LabNode, 'keepalived' | 'files'>, folder: string): Files {
+export function filesOf(
+  { keepalived, files }: Pick<LabNode, 'keepalived' | 'files'>,
+  folder: string,
+): ConfigFileSource {
   const held = { ...files, ...(keepalived ? { [join(HOME_OF_CONF, 'keepalived.conf')]: keepalived } : {}) };
   return {
     find: (path) => {

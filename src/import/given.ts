@@ -1,60 +1,63 @@
-import type { Virtual } from './conf.ts';
-import type { Machine } from './facts.ts';
-import type { Party, Shared } from './parties.ts';
-import type { Place } from './source-location.ts';
+import type { VirtualServerConfig } from './conf.ts';
+import type { MachineFacts } from './facts.ts';
+import type { ImportedDirector, SharedVrrpInstance } from './parties.ts';
+import type { ConfigLocation } from './source-location.ts';
 
 /** A service with its name in the lab. */
-export interface Named {
+export interface NamedVirtualServer {
   readonly name: string;
-  readonly virtual: Virtual;
+  readonly virtual: VirtualServerConfig;
 }
 
 /** A director's files in the lab folder: its configuration, and other files keyed by their path in the node. */
-export interface Copies {
+export interface CopiedFiles {
   readonly keepalived: string;
   readonly files: Readonly<Record<string, string>>;
 }
 
 /** The parsed input from which the lab file is generated. */
-export interface Given {
+export interface ImportInput {
   readonly lab: string;
   readonly source: string;
-  readonly parties: readonly Party[];
-  readonly shared: readonly Shared[];
-  readonly services: readonly Named[];
-  readonly machines: readonly Machine[];
+  readonly parties: readonly ImportedDirector[];
+  readonly shared: readonly SharedVrrpInstance[];
+  readonly services: readonly NamedVirtualServer[];
+  readonly machines: readonly MachineFacts[];
   /** Original paths of the programs supplied with the configurations. */
   readonly programs: ReadonlySet<string>;
   /** Maps a program's path to the process it tests for, if any. */
   readonly sought: ReadonlyMap<string, string>;
-  readonly copies: ReadonlyMap<string, Copies>;
+  readonly copies: ReadonlyMap<string, CopiedFiles>;
 }
 
 /** The lab entry that a generated line belongs to. A `part` can be excluded without excluding the entry. */
-export interface Origin {
+export interface LineOrigin {
   readonly kind: 'service' | 'instance' | 'real' | 'director' | 'lab';
   readonly name: string;
   readonly part?: string | undefined;
 }
 
 /** A line of the lab file. */
-export interface Out {
+export interface GeneratedLine {
   readonly text: string;
-  readonly origin: Origin;
-  readonly place?: Place | undefined;
+  readonly origin: LineOrigin;
+  readonly place?: ConfigLocation | undefined;
   /** Explanations of any values on this line that were guessed. */
   readonly guesses: readonly string[];
 }
 
 /** The reason each excluded entry or part was left out, keyed by `getOriginKey`. */
-export type Dropped = ReadonlyMap<string, { readonly place: Place | undefined; readonly text: string }>;
+export type ImportExclusions = ReadonlyMap<
+  string,
+  { readonly place: ConfigLocation | undefined; readonly text: string }
+>;
 
 /** Returns the key of an entry or of its part. */
-export function keyOf({ kind, name, part }: Origin): string {
+export function keyOf({ kind, name, part }: LineOrigin): string {
   return `${kind}:${name}${part === undefined ? '' : `.${part}`}`;
 }
 
 /** Describes a service for messages, such as `service tcp 10.0.0.100:80`. */
-export function serviceWords({ vip, port, protocol }: Pick<Virtual, 'vip' | 'port' | 'protocol'>): string {
+export function serviceWords({ vip, port, protocol }: Pick<VirtualServerConfig, 'vip' | 'port' | 'protocol'>): string {
   return `service ${protocol} ${vip.family === 6 ? `[${vip.text}]` : vip.text}:${port}`;
 }

@@ -1,9 +1,16 @@
 import type { HealthCheck } from '../model/health.ts';
 import type { App } from '../model/words.ts';
 import { isLoopback } from '../net/cidr.ts';
-import type { Checker, Director, Page, Program, RealServer, Virtual } from './conf.ts';
-import type { Notes } from './notes.ts';
-import type { Place } from './source-location.ts';
+import type {
+  CheckerConfig,
+  CheckerUrl,
+  DirectorConfig,
+  RealServerConfig,
+  ReferencedProgram,
+  VirtualServerConfig,
+} from './conf.ts';
+import type { ImportNotes } from './notes.ts';
+import type { ConfigLocation } from './source-location.ts';
 import { programOf } from './statements.ts';
 import { timeText } from './time-format.ts';
 
@@ -24,9 +31,9 @@ export function isThere(command: string, given: ReadonlySet<string>): boolean {
 
 /** Finds a health check that would take a service's real servers down in the lab, and explains why. */
 export function failingCheck(
-  service: Virtual,
+  service: VirtualServerConfig,
   given: ReadonlySet<string>,
-): { readonly place: Place; readonly text: string } | undefined {
+): { readonly place: ConfigLocation; readonly text: string } | undefined {
   for (const real of service.reals)
     for (const check of real.checkers) {
       const why = unmet(check, service, real, given) ?? check.wants[0]?.text;
@@ -35,12 +42,12 @@ export function failingCheck(
   return undefined;
 }
 
-function asksOwnPort(check: Checker, real: RealServer): boolean {
+function asksOwnPort(check: CheckerConfig, real: RealServerConfig): boolean {
   return check.port === undefined || check.port === real.port;
 }
 
 /** Infers the application protocol from the health checks on the service port. Returns undefined for HTTP. */
-export function appOfChecks({ protocol, reals }: Virtual): App | undefined {
+export function appOfChecks({ protocol, reals }: VirtualServerConfig): App | undefined {
   const kinds = reals.flatMap((real) => real.checkers.filter((c) => asksOwnPort(c, real)).map((c) => c.kind));
   if (kinds.includes('ssl') && protocol === 'tcp') return 'https';
   return kinds.includes('dns') ? 'dns' : undefined;
@@ -48,9 +55,9 @@ export function appOfChecks({ protocol, reals }: Virtual): App | undefined {
 
 /** Explains why the lab's servers cannot pass a check, regardless of page content. Returns undefined if they can. */
 export function unmet(
-  check: Checker,
-  service: Virtual,
-  real: RealServer,
+  check: CheckerConfig,
+  service: VirtualServerConfig,
+  real: RealServerConfig,
   given: ReadonlySet<string>,
 ): string | undefined {
   if (check.beyond !== undefined) return check.beyond;
@@ -65,7 +72,7 @@ export function unmet(
  * Formats a service's health check as YAML, if it has one. A lab file supports a single check shared by all real
  * servers. Anything else becomes a custom check with only its timing, and a warning explains why.
  */
-export function healthOf(service: Virtual, notes: Notes): string | undefined {
+export function healthOf(service: VirtualServerConfig, notes: ImportNotes): string | undefined {
   const [first, ...others] = service.reals;
   const checks = service.reals.flatMap((r) => r.checkers);
   const [check] = checks;
@@ -83,8 +90,8 @@ export function healthOf(service: Virtual, notes: Notes): string | undefined {
 }
 
 /** Summarizes differing checks using the slowest timings. */
-function ownText(service: Virtual, checks: readonly Checker[]): string {
-  const most = (time: (check: Checker) => number) => Math.max(...checks.map(time));
+function ownText(service: VirtualServerConfig, checks: readonly CheckerConfig[]): string {
+  const most = (time: (check: CheckerConfig) => number) => Math.max(...checks.map(time));
   const inhibit = service.reals.every((r) => r.inhibit);
   const timeout = timeText(most((c) => c.timeout));
   const pages = most((c) => c.pages.length);
@@ -103,18 +110,18 @@ function ownText(service: Virtual, checks: readonly Checker[]): string {
  * Returns the additional ports a real server must serve for its health checks, as `PORT/PROTOCOL`. keepalived connects
  * to them even if the lab file does not describe the checks.
  */
-export function portsAsked(service: Virtual, real: RealServer): readonly string[] {
+export function portsAsked(service: VirtualServerConfig, real: RealServerConfig): readonly string[] {
   return real.checkers.flatMap((check) => portAsked(check, service, real));
 }
 
-function portAsked(check: Checker, service: Virtual, real: RealServer): readonly string[] {
+function portAsked(check: CheckerConfig, service: VirtualServerConfig, real: RealServerConfig): readonly string[] {
   const port = check.port ?? real.port;
   const word = check.kind === 'ssl' ? 'tls' : check.kind === 'dns' ? 'dns' : check.kind === 'udp' ? 'udp' : 'tcp';
   const own = port === real.port && (word === service.protocol || (word === 'tls' && service.protocol === 'tcp'));
   return check.kind === 'misc' || check.kind === 'ping' || own ? [] : [`${port}/${word}`];
 }
 
-function textOf(check: Checker, service: Virtual, real: RealServer): string {
+function textOf(check: CheckerConfig, service: VirtualServerConfig, real: RealServerConfig): string {
   const overTcp = ['tcp', 'http', 'ssl'].includes(check.kind) && service.protocol !== 'tcp';
   // Services with the same mark share one check, which may use the port of any of them.
   const other = check.port !== undefined && (check.port !== real.port || service.mark !== undefined);
@@ -147,7 +154,7 @@ function timesText(
   ].join(', ');
 }
 
-function probeOf(check: Checker, real: RealServer): string {
+function probeOf(check: CheckerConfig, real: RealServerConfig): string {
   switch (check.kind) {
     case 'tcp':
     case 'udp':
@@ -170,7 +177,7 @@ function probeOf(check: Checker, real: RealServer): string {
   }
 }
 
-function pageText({ path, host }: Page): string {
+function pageText({ path, host }: CheckerUrl): string {
   return host === undefined ? quotedText(path) : `{ path: ${quotedText(path)}, host: ${quotedText(host)} }`;
 }
 
@@ -189,7 +196,7 @@ export function quotedText(text: string): string {
  * Returns the processes that will run on the directors. nginx runs only if they are also real servers, or if several
  * directors have no services and clients query them directly.
  */
-function processesOf(directors: readonly Director[]): readonly string[] {
+function processesOf(directors: readonly DirectorConfig[]): readonly string[] {
   const own = directors.flatMap(({ instances }) =>
     instances.flatMap((i) => [...(i.source ? [i.source] : []), ...i.peers.map((p) => p.address)].map((a) => a.text)),
   );
@@ -201,16 +208,16 @@ function processesOf(directors: readonly Director[]): readonly string[] {
 }
 
 /** Returns whether a program is neither in the node image nor supplied with the configurations. */
-export function isAbsent({ path }: Program, given: ReadonlySet<string>): boolean {
+export function isAbsent({ path }: ReferencedProgram, given: ReadonlySet<string>): boolean {
   return path !== undefined && !isThere(path, given);
 }
 
 /** Finds referenced programs that are missing, or that test for a process which no director will run. */
 export function missing(
-  directors: readonly Director[],
+  directors: readonly DirectorConfig[],
   given: ReadonlySet<string>,
   sought: ReadonlyMap<string, string>,
-): readonly Program[] {
+): readonly ReferencedProgram[] {
   const processes = processesOf(directors);
   return directors
     .flatMap((d) => d.programs)

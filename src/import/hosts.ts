@@ -1,5 +1,5 @@
 import { ok } from '../result.ts';
-import type { Files } from './files.ts';
+import type { ConfigFileSource } from './files.ts';
 
 const NODE_NAME = /^[a-z][a-z0-9-]{0,11}$/;
 
@@ -28,7 +28,7 @@ export function freeNode(taken: ReadonlySet<string>, from = 1): string {
 }
 
 /** Wraps a file source so that hosts in `@` and `@^` conditionals are renamed. */
-export function calling(files: Files, called: ReadonlyMap<string, string>): Files {
+export function calling(files: ConfigFileSource, called: ReadonlyMap<string, string>): ConfigFileSource {
   if (called.size === 0) return files;
   // latin1 round-trips arbitrary bytes.
   const names = new Map([...called].map(([host, name]) => [Buffer.from(host).toString('latin1'), name]));

@@ -3,24 +3,32 @@ import { type Diagnostic, redactDiagnostic } from '../lab/diagnostic.ts';
 import { excessOf } from '../lab/limits.ts';
 import { fail, ok, type Result } from '../result.ts';
 import { Redactor } from '../secrets.ts';
-import type { Director } from './conf.ts';
+import type { DirectorConfig } from './conf.ts';
 import { takeCopies, type Written } from './copies.ts';
 import { firstDropped } from './drops.ts';
 import { readFacts } from './facts.ts';
-import { type Copies, type Dropped, type Given, keyOf, type Named, type Out, serviceWords } from './given.ts';
+import {
+  type CopiedFiles,
+  type GeneratedLine,
+  type ImportExclusions,
+  type ImportInput,
+  keyOf,
+  type NamedVirtualServer,
+  serviceWords,
+} from './given.ts';
 import { nodeNames } from './hosts.ts';
 import { linesOf } from './lines.ts';
-import type { Marked } from './marks.ts';
-import { type Lost, Notes } from './notes.ts';
+import type { FirewallMark } from './marks.ts';
+import { ImportNotes, type ImportWarning } from './notes.ts';
 import { omissionsIn } from './omissions.ts';
 import { isLocalAlone, isUnconfigured, partiesOf, sharedOf } from './parties.ts';
 import { readDirector } from './read-director.ts';
 import { beginningOf, holdsRules, readRules } from './read-rules.ts';
-import { type Conf, readConf } from './reader.ts';
+import { type PreprocessedConfig, readConf } from './reader.ts';
 import type { Omission } from './syntax-tree.ts';
 
 /** The input files and options of an import. */
-export interface Request {
+export interface ImportRequest {
   /** keepalived configurations or ipvsadm rules, ordered by director role if roles were specified. */
   readonly files: readonly string[];
   readonly facts: string | undefined;
@@ -29,20 +37,20 @@ export interface Request {
 }
 
 /** The generated lab file, its supporting files, and what was guessed or left out. */
-export interface Imported {
+export interface ImportResult {
   readonly yaml: string;
   /** The paths of the files that the lab is derived from. */
   readonly inputs: readonly string[];
   readonly written: readonly Written[];
   /** Guesses, each with the line of the lab file. */
   readonly guesses: readonly { readonly line: number; readonly text: string }[];
-  readonly lost: readonly Lost[];
+  readonly lost: readonly ImportWarning[];
   readonly services: number;
   readonly directors: number;
 }
 
 /** Validates a lab file, given the files that will be written next to it. */
-export type Check = (yaml: string, written: readonly Written[]) => readonly Diagnostic[];
+export type LabFileValidator = (yaml: string, written: readonly Written[]) => readonly Diagnostic[];
 
 /** Maximum number of validate-and-exclude rounds. Each round reports up to 50 errors. */
 const MOST_ROUNDS = 40;
@@ -51,7 +59,10 @@ const MOST_ROUNDS = 40;
  * Generates a lab from production configurations. Entries that fail validation are excluded one by one and reported.
  * Fails if the configurations themselves contain errors.
  */
-export function importLab(request: Request, check: Check): Result<Imported, readonly Diagnostic[]> {
+export function importLab(
+  request: ImportRequest,
+  check: LabFileValidator,
+): Result<ImportResult, readonly Diagnostic[]> {
   const { notes, given } = readEased(request);
   const result = buildImportedLab(request, check, notes, given);
   const redactor = new Redactor().scan([...notes.inputs.values()]);
@@ -68,15 +79,15 @@ export function importLab(request: Request, check: Check): Result<Imported, read
 }
 
 function buildImportedLab(
-  request: Request,
-  check: Check,
-  notes: Notes,
-  given: Read | undefined,
-): Result<Imported, readonly Diagnostic[]> {
+  request: ImportRequest,
+  check: LabFileValidator,
+  notes: ImportNotes,
+  given: ParsedInput | undefined,
+): Result<ImportResult, readonly Diagnostic[]> {
   if (!given || notes.mistakes.count > 0) return fail(notes.mistakes.all());
   const dropped = new Map(firstDropped(given.given));
   for (let round = 0; ; round++) {
-    const fresh = new Notes();
+    const fresh = new ImportNotes();
     const out = linesOf(given.given, dropped, fresh);
     const { yaml, lines, guesses } = textOf(out);
     const excess = excessOf(yaml);
@@ -106,8 +117,12 @@ function buildImportedLab(
 }
 
 /** Fails with the given message, followed by everything excluded so far. */
-function refused({ files }: Request, dropped: Dropped, message: string): Result<never, readonly Diagnostic[]> {
-  const notes = new Notes();
+function refused(
+  { files }: ImportRequest,
+  dropped: ImportExclusions,
+  message: string,
+): Result<never, readonly Diagnostic[]> {
+  const notes = new ImportNotes();
   notes.wrongFile(files[0] ?? '', message);
   for (const { place, text } of dropped.values()) if (place) notes.wrong(place, text);
   return fail(notes.mistakes.all());
@@ -116,9 +131,9 @@ function refused({ files }: Request, dropped: Dropped, message: string): Result<
 /** Excludes the part of the lab that contains an error, or the entire entry if the line is not in an optional part. */
 function drop(
   mistake: Diagnostic,
-  lines: readonly (Out | undefined)[],
-  given: Given,
-  dropped: Map<string, { place: Lost['place']; text: string }>,
+  lines: readonly (GeneratedLine | undefined)[],
+  given: ImportInput,
+  dropped: Map<string, { place: ImportWarning['place']; text: string }>,
 ): void {
   const out = lines[(mistake.place?.line ?? 0) - 1];
   if (!out || (out.origin.kind === 'lab' && out.origin.part === undefined)) return;
@@ -141,12 +156,12 @@ function drop(
 }
 
 /** Renders the YAML with each guess as a comment above its line. `lines` maps each output line back to its origin. */
-function textOf(out: readonly Out[]): {
+function textOf(out: readonly GeneratedLine[]): {
   readonly yaml: string;
-  readonly lines: readonly (Out | undefined)[];
-  readonly guesses: Imported['guesses'];
+  readonly lines: readonly (GeneratedLine | undefined)[];
+  readonly guesses: ImportResult['guesses'];
 } {
-  const lines: (Out | undefined)[] = [];
+  const lines: (GeneratedLine | undefined)[] = [];
   const texts: string[] = [];
   const guesses: { line: number; text: string }[] = [];
   for (const each of out) {
@@ -162,8 +177,8 @@ function textOf(out: readonly Out[]): {
   return { yaml: `${texts.join('\n')}\n`, lines, guesses };
 }
 
-interface Read {
-  readonly given: Given;
+interface ParsedInput {
+  readonly given: ImportInput;
   readonly written: readonly Written[];
 }
 
@@ -171,24 +186,24 @@ interface Read {
  * Reads the input. If some statements would be rejected by keepalived or prevent a service from being imported, reads
  * it again with those statements commented out.
  */
-function readEased(request: Request): { readonly notes: Notes; readonly given: Read | undefined } {
-  const notes = new Notes();
+function readEased(request: ImportRequest): { readonly notes: ImportNotes; readonly given: ParsedInput | undefined } {
+  const notes = new ImportNotes();
   const given = readAll({ ...request, omissions: [] }, notes);
   const omissions = given ? [...omissionsIn(given.given), ...notes.complaints] : [];
   if (omissions.length === 0) return { notes, given };
-  const again = new Notes();
+  const again = new ImportNotes();
   for (const [path, text] of notes.inputs) again.addInput(path, text);
   return { notes: again, given: readAll({ ...request, omissions }, again) };
 }
 
-interface Reading extends Request {
+interface ReadOptions extends ImportRequest {
   readonly omissions: readonly Omission[];
 }
 
-function readAll(request: Reading, notes: Notes): Read | undefined {
+function readAll(request: ReadOptions, notes: ImportNotes): ParsedInput | undefined {
   const machines = request.facts === undefined ? [] : readFacts(request.facts, notes);
   const marks = marksOf(machines);
-  const sources: Source[] = [];
+  const sources: DirectorSource[] = [];
   for (const file of request.files) {
     const earlier = new Map(sources.flatMap(({ host, director }) => (host ? [[host, director.host ?? host]] : [])));
     sources.push(...readOne(file, { ...request, marks, earlier }, notes));
@@ -204,7 +219,7 @@ function readAll(request: Reading, notes: Notes): Read | undefined {
     directors.map((s) => s.director),
     machines,
   );
-  const copies = new Map<string, Copies>();
+  const copies = new Map<string, CopiedFiles>();
   const written: Written[] = [];
   const programs = new Set<string>();
   const sought = new Map<string, string>();
@@ -246,16 +261,16 @@ function readAll(request: Reading, notes: Notes): Read | undefined {
 }
 
 /** Collects the distinct firewall marks. Directors in a cluster usually have the same rules. */
-function marksOf(machines: Given['machines']): readonly Marked[] {
+function marksOf(machines: ImportInput['machines']): readonly FirewallMark[] {
   const each = machines.flatMap((m) => m.marks);
   return [...new Map(each.map((m) => [`${m.mark} ${m.protocol} ${m.vip.text} ${m.port}`, m])).values()];
 }
 
-interface Source {
+interface DirectorSource {
   /** The original host name in `@` conditionals, if any. */
   readonly host: string | undefined;
-  readonly director: Director;
-  readonly conf: Conf | undefined;
+  readonly director: DirectorConfig;
+  readonly conf: PreprocessedConfig | undefined;
 }
 
 /** Reads a file as one director, or as one director per host if it has `@host` conditionals. */
@@ -266,16 +281,16 @@ function readOne(
     omissions,
     marks,
     earlier,
-  }: Pick<Reading, 'allowOutside' | 'omissions'> & {
-    readonly marks: readonly Marked[];
+  }: Pick<ReadOptions, 'allowOutside' | 'omissions'> & {
+    readonly marks: readonly FirewallMark[];
     /** Maps the host names from earlier files to their node names. */
     readonly earlier: ReadonlyMap<string, string>;
   },
-  notes: Notes,
-): readonly Source[] {
+  notes: ImportNotes,
+): readonly DirectorSource[] {
   const text = beginningOf(file, { allowOutside });
   if (text !== undefined && holdsRules(text)) notes.addInput(file, text);
-  const director = (conf: Conf, host?: string, node = host): Source => ({
+  const director = (conf: PreprocessedConfig, host?: string, node = host): DirectorSource => ({
     host,
     director: readDirector(conf, { host: node, marks }, notes),
     conf,
@@ -306,7 +321,7 @@ function readOne(
  * Without VRRP, only the first director is imported: routers must be distributing the VIPs, and keepalived.conf does
  * not describe how.
  */
-function sharing(sources: readonly Source[], notes: Notes): readonly Source[] {
+function sharing(sources: readonly DirectorSource[], notes: ImportNotes): readonly DirectorSource[] {
   if (sources.some((s) => s.director.instances.length > 0)) return sources;
   const [first, ...others] = sources;
   for (const { director } of others)
@@ -317,12 +332,12 @@ function sharing(sources: readonly Source[], notes: Notes): readonly Source[] {
   return first ? [first] : [];
 }
 
-function takesPart({ services, instances }: Director): boolean {
+function takesPart({ services, instances }: DirectorConfig): boolean {
   return services.length + instances.length > 0;
 }
 
 /** Warns about a configuration without services. This is an error if no configuration has anything to import. */
-function reportEmpty(director: Director, said: boolean, notes: Notes): void {
+function reportEmpty(director: DirectorConfig, said: boolean, notes: ImportNotes): void {
   if (director.services.length > 0) return;
   if (!said) {
     for (const { place, text } of notes.lost()) if (place) notes.wrong(place, text);
@@ -335,7 +350,7 @@ function reportEmpty(director: Director, said: boolean, notes: Notes): void {
   notes.lose({ file: director.file, line: 1 }, describeMissingServices(director));
 }
 
-function describeMissingServices(director: Director): string {
+function describeMissingServices(director: DirectorConfig): string {
   if (!takesPart(director))
     return 'this file has no supported virtual_server or vrrp_instance; its director was not imported';
   if (director.marks.length > 0) return 'only fwmark services remain in this file, and the lab tests none of them';
@@ -343,9 +358,9 @@ function describeMissingServices(director: Director): string {
 }
 
 /** Assigns a name to each distinct service. Directors in a cluster usually define the same ones. */
-function namedServices(directors: readonly Director[], notes: Notes): readonly Named[] {
-  const named: Named[] = [];
-  const keys = new Map<string, Named>();
+function namedServices(directors: readonly DirectorConfig[], notes: ImportNotes): readonly NamedVirtualServer[] {
+  const named: NamedVirtualServer[] = [];
+  const keys = new Map<string, NamedVirtualServer>();
   const counts = new Map<string, number>();
   for (const [i, { services }] of directors.entries())
     for (const virtual of services) {
@@ -371,7 +386,7 @@ function namedServices(directors: readonly Director[], notes: Notes): readonly N
 }
 
 /** Returns what differs between a service's definitions on two directors. */
-function differs(a: Named['virtual'], b: Named['virtual']): string | undefined {
+function differs(a: NamedVirtualServer['virtual'], b: NamedVirtualServer['virtual']): string | undefined {
   const reals = (v: typeof a) =>
     v.reals
       .map((r) => `${r.address.text}:${r.port} ${r.weight} ${r.mode}`)

@@ -1,28 +1,28 @@
 import { OWNER } from '../model/vrrp.ts';
-import type { Given, Named, Origin } from './given.ts';
+import type { ImportInput, LineOrigin, NamedVirtualServer } from './given.ts';
 import { isThere, quotedText } from './health.ts';
-import { type Notes, placeText } from './notes.ts';
-import { bestMember, type Shared } from './parties.ts';
+import { type ImportNotes, placeText } from './notes.ts';
+import { bestMember, type SharedVrrpInstance } from './parties.ts';
 import type { Sheet } from './sheet.ts';
 import { programOf } from './statements.ts';
 import { addressText, quotedIf6, weightText } from './texts.ts';
 import { timeText } from './time-format.ts';
-import type { Topology } from './topology.ts';
+import type { InferredTopology } from './topology.ts';
 
 /** The multicast group of VRRP (RFC 3768 §5.2.2). */
 const STANDARD_GROUP = '224.0.0.18';
 
 /** What the lab file has beside its instances. */
-interface Read extends Pick<Given, 'parties' | 'programs'> {
-  readonly services: readonly Named[];
-  readonly net: Topology;
-  readonly notes: Notes;
+interface Read extends Pick<ImportInput, 'parties' | 'programs'> {
+  readonly services: readonly NamedVirtualServer[];
+  readonly net: InferredTopology;
+  readonly notes: ImportNotes;
 }
 
 /** Says a VRRP instance with its members, its addresses and what it tracks. */
-export function sayInstance(sheet: Sheet, of: Read, shared: Shared): void {
+export function sayInstance(sheet: Sheet, of: Read, shared: SharedVrrpInstance): void {
   const { name, instance, members } = shared;
-  const origin: Origin = { kind: 'instance', name };
+  const origin: LineOrigin = { kind: 'instance', name };
   const at = (part: string) => ({ ...origin, part });
   const [first] = members;
   const wire = wireOfDevice(of, first?.party, instance.device);
@@ -49,7 +49,7 @@ export function sayInstance(sheet: Sheet, of: Read, shared: Shared): void {
   const texts = plain.map((v) =>
     v.prefix === undefined ? addressText(v.address) : quotedIf6(`${v.address.text}/${v.prefix}`),
   );
-  const isFirst = (s: Named) => s.virtual.vip.family === advertised?.address.family;
+  const isFirst = (s: NamedVirtualServer) => s.virtual.vip.family === advertised?.address.family;
   const named = [...moves.filter(isFirst), ...moves.filter((s) => !isFirst(s))].map((s) => s.name);
   sheet.say(`    addresses: [${[...named, ...new Set(texts)].join(', ')}]`, origin);
   if (instance.peers.length > 0) sheet.say('    unicast: true', origin);
@@ -78,7 +78,7 @@ function wireOfDevice({ net }: Read, party: string | undefined, device: string |
   return net.wires.find((w) => w.devices.get(party ?? '') === plain)?.name;
 }
 
-function sayTracks(sheet: Sheet, of: Read, { name, instance, members }: Shared): void {
+function sayTracks(sheet: Sheet, of: Read, { name, instance, members }: SharedVrrpInstance): void {
   const scripts = of.parties.find((p) => p.name === members[0]?.party)?.director.scripts;
   const said = instance.tracked.flatMap((t, i) => {
     const part = `track:${i}`;

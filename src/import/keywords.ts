@@ -1,12 +1,12 @@
 import { nearest } from '../nearest.ts';
-import type { Notes } from './notes.ts';
-import type { Statement } from './syntax-tree.ts';
+import type { ImportNotes } from './notes.ts';
+import type { ConfigStatement } from './syntax-tree.ts';
 
 /**
  * The keywords that keepalived 2.3.3 accepts in a block (keepalived.conf(5)). `imported` keywords are represented in
  * the lab file. `ignored` keywords, such as mail, logging and names, do not affect it.
  */
-interface Words {
+interface BlockKeywords {
   readonly carried: readonly string[];
   readonly plain: readonly string[];
   /** Keywords whose effect no check verifies. */
@@ -23,7 +23,7 @@ const NOTIFY = 'notify notify_master notify_backup notify_fault notify_stop';
  * Combines a checker's specific keywords with the common ones, and with the connection options if it opens a
  * connection.
  */
-function checker(connects: boolean, own: Partial<Words>): Words {
+function checker(connects: boolean, own: Partial<BlockKeywords>): BlockKeywords {
   return {
     carried: [
       ...list(`retry delay_before_retry delay_loop warmup ${connects ? 'connect_port connect_timeout' : ''}`),
@@ -39,7 +39,7 @@ function checker(connects: boolean, own: Partial<Words>): Words {
 
 const WEB = 'virtualhost http_protocol enable_sni fast_recovery';
 
-const CHECKERS: Readonly<Record<string, Words>> = {
+const CHECKERS: Readonly<Record<string, BlockKeywords>> = {
   TCP_CHECK: checker(true, {}),
   PING_CHECK: checker(true, {}),
   HTTP_GET: checker(true, { carried: ['url', 'nb_get_retry'], plain: list(WEB) }),
@@ -59,7 +59,7 @@ const UNSAID_OF_DPVS = list(`
   deny_address_group daddr_group_name allow_address_group waddr_group_name establish_timeout proxy_protocol quic
   expire_quiescent_conn hash_target bps limit_proportion`);
 
-const BLOCKS: Readonly<Record<string, Words>> = {
+const BLOCKS: Readonly<Record<string, BlockKeywords>> = {
   ...CHECKERS,
   the_configuration: {
     carried: list(
@@ -160,7 +160,7 @@ const CALLED: Readonly<Record<string, Readonly<Record<string, string>>>> = {
 const LINES = [...Object.keys(CHECKERS), 'real_server', 'virtual_server', 'vrrp_instance', 'vrrp_script'];
 
 /** Reports the keywords in a block that the lab does not verify or that keepalived does not accept there. */
-export function reportWords(block: string, statements: readonly Statement[], notes: Notes): void {
+export function reportWords(block: string, statements: readonly ConfigStatement[], notes: ImportNotes): void {
   const words = BLOCKS[block];
   if (!words) return;
   const known = [...words.carried, ...words.plain, ...words.unjudged];

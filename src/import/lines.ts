@@ -1,20 +1,33 @@
 import { entryWords } from '../drivers/entry.ts';
 import { drivers } from '../drivers/index.ts';
 import { servedAs } from '../lab/resolve-app.ts';
-import type { Limit } from '../model/service.ts';
+import type { ConnectionLimit } from '../model/service.ts';
 import { MODES } from '../model/words.ts';
 import { modes, routesBack } from '../modes/index.ts';
 import { type Address, contains, isLoopback } from '../net/cidr.ts';
-import type { Virtual } from './conf.ts';
-import { type Dropped, type Given, type Named, type Origin, type Out, serviceWords } from './given.ts';
+import type { VirtualServerConfig } from './conf.ts';
+import {
+  type GeneratedLine,
+  type ImportExclusions,
+  type ImportInput,
+  type LineOrigin,
+  type NamedVirtualServer,
+  serviceWords,
+} from './given.ts';
 import { appOfChecks, healthOf, portsAsked, quotedText } from './health.ts';
 import { sayInstance } from './instance-lines.ts';
-import { type Notes, placeText } from './notes.ts';
-import { bestMember, heldBy, isUnconfigured, type Party, type Shared } from './parties.ts';
+import { type ImportNotes, placeText } from './notes.ts';
+import { bestMember, heldBy, type ImportedDirector, isUnconfigured, type SharedVrrpInstance } from './parties.ts';
 import { LAB, Sheet } from './sheet.ts';
 import { addressText, cards, defaults, defaultsOf, guessed, mapKey } from './texts.ts';
 import { timeText } from './time-format.ts';
-import { type Placed, quotedSubnet, type Server, type Topology, topologyOf } from './topology.ts';
+import {
+  type AddressAssignment,
+  type InferredServer,
+  type InferredTopology,
+  quotedSubnet,
+  topologyOf,
+} from './topology.ts';
 import { tunnelOf } from './tunnels.ts';
 import { subnetText } from './wires.ts';
 
@@ -22,18 +35,18 @@ import { subnetText } from './wires.ts';
 const HELD_PORT = '80/tcp';
 
 /** Returns a limit as the lab file says it. */
-function limitText({ upper, lower }: Limit): string {
+function limitText({ upper, lower }: ConnectionLimit): string {
   return lower === undefined ? String(upper) : `{ upper: ${upper}, lower: ${lower} }`;
 }
 
 /** Returns the port of a service's sorry server, as a node's own list has it. */
-function sorryPorts(service: Virtual): readonly string[] {
+function sorryPorts(service: VirtualServerConfig): readonly string[] {
   const { sorry, protocol } = service;
   return sorry ? [`${sorry.port}/${servedAs(appOfChecks(service) ?? 'http', protocol)}`] : [];
 }
 
 /** Returns a service's name in a director's table. */
-function entryOf({ mark, vip, port, protocol }: Virtual): string {
+function entryOf({ mark, vip, port, protocol }: VirtualServerConfig): string {
   return entryWords(
     mark === undefined
       ? { protocol, address: vip.text, port }
@@ -42,23 +55,23 @@ function entryOf({ mark, vip, port, protocol }: Virtual): string {
 }
 
 /** Returns the lab file of what was read, line by line, without what was dropped. Tells what of the rest is not said. */
-export function linesOf(given: Given, dropped: Dropped, notes: Notes): readonly Out[] {
+export function linesOf(given: ImportInput, dropped: ImportExclusions, notes: ImportNotes): readonly GeneratedLine[] {
   return new Writer(given, dropped, notes).lines();
 }
 
 class Writer {
-  readonly #given: Given;
-  readonly #notes: Notes;
-  readonly #services: readonly Named[];
-  readonly #shared: readonly Shared[];
+  readonly #given: ImportInput;
+  readonly #notes: ImportNotes;
+  readonly #services: readonly NamedVirtualServer[];
+  readonly #shared: readonly SharedVrrpInstance[];
   /** What a client asks if there are no services: an address that directors answer themselves. */
-  readonly #held: { readonly shared: Shared; readonly address: Address } | undefined;
-  readonly #net: Topology;
+  readonly #held: { readonly shared: SharedVrrpInstance; readonly address: Address } | undefined;
+  readonly #net: InferredTopology;
   readonly #sheet: Sheet;
   /** Real servers whose replies go to one director alone, as a guess: without it they reach no client. */
-  readonly #bound = new Set<Server>();
+  readonly #bound = new Set<InferredServer>();
 
-  constructor(given: Given, dropped: Dropped, notes: Notes) {
+  constructor(given: ImportInput, dropped: ImportExclusions, notes: ImportNotes) {
     this.#given = given;
     this.#sheet = new Sheet(dropped);
     this.#notes = notes;
@@ -78,7 +91,7 @@ class Writer {
     this.#net = topologyOf(given, this.#services, this.#held?.address);
   }
 
-  lines(): readonly Out[] {
+  lines(): readonly GeneratedLine[] {
     this.#sheet.say(`lab: ${this.#given.lab}`);
     this.#sheet.say(`source: ${JSON.stringify(this.#given.source)}`);
     if (this.#services.some(({ virtual: v }) => v.reals.some((r) => r.address.family !== v.vip.family)))
@@ -147,7 +160,7 @@ class Writer {
       );
     }
     for (const party of this.#given.parties) this.#director(party);
-    const written = new Set<Server>();
+    const written = new Set<InferredServer>();
     for (const [, server] of this.#net.servers) {
       if (written.has(server) || this.#net.directors.has(server.name)) continue;
       written.add(server);
@@ -155,9 +168,9 @@ class Writer {
     }
   }
 
-  #director(party: Party): void {
+  #director(party: ImportedDirector): void {
     const { name, generated, machine } = party;
-    const origin: Origin = { kind: 'director', name };
+    const origin: LineOrigin = { kind: 'director', name };
     const placed = this.#net.directors.get(name) ?? [];
     const stranger = isUnconfigured(party, this.#given.parties);
     const why = stranger ? [`${name} has no configuration here: the lab generates one`] : [];
@@ -200,9 +213,9 @@ class Writer {
       this.#sheet.part({ ...origin, part: `files:${to}` }, `      ${quotedText(to)}: ${quotedText(from)}`);
   }
 
-  #server(server: Server): void {
+  #server(server: InferredServer): void {
     const [first] = server.placed;
-    const origin: Origin = { kind: 'real', name: first?.address.text ?? '' };
+    const origin: LineOrigin = { kind: 'real', name: first?.address.text ?? '' };
     const ofSorry = this.#services.filter(
       (s) => s.virtual.sorry && server.placed.some((p) => p.address.text === s.virtual.sorry?.address.text),
     );
@@ -223,7 +236,7 @@ class Writer {
   }
 
   /** Returns the ports of a real server that only health checks connect to. */
-  #checked(server: Server): readonly string[] {
+  #checked(server: InferredServer): readonly string[] {
     return this.#services.flatMap(({ virtual }) =>
       virtual.reals
         .filter((r) => server.placed.some((p) => p.address.text === r.address.text))
@@ -232,13 +245,13 @@ class Writer {
   }
 
   /** Returns the directors' addresses, those of masters first. */
-  #mastersFirst(): readonly Placed[] {
+  #mastersFirst(): readonly AddressAssignment[] {
     const masters = this.#shared.flatMap((s) => bestMember(s)?.party ?? []);
     return [...new Set([...masters, ...this.#net.directors.keys()])].flatMap((d) => this.#net.directors.get(d) ?? []);
   }
 
   /** Returns the default routes of a server by the modes of its services: replies of NAT go by the director. */
-  #wayBack(server: Server): { readonly routes: readonly string[]; readonly guess: readonly string[] } {
+  #wayBack(server: InferredServer): { readonly routes: readonly string[]; readonly guess: readonly string[] } {
     const guess: string[] = [];
     const machine = this.#given.machines.find((m) =>
       m.addresses.some((a) => server.placed.some((p) => p.address.text === a.address.text)),
@@ -282,8 +295,8 @@ class Writer {
     return { routes: [...routes].map(([to, via]) => `${to}: ${via}`), guess };
   }
 
-  #service({ name, virtual: v }: Named): void {
-    const origin: Origin = { kind: 'service', name };
+  #service({ name, virtual: v }: NamedVirtualServer): void {
+    const origin: LineOrigin = { kind: 'service', name };
     const at = (part: string) => ({ ...origin, part });
     this.#sheet.say(`  # ${placeText(v.place)}`, origin);
     this.#sheet.say(`  ${name}:`, origin, { place: v.place });
@@ -372,7 +385,7 @@ class Writer {
 
   /** Says the steps where more than contracts is to be tested: the master lost, or who is master where no service is. */
   #scenario(): void {
-    const moves = (s: Shared, vip: string) => s.instance.vips.some((v) => v.address.text === vip);
+    const moves = (s: SharedVrrpInstance, vip: string) => s.instance.vips.some((v) => v.address.text === vip);
     const shared =
       this.#shared.find((s) => s.members.length > 1 && this.#services.some((n) => moves(s, n.virtual.vip.text))) ??
       this.#shared.find((s) => s.members.length > 1);
@@ -409,10 +422,10 @@ class Writer {
   /**
    * Says the steps that make the best director master where the first one stays it: real servers reply through that director alone.
    */
-  #sayFirst({ name, instance, members }: Shared): void {
+  #sayFirst({ name, instance, members }: SharedVrrpInstance): void {
     const best = bestMember({ name, instance, members });
     if (!best || best.instance.master || instance.preempt) return;
-    const origin: Origin = { kind: 'instance', name };
+    const origin: LineOrigin = { kind: 'instance', name };
     for (const { party } of members.filter((m) => m !== best))
       this.#sheet.say(`  - run: { on: ${party}, command: "svc stop keepalived && svc start keepalived" }`, origin);
     this.#sheet.say(`  - check: { master: ${best.party}, of: ${name} }`, origin);
@@ -424,7 +437,7 @@ class Writer {
   }
 
   /** Returns whether the first master of an instance stays it, and tells that no step can name it then. */
-  #isTied({ name, instance, members }: Shared): boolean {
+  #isTied({ name, instance, members }: SharedVrrpInstance): boolean {
     const best = Math.max(...members.map((m) => m.priority));
     const tied = members.filter((m) => m.priority === best).map((m) => m.party);
     if (tied.length < 2) return false;

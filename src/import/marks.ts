@@ -2,7 +2,7 @@ import { type Address, parseAddress, parseSubnet } from '../net/cidr.ts';
 import { beyond, IMPORT_LIMITS } from './limits.ts';
 
 /** A firewall rule that marks packets to an address. */
-export interface Marked {
+export interface FirewallMark {
   readonly mark: number;
   readonly vip: Address;
   /** Undefined if the rule marks packets to all ports. */
@@ -12,7 +12,7 @@ export interface Marked {
 }
 
 /** A marked destination with a specific port and protocol, which can become a lab service. */
-export interface MarkedPort extends Marked {
+export interface FirewallMarkPort extends FirewallMark {
   readonly port: number;
   readonly protocol: string;
 }
@@ -28,8 +28,8 @@ export const MARKS_ALL = 'the firewall marks packets to all ports, and no real s
  * Parses the rules that mark packets by destination address (MARK in iptables-extensions(8), `meta mark set` in
  * nft(8)). Calls `warn` for ports that are skipped.
  */
-export function marksIn(text: string, lose: (line: number, why: string) => void): readonly Marked[] {
-  return text.split('\n').flatMap((line, i): readonly Marked[] => {
+export function marksIn(text: string, lose: (line: number, why: string) => void): readonly FirewallMark[] {
+  return text.split('\n').flatMap((line, i): readonly FirewallMark[] => {
     if (FOR_SOME.test(line.replace(/ -m comment --comment ("[^"]*"|\S+)/, ''))) return [];
     const { mark, to, protocol, ports } = / -j MARK /.test(line) ? byIptables(line) : byNft(line);
     if (mark === undefined) return [];
@@ -50,10 +50,10 @@ export function marksIn(text: string, lose: (line: number, why: string) => void)
  * ports or protocols.
  */
 export function portsMarked(
-  marks: readonly Marked[],
+  marks: readonly FirewallMark[],
   mark: number,
   names: { readonly port: number | undefined; readonly protocol: string | undefined },
-): readonly MarkedPort[] {
+): readonly FirewallMarkPort[] {
   return marks
     .filter((m) => m.mark === mark)
     .flatMap((marked) => {
@@ -67,14 +67,14 @@ const FOR_SOME =
   / (-s|--src|--source|--match-set|--sports?|--source-ports?|! --d\S+|--tcp-flags|--probability|--every|--hashlimit\S*|--ctstate) |\bsaddr\b|\bsport\b|\bdport !=|\bnumgen\b|\blimit rate\b/;
 
 /** The fields extracted from a firewall rule. */
-interface Rule {
+interface MarkRule {
   readonly mark: number | undefined;
   readonly to: string | undefined;
   readonly protocol: string | undefined;
   readonly ports: string | undefined;
 }
 
-function byIptables(line: string): Rule {
+function byIptables(line: string): MarkRule {
   const after = (pattern: string) => new RegExp(`(?<!!) (?:${pattern})[ =](\\S+)`).exec(line)?.[1];
   return {
     mark: numberOf(after('--set-x?mark')),
@@ -84,7 +84,7 @@ function byIptables(line: string): Rule {
   };
 }
 
-function byNft(line: string): Rule {
+function byNft(line: string): MarkRule {
   const [, to] = /\bip6? daddr (\{[^}]*\}|[0-9a-f]\S*)/.exec(line) ?? [];
   const [, named, ports] = /\b(tcp|udp|sctp) dport (\{[^}]*\}|\S+)/.exec(line) ?? [];
   const protocol = named ?? /\b(?:l4proto|protocol|nexthdr) (tcp|udp|sctp)\b/.exec(line)?.[1];

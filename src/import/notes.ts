@@ -1,15 +1,15 @@
-import { Mistakes } from '../lab/diagnostic.ts';
-import { type Place, shownPath } from './source-location.ts';
+import { DiagnosticCollector } from '../lab/diagnostic.ts';
+import { type ConfigLocation, shownPath } from './source-location.ts';
 import type { Omission } from './syntax-tree.ts';
 
 /** Explains a part of the configuration that the lab does not represent. */
-export interface Lost {
-  readonly place: Place | undefined;
+export interface ImportWarning {
+  readonly place: ConfigLocation | undefined;
   readonly text: string;
 }
 
 /** Formats `FILE:LINE`. */
-export function placeText({ file, line }: Place): string {
+export function placeText({ file, line }: ConfigLocation): string {
   return `${shownPath(file)}:${line}`;
 }
 
@@ -17,18 +17,18 @@ export function placeText({ file, line }: Place): string {
  * Why keepalived does not accept a keyword: it is the second on its line and silently ignored, or it is unknown in its
  * block.
  */
-export type Refused = 'second' | 'unknown';
+export type KeywordRejection = 'second' | 'unknown';
 
 /** Collects an import's fatal errors and its warnings about what was left out. */
-export class Notes {
-  readonly mistakes = new Mistakes('import');
+export class ImportNotes {
+  readonly mistakes = new DiagnosticCollector('import');
   /** Keywords that keepalived does not accept. */
-  readonly refused: { readonly why: Refused; readonly place: Place; readonly text: string }[] = [];
+  readonly refused: { readonly why: KeywordRejection; readonly place: ConfigLocation; readonly text: string }[] = [];
   /** Statements that keepalived itself would warn about. */
   readonly complaints: Omission[] = [];
   /** The text of every file that was read, by path. */
   readonly inputs = new Map<string, string>();
-  readonly #lost = new Map<string, Lost>();
+  readonly #lost = new Map<string, ImportWarning>();
 
   /** Records a file as it was first read, before any statement was commented out. */
   addInput(path: string, text: string): void {
@@ -36,7 +36,7 @@ export class Notes {
   }
 
   /** Adds an error at a specific line. */
-  wrong(place: Place, message: string, source?: string): void {
+  wrong(place: ConfigLocation, message: string, source?: string): void {
     const trimmed = source?.trimEnd();
     const indent = trimmed === undefined ? 0 : trimmed.length - trimmed.trimStart().length;
     this.mistakes.add(() => ({
@@ -53,21 +53,21 @@ export class Notes {
   }
 
   /** Records something that was not imported. Duplicates are ignored. */
-  lose(place: Place | undefined, text: string): void {
+  lose(place: ConfigLocation | undefined, text: string): void {
     const key = `${place ? placeText(place) : ''} ${text}`;
     if (!this.#lost.has(key)) this.#lost.set(key, { place, text });
   }
 
   /** Records a keyword that keepalived does not accept. */
-  refuse(why: Refused, place: Place, text: string): void {
+  refuse(why: KeywordRejection, place: ConfigLocation, text: string): void {
     this.lose(place, text);
     this.refused.push({ why, place, text });
   }
 
   /** Returns the warnings, sorted by file and line. */
-  lost(): readonly Lost[] {
+  lost(): readonly ImportWarning[] {
     const files = [...new Set([...this.#lost.values()].map((l) => l.place?.file))];
-    const rank = ({ place }: Lost) => [files.indexOf(place?.file), place?.line ?? 0] as const;
+    const rank = ({ place }: ImportWarning) => [files.indexOf(place?.file), place?.line ?? 0] as const;
     return [...this.#lost.values()].sort((a, b) => {
       const [[fileA, lineA], [fileB, lineB]] = [rank(a), rank(b)];
       return fileA - fileB || lineA - lineB;

@@ -1,6 +1,6 @@
 import { modes, modesThat } from '../modes/index.ts';
-import type { Checker, RealServer, Virtual } from './conf.ts';
-import type { Given } from './given.ts';
+import type { CheckerConfig, RealServerConfig, VirtualServerConfig } from './conf.ts';
+import type { ImportInput } from './given.ts';
 import { missing, unmet } from './health.ts';
 import type { Omission } from './syntax-tree.ts';
 
@@ -12,7 +12,7 @@ export function omissionsIn({
   parties,
   programs,
   sought,
-}: Pick<Given, 'parties' | 'programs' | 'sought'>): readonly Omission[] {
+}: Pick<ImportInput, 'parties' | 'programs' | 'sought'>): readonly Omission[] {
   const directors = parties.map((p) => p.director);
   const services = directors.flatMap((d) => d.services);
   const absent = missing(directors, programs, sought);
@@ -31,27 +31,27 @@ export function omissionsIn({
 }
 
 /** A real server's endpoint and forwarding mode. */
-type Placed = Pick<RealServer, 'address' | 'port' | 'mode'>;
+type ServerEndpoint = Pick<RealServerConfig, 'address' | 'port' | 'mode'>;
 
 /** Why a second real server at the same address is skipped. */
 export const DUPLICATES = `two real servers at the same address need different ports, which only ${modesThat((m) => m.mapsPorts, 'and')} support`;
 
 /** Returns whether two real servers would be indistinguishable in the lab. */
-export function isDuplicate(a: Placed, b: Placed): boolean {
+export function isDuplicate(a: ServerEndpoint, b: ServerEndpoint): boolean {
   const mapped = [a, b].every((r) => modes[r.mode].mapsPorts);
   return a.address.text === b.address.text && (a.port === b.port || !mapped);
 }
 
 /** Finds the real servers that duplicate an earlier one in the same service. */
-export function duplicates({ reals }: Virtual): readonly Omission[] {
+export function duplicates({ reals }: VirtualServerConfig): readonly Omission[] {
   return reals
     .filter((real, i) => reals.findIndex((r) => isDuplicate(r, real)) < i)
     .map(({ at, address }) => ({ at, text: `${DUPLICATES} (${address.text})` }));
 }
 
-function checks(service: Virtual, programs: ReadonlySet<string>): readonly Omission[] {
+function checks(service: VirtualServerConfig, programs: ReadonlySet<string>): readonly Omission[] {
   return service.reals.flatMap((real) =>
-    real.checkers.flatMap((check: Checker): readonly Omission[] => {
+    real.checkers.flatMap((check: CheckerConfig): readonly Omission[] => {
       const text = unmet(check, service, real, programs);
       return text === undefined ? check.wants : [{ at: check.at, text }];
     }),

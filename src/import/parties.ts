@@ -1,36 +1,36 @@
 import { type Address, isLinkLocal, isLoopback } from '../net/cidr.ts';
-import type { Director, Instance, Virtual } from './conf.ts';
+import type { DirectorConfig, VirtualServerConfig, VrrpInstanceConfig } from './conf.ts';
 import { plainDevice } from './device-name.ts';
-import type { Machine } from './facts.ts';
+import type { MachineFacts } from './facts.ts';
 import { freeNode } from './hosts.ts';
-import type { Notes } from './notes.ts';
+import type { ImportNotes } from './notes.ts';
 
 /** A director in the imported lab, either from a configuration or inferred from a peer list. */
-export interface Party {
+export interface ImportedDirector {
   readonly name: string;
   /** A peer without a configuration shares that of the director that lists it. */
-  readonly director: Director;
+  readonly director: DirectorConfig;
   /** Whether the lab generates this director's keepalived.conf. */
   readonly generated: boolean;
-  readonly machine: Machine | undefined;
+  readonly machine: MachineFacts | undefined;
   /** The director's addresses and their devices, inferred from its configuration or those of its peers. */
   readonly own: readonly { readonly address: Address; readonly dev: string }[];
 }
 
 /** A VRRP instance and its member directors. */
-export interface Shared {
+export interface SharedVrrpInstance {
   readonly name: string;
-  readonly instance: Instance;
+  readonly instance: VrrpInstanceConfig;
   readonly members: readonly {
     readonly party: string;
     readonly priority: number;
-    readonly instance: Instance;
+    readonly instance: VrrpInstanceConfig;
     readonly guess: string | undefined;
   }[];
 }
 
 /** Returns the member with the highest priority. The first one wins a tie. */
-export function bestMember({ members }: Shared): Shared['members'][number] | undefined {
+export function bestMember({ members }: SharedVrrpInstance): SharedVrrpInstance['members'][number] | undefined {
   return members.toSorted((a, b) => b.priority - a.priority)[0];
 }
 
@@ -38,7 +38,7 @@ export function bestMember({ members }: Shared): Shared['members'][number] | und
  * Returns an address that a client can probe to find the master when there are no services: the first floating address
  * on which the directors respond.
  */
-export function heldBy({ instance, members }: Shared): Address | undefined {
+export function heldBy({ instance, members }: SharedVrrpInstance): Address | undefined {
   if (members.length < 2 || instance.drops) return undefined;
   return instance.vips.find((v) => v.dev !== 'lo' && !isLinkLocal(v.address))?.address;
 }
@@ -47,7 +47,10 @@ export function heldBy({ instance, members }: Shared): Address | undefined {
  * Returns whether each director forwards a service to a different single server, presumably itself. This is common for
  * database pairs, where keepalived monitors only the local instance.
  */
-export function isLocalAlone(directors: readonly Director[], { vip, port, protocol }: Virtual): boolean {
+export function isLocalAlone(
+  directors: readonly DirectorConfig[],
+  { vip, port, protocol }: VirtualServerConfig,
+): boolean {
   const own = directors.map((d) =>
     d.services
       .filter((s) => s.vip.text === vip.text && s.port === port && s.protocol === protocol)
@@ -58,21 +61,24 @@ export function isLocalAlone(directors: readonly Director[], { vip, port, protoc
 }
 
 /** Returns an instance's device, without any alias suffix. */
-export function deviceOf({ device }: Pick<Instance, 'device'>): string {
+export function deviceOf({ device }: Pick<VrrpInstanceConfig, 'device'>): string {
   return plainDevice(device ?? 'eth0');
 }
 
 /** Returns whether two instances of different directors are the same one. */
-function isSame(a: Instance, b: Instance): boolean {
+function isSame(a: VrrpInstanceConfig, b: VrrpInstanceConfig): boolean {
   return (
     a.id === b.id && (a.name === b.name || a.vips.some((v) => b.vips.some((w) => w.address.text === v.address.text)))
   );
 }
 
 /** Returns the directors of the lab: one for each configuration, and one for each peer that has none. */
-export function partiesOf(directors: readonly Director[], machines: readonly Machine[]): readonly Party[] {
+export function partiesOf(
+  directors: readonly DirectorConfig[],
+  machines: readonly MachineFacts[],
+): readonly ImportedDirector[] {
   const taken = new Set(directors.flatMap((d) => d.host ?? []));
-  const nameOf = ({ host }: Director, i: number) => {
+  const nameOf = ({ host }: DirectorConfig, i: number) => {
     if (host !== undefined) return host;
     const name = freeNode(taken, i + 1);
     taken.add(name);
@@ -80,7 +86,7 @@ export function partiesOf(directors: readonly Director[], machines: readonly Mac
   };
   const own = directors.map((d) => ownOf(d, directors));
   const free = [...machines];
-  const parties = directors.map((director, i): Party => {
+  const parties = directors.map((director, i): ImportedDirector => {
     const name = nameOf(director, i);
     const mine = own[i] ?? [];
     const machine =
@@ -109,7 +115,7 @@ export function partiesOf(directors: readonly Director[], machines: readonly Mac
 }
 
 /** Replaces real servers at 127.0.0.1 or ::1 with the director's address. */
-function withOwnAddress(director: Director, addresses: readonly Address[]): Director {
+function withOwnAddress(director: DirectorConfig, addresses: readonly Address[]): DirectorConfig {
   const services = director.services.map((service) => {
     const own = addresses.find((a) => a.family === service.vip.family);
     if (!own || !service.reals.some((r) => isLoopback(r.address))) return service;
@@ -119,7 +125,7 @@ function withOwnAddress(director: Director, addresses: readonly Address[]): Dire
   return { ...director, services };
 }
 
-function isServer(machine: Machine, directors: readonly Director[]): boolean {
+function isServer(machine: MachineFacts, directors: readonly DirectorConfig[]): boolean {
   return directors.some((d) =>
     d.services.some((s) => s.reals.some((r) => machine.addresses.some((a) => a.address.text === r.address.text))),
   );
@@ -129,7 +135,7 @@ function isServer(machine: Machine, directors: readonly Director[]): boolean {
  * Infers a director's addresses from its source address setting, or else from the one address that all of its peers
  * list.
  */
-function ownOf(director: Director, all: readonly Director[]): Party['own'] {
+function ownOf(director: DirectorConfig, all: readonly DirectorConfig[]): ImportedDirector['own'] {
   return director.instances.flatMap((instance) => {
     const dev = deviceOf(instance);
     if (instance.source) return [{ address: instance.source, dev }];
@@ -149,10 +155,10 @@ function ownOf(director: Director, all: readonly Director[]): Party['own'] {
  * machine.
  */
 function strangers(
-  directors: readonly Director[],
-  parties: readonly Party[],
-  machines: readonly Machine[],
-): readonly Party[] {
+  directors: readonly DirectorConfig[],
+  parties: readonly ImportedDirector[],
+  machines: readonly MachineFacts[],
+): readonly ImportedDirector[] {
   const known = new Set(parties.flatMap((p) => [...p.own, ...(p.machine?.addresses ?? [])].map((o) => o.address.text)));
   const [first] = directors;
   if (!first || directors.length > 1) return [];
@@ -162,7 +168,7 @@ function strangers(
   }));
   const count = Math.max(0, ...rows.map((r) => r.peers.length));
   const taken = new Set(parties.map((p) => p.name));
-  return Array.from({ length: count }, (_, k): Party => {
+  return Array.from({ length: count }, (_, k): ImportedDirector => {
     const own = rows.flatMap(({ dev, peers }) => (peers[k] ? [{ address: peers[k].address, dev }] : []));
     const machine = machines.find((m) => m.addresses.some((a) => own.some((o) => o.address.text === a.address.text)));
     const name = freeNode(taken, k + 2);
@@ -172,8 +178,8 @@ function strangers(
 }
 
 /** Returns the VRRP instances of the lab, each with its members. */
-export function sharedOf(parties: readonly Party[], notes: Notes): readonly Shared[] {
-  const shared: { name: string; instance: Instance; members: Shared['members'][number][] }[] = [];
+export function sharedOf(parties: readonly ImportedDirector[], notes: ImportNotes): readonly SharedVrrpInstance[] {
+  const shared: { name: string; instance: VrrpInstanceConfig; members: SharedVrrpInstance['members'][number][] }[] = [];
   for (const party of parties.filter((p) => p.director.file !== '' && !isUnconfigured(p, parties)))
     for (const instance of party.director.instances) {
       const known = shared.find((s) => isSame(s.instance, instance) && !s.members.some((m) => m.party === party.name));
@@ -200,7 +206,7 @@ export function sharedOf(parties: readonly Party[], notes: Notes): readonly Shar
 }
 
 /** Returns whether a director is a peer without a configuration. */
-export function isUnconfigured(party: Party, parties: readonly Party[]): boolean {
+export function isUnconfigured(party: ImportedDirector, parties: readonly ImportedDirector[]): boolean {
   return parties.some(
     (p) => p !== party && p.director === party.director && parties.indexOf(p) < parties.indexOf(party),
   );
@@ -216,7 +222,7 @@ function freeName(name: string, shared: readonly { readonly name: string }[]): s
 }
 
 /** Warns about instance settings that differ between two directors, because the lab has only one value for each. */
-function reportDifferences(a: Instance, b: Instance, notes: Notes): void {
+function reportDifferences(a: VrrpInstanceConfig, b: VrrpInstanceConfig, notes: ImportNotes): void {
   const differ = (what: string, one: unknown, other: unknown) => {
     if (one !== other)
       notes.lose(
@@ -229,7 +235,7 @@ function reportDifferences(a: Instance, b: Instance, notes: Notes): void {
   if (a.password !== b.password)
     notes.lose(b.place, `instance "${b.name}": auth_pass differs between the directors; the lab uses the first`);
   differ('nopreempt', !a.preempt, !b.preempt);
-  const texts = (i: Instance) =>
+  const texts = (i: VrrpInstanceConfig) =>
     i.vips
       .map((v) => v.address.text)
       .sort()

@@ -1,8 +1,8 @@
-import type { Checker, CheckerKind, Page } from './conf.ts';
+import type { CheckerConfig, CheckerKind, CheckerUrl } from './conf.ts';
 import { reportWords } from './keywords.ts';
-import type { Notes } from './notes.ts';
+import type { ImportNotes } from './notes.ts';
 import { all, isSet, last, numberOf, timeOf, wordOf } from './statements.ts';
-import type { Omission, Statement } from './syntax-tree.ts';
+import type { ConfigStatement, Omission } from './syntax-tree.ts';
 
 const KINDS: Readonly<Record<string, CheckerKind>> = {
   TCP_CHECK: 'tcp',
@@ -24,7 +24,7 @@ const OTHERS: Readonly<Record<string, string>> = {
 const RETRIES: Readonly<Partial<Record<CheckerKind, number>>> = { dns: 3, misc: 0 };
 
 /** Settings that a checker inherits from its virtual or real server. */
-export interface CheckDefaults {
+export interface CheckerDefaults {
   readonly timeout: number;
   readonly retry: number | undefined;
   readonly pause: number | undefined;
@@ -36,8 +36,12 @@ export interface CheckDefaults {
 }
 
 /** Reads the checkers of a real server. */
-export function readCheckers(real: readonly Statement[], defaults: CheckDefaults, notes: Notes): readonly Checker[] {
-  return real.flatMap((statement): Checker[] => {
+export function readCheckers(
+  real: readonly ConfigStatement[],
+  defaults: CheckerDefaults,
+  notes: ImportNotes,
+): readonly CheckerConfig[] {
+  return real.flatMap((statement): CheckerConfig[] => {
     const [word = ''] = statement.words;
     const kind = KINDS[word];
     const other = OTHERS[word];
@@ -50,12 +54,12 @@ export function readCheckers(real: readonly Statement[], defaults: CheckDefaults
 
 function readChecker(
   kind: CheckerKind,
-  at: Statement,
-  block: readonly Statement[],
-  defaults: CheckDefaults,
+  at: ConfigStatement,
+  block: readonly ConfigStatement[],
+  defaults: CheckerDefaults,
   other: string | undefined,
-  notes: Notes,
-): Checker {
+  notes: ImportNotes,
+): CheckerConfig {
   const every = timeOf(block, notes, 'delay_loop') ?? defaults.every;
   const pause = kind === 'dns' ? every : isWeb(kind) ? 3000 : 1000;
   const urls = all(block, 'url');
@@ -83,12 +87,12 @@ function isWeb(kind: CheckerKind): boolean {
   return kind === 'http' || kind === 'ssl';
 }
 
-function asked(kind: CheckerKind, block: readonly Statement[]): string {
+function asked(kind: CheckerKind, block: readonly ConfigStatement[]): string {
   return kind === 'misc' ? (last(block, 'misc_path')?.words.slice(1).join(' ') ?? '') : (wordOf(block, 'name') ?? '.');
 }
 
 /** Reads the URLs of an HTTP or SSL check. `host` is the default virtual host. */
-function pagesOf(urls: readonly Statement[], host: string | undefined): readonly Page[] {
+function pagesOf(urls: readonly ConfigStatement[], host: string | undefined): readonly CheckerUrl[] {
   const pages = urls.map(({ block = [] }) => ({
     path: wordOf(block, 'path') ?? '/',
     host: wordOf(block, 'virtualhost') ?? host,
@@ -97,7 +101,7 @@ function pagesOf(urls: readonly Statement[], host: string | undefined): readonly
 }
 
 /** Returns the reason if no lab server can pass the check. */
-function beyondOf(block: readonly Statement[], address: string): string | undefined {
+function beyondOf(block: readonly ConfigStatement[], address: string): string | undefined {
   const other = wordOf(block, 'connect_ip');
   if ((other !== undefined && other !== address) || last(block, 'host'))
     return "it connects to an address other than the real server's";
@@ -110,7 +114,7 @@ function beyondOf(block: readonly Statement[], address: string): string | undefi
  * Finds the expectations in a `url` block that only the production servers can meet. Without them, keepalived accepts
  * any status from 200 to 299 (keepalived.conf(5), status_code).
  */
-function wantsOf(url: readonly Statement[]): readonly Omission[] {
+function wantsOf(url: readonly ConfigStatement[]): readonly Omission[] {
   return url.flatMap((at): readonly Omission[] => {
     const [word = '', ...values] = at.words;
     if (word === 'digest')

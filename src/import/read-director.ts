@@ -1,15 +1,15 @@
 import { basename } from 'node:path';
 import { drivers } from '../drivers/index.ts';
 import { type Address, parseAddress } from '../net/cidr.ts';
-import type { Director, Program } from './conf.ts';
+import type { DirectorConfig, ReferencedProgram } from './conf.ts';
 import { reportWords } from './keywords.ts';
-import type { Marked } from './marks.ts';
-import type { Notes } from './notes.ts';
+import type { FirewallMark } from './marks.ts';
+import type { ImportNotes } from './notes.ts';
 import { marksNamed, readServices } from './read-service.ts';
 import { readInstance, readLips, readScripts, readSyncGroups, readVrrpGlobals } from './read-vrrp.ts';
-import type { Conf } from './reader.ts';
+import type { PreprocessedConfig } from './reader.ts';
 import { all, heldIn, last, programOf, wordOf } from './statements.ts';
-import type { Statement } from './syntax-tree.ts';
+import type { ConfigStatement } from './syntax-tree.ts';
 import { treeOf } from './tree.ts';
 
 /** Keywords whose argument is a program to run. `misc_path` is part of a health check. */
@@ -20,13 +20,17 @@ const RUNS =
 const NAMESPACES = ['net_namespace', 'net_namespace_ipvs', 'namespace_with_ipsets'] as const;
 
 /** The machine's name in `@host` conditionals, and its firewall marks. */
-interface Of {
+interface HostContext {
   readonly host: string | undefined;
-  readonly marks: readonly Marked[];
+  readonly marks: readonly FirewallMark[];
 }
 
 /** Reads a director's configuration. */
-export function readDirector(conf: Conf, { host, marks }: Of, notes: Notes): Director {
+export function readDirector(
+  conf: PreprocessedConfig,
+  { host, marks }: HostContext,
+  notes: ImportNotes,
+): DirectorConfig {
   const tree = treeOf(conf.lines, notes);
   reportWords('the_configuration', tree, notes);
   const globals = all(tree, 'global_defs').flatMap((s) => s.block ?? []);
@@ -84,7 +88,7 @@ export function readDirector(conf: Conf, { host, marks }: Of, notes: Notes): Dir
 }
 
 /** Returns the gateways of routes in blocks: `DESTINATION via [inet] GATEWAY ...`, or `gw` as in keepalived 1. */
-function gatewaysIn(blocks: readonly (readonly Statement[])[]): readonly Address[] {
+function gatewaysIn(blocks: readonly (readonly ConfigStatement[])[]): readonly Address[] {
   return blocks
     .flatMap((block) => all(block, 'static_routes', 'virtual_routes'))
     .flatMap((routes) => routes.block ?? [])
@@ -98,7 +102,7 @@ function gatewaysIn(blocks: readonly (readonly Statement[])[]): readonly Address
 }
 
 /** Returns whether any statement, at any depth, starts with one of the prefixes. */
-function holds(tree: readonly Statement[], beginnings: readonly string[]): boolean {
+function holds(tree: readonly ConfigStatement[], beginnings: readonly string[]): boolean {
   return tree.some(
     ({ words, block = [] }) =>
       beginnings.some((b) => `${words.join(' ')} `.startsWith(`${b} `)) || holds(block, beginnings),
@@ -124,10 +128,10 @@ const TRACKED: Readonly<Record<string, string>> = {
 };
 
 /** Finds every program that a configuration runs and every process that it tracks. */
-function programsIn(tree: readonly Statement[]): readonly Program[] {
-  const found: Program[] = [];
-  const tracks = new Map<string, Statement[]>();
-  const walk = (statements: readonly Statement[], parent: Statement | undefined) => {
+function programsIn(tree: readonly ConfigStatement[]): readonly ReferencedProgram[] {
+  const found: ReferencedProgram[] = [];
+  const tracks = new Map<string, ConfigStatement[]>();
+  const walk = (statements: readonly ConfigStatement[], parent: ConfigStatement | undefined) => {
     for (const statement of statements) {
       const { words, block } = statement;
       const [word = ''] = words;

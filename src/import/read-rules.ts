@@ -3,15 +3,15 @@ import { modeNamed } from '../drivers/methods.ts';
 import { takeFile } from '../lab/take.ts';
 import { found } from '../model/lookup.ts';
 import { type Address, parseAddress } from '../net/cidr.ts';
-import type { Director, RealServer, Virtual } from './conf.ts';
+import type { DirectorConfig, RealServerConfig, VirtualServerConfig } from './conf.ts';
 import { realFolder } from './files.ts';
 import { IMPORT_LIMITS } from './limits.ts';
-import { MARK_UNKNOWN, MARKS_ALL, type Marked, portsMarked } from './marks.ts';
-import type { Notes } from './notes.ts';
+import { type FirewallMark, MARK_UNKNOWN, MARKS_ALL, portsMarked } from './marks.ts';
+import type { ImportNotes } from './notes.ts';
 import { DUPLICATES, isDuplicate } from './omissions.ts';
 import { limitOf, TOO_FEW } from './read-service.ts';
 import { ruleLines } from './rule-lines.ts';
-import type { Place } from './source-location.ts';
+import type { ConfigLocation } from './source-location.ts';
 import { tunnelBy } from './tunnels.ts';
 import { tokensOf, withoutComment } from './words.ts';
 
@@ -35,21 +35,26 @@ export function beginningOf(file: string, { allowOutside }: { readonly allowOuts
   return taken.ok ? taken.value.bytes.toString('utf8') : undefined;
 }
 
-interface Service extends Omit<Virtual, 'reals' | 'mode'> {
-  readonly reals: RealServer[];
+interface PendingService extends Omit<VirtualServerConfig, 'reals' | 'mode'> {
+  readonly reals: RealServerConfig[];
 }
 
 /** A key maps to several services if it is a firewall mark that covers several endpoints. */
-type Services = Map<string, readonly Service[]>;
+type ServicesByKey = Map<string, readonly PendingService[]>;
 
 /**
  * Reads a director from `ipvsadm-save -n`, `ipvsadm -Sn` or `ipvsadm -Ln` output, or from a list or script of ipvsadm
  * commands.
  */
-export function readRules(file: string, text: string, marks: readonly Marked[], notes: Notes): Director {
-  const services: Services = new Map();
+export function readRules(
+  file: string,
+  text: string,
+  marks: readonly FirewallMark[],
+  notes: ImportNotes,
+): DirectorConfig {
+  const services: ServicesByKey = new Map();
   const lips: Address[] = [];
-  const others: { readonly place: Place; readonly line: string }[] = [];
+  const others: { readonly place: ConfigLocation; readonly line: string }[] = [];
   for (const { line: number, text: command } of ruleLines(text)) {
     const place = { file, line: number };
     const line = withoutComment(command).trim();
@@ -118,8 +123,8 @@ function keyOf(
 /** Returns a service's address and port, or the endpoints that its firewall mark covers. */
 function pointsOf(
   { at, protocol }: NonNullable<ReturnType<typeof keyOf>>,
-  marks: readonly Marked[],
-): readonly Pick<Service, 'vip' | 'port' | 'protocol' | 'mark'>[] {
+  marks: readonly FirewallMark[],
+): readonly Pick<PendingService, 'vip' | 'port' | 'protocol' | 'mark'>[] {
   if (protocol === 'mark') return portsMarked(marks, Number(at), { port: undefined, protocol: undefined });
   const point = pointOf(at);
   return point ? [{ vip: point.address, port: point.port, protocol, mark: undefined }] : [];
@@ -127,9 +132,9 @@ function pointsOf(
 
 function addService(
   words: readonly string[],
-  place: Place,
-  { services, marks }: { readonly services: Services; readonly marks: readonly Marked[] },
-  notes: Notes,
+  place: ConfigLocation,
+  { services, marks }: { readonly services: ServicesByKey; readonly marks: readonly FirewallMark[] },
+  notes: ImportNotes,
 ): void {
   const found = keyOf(words);
   const points = found ? pointsOf(found, marks) : [];
@@ -176,7 +181,7 @@ function addService(
   );
 }
 
-function addReal(words: readonly string[], place: Place, services: Services, notes: Notes): void {
+function addReal(words: readonly string[], place: ConfigLocation, services: ServicesByKey, notes: ImportNotes): void {
   const found = keyOf(words);
   const all = services.get(found?.key ?? '');
   const point = pointOf(after(words, '-r', '--real-server') ?? '');

@@ -1,19 +1,19 @@
 import { modeNamed } from '../drivers/methods.ts';
 import { found } from '../model/lookup.ts';
-import type { Limit } from '../model/service.ts';
+import type { ConnectionLimit } from '../model/service.ts';
 import { type Mode, SCHEDULERS, type Scheduler } from '../model/words.ts';
 import { modes } from '../modes/index.ts';
 import { nearest } from '../nearest.ts';
 import { type Address, formatAddress, isLoopback, networkOf, parseAddress, parseSubnet } from '../net/cidr.ts';
-import type { RealServer, Virtual, Wrapped } from './conf.ts';
+import type { ImportedTunnel, RealServerConfig, VirtualServerConfig } from './conf.ts';
 import { reportWords } from './keywords.ts';
 import { beyond, IMPORT_LIMITS } from './limits.ts';
-import { MARK_UNKNOWN, MARKS_ALL, type Marked, type MarkedPort, portsMarked } from './marks.ts';
-import type { Notes } from './notes.ts';
-import { type CheckDefaults, readCheckers } from './read-checker.ts';
-import type { Place } from './source-location.ts';
+import { type FirewallMark, type FirewallMarkPort, MARK_UNKNOWN, MARKS_ALL, portsMarked } from './marks.ts';
+import type { ImportNotes } from './notes.ts';
+import { type CheckerDefaults, readCheckers } from './read-checker.ts';
+import type { ConfigLocation } from './source-location.ts';
 import { addressIn, all, isSet, last, numberOf, timeOf, wordOf } from './statements.ts';
-import type { Omission, Statement } from './syntax-tree.ts';
+import type { ConfigStatement, Omission } from './syntax-tree.ts';
 import { tunnelBy } from './tunnels.ts';
 
 /** keepalived's default health check interval and connection timeout. */
@@ -32,20 +32,24 @@ const UNSAID_SCHEDULER = 'twos';
 const PERSISTENCE = 360_000;
 
 /** A virtual server's address and port. `marked` is set if they come from a firewall rule. */
-interface Point {
+interface ServiceEndpoint {
   readonly address: Address;
   readonly port: number;
-  readonly marked?: MarkedPort;
+  readonly marked?: FirewallMarkPort;
 }
 
 /** The groups and firewall marks that a virtual server can refer to instead of an address. */
-interface Names {
-  readonly groups: ReadonlyMap<string, Statement>;
-  readonly marks: readonly Marked[];
+interface EndpointSources {
+  readonly groups: ReadonlyMap<string, ConfigStatement>;
+  readonly marks: readonly FirewallMark[];
 }
 
 /** Reads all virtual servers, expanding groups and firewall marks into one service per endpoint. */
-export function readServices(tree: readonly Statement[], marks: readonly Marked[], notes: Notes): readonly Virtual[] {
+export function readServices(
+  tree: readonly ConfigStatement[],
+  marks: readonly FirewallMark[],
+  notes: ImportNotes,
+): readonly VirtualServerConfig[] {
   const names = { marks, groups: new Map(all(tree, 'virtual_server_group').map((g) => [g.words[1] ?? '', g])) };
   const services = all(tree, 'virtual_server').flatMap((statement) => readVirtual(statement, names, notes));
   const reals = new Set<string>();
@@ -64,13 +68,17 @@ export function readServices(tree: readonly Statement[], marks: readonly Marked[
 }
 
 /** Returns the firewall marks used by virtual servers and their groups. */
-export function marksNamed(tree: readonly Statement[]): readonly number[] {
+export function marksNamed(tree: readonly ConfigStatement[]): readonly number[] {
   const groups = all(tree, 'virtual_server_group').flatMap((g) => all(g.block ?? [], 'fwmark').map((s) => s.words[1]));
   const own = all(tree, 'virtual_server').flatMap((s) => (s.words[1] === 'fwmark' ? [s.words[2]] : []));
   return [...new Set([...own, ...groups].map(Number))].filter((mark) => mark > 0);
 }
 
-function readVirtual(statement: Statement, names: Names, notes: Notes): readonly Virtual[] {
+function readVirtual(
+  statement: ConfigStatement,
+  names: EndpointSources,
+  notes: ImportNotes,
+): readonly VirtualServerConfig[] {
   const { place, block = [] } = statement;
   const points = pointsOf(statement, names, notes);
   if (points.length === 0) return [];
@@ -93,7 +101,7 @@ function readVirtual(statement: Statement, names: Names, notes: Notes): readonly
   const [up, down] = (['quorum_up', 'quorum_down'] as const).map((w) => last(block, w)?.words[1]);
   const sorry = last(block, 'sorry_server');
   const sorryAt = sorry && addressIn(sorry.words[1], sorry, notes);
-  const defaults: Omit<CheckDefaults, 'address'> = {
+  const defaults: Omit<CheckerDefaults, 'address'> = {
     every: timeOf(block, notes, 'delay_loop') ?? DELAY_LOOP,
     timeout: timeOf(block, notes, 'connect_timeout') ?? CONNECT_TIMEOUT,
     retry: numberOf(block, notes, 'retry'),
@@ -113,7 +121,7 @@ function readVirtual(statement: Statement, names: Names, notes: Notes): readonly
   // In modes that do not map ports, keepalived uses the service port for the sorry server.
   const direct = !modes[mode].mapsPorts;
   return points.map(
-    ({ address, port, marked }): Virtual => ({
+    ({ address, port, marked }): VirtualServerConfig => ({
       place,
       vip: address,
       port,
@@ -150,7 +158,7 @@ function readVirtual(statement: Statement, names: Names, notes: Notes): readonly
 }
 
 /** Returns the scheduler that keepalived would use. It only recognizes lower-case names. */
-function schedulerIn(block: readonly Statement[], notes: Notes): string {
+function schedulerIn(block: readonly ConfigStatement[], notes: ImportNotes): string {
   const said = last(block, 'lvs_sched', 'lb_algo');
   const name = said?.words[1];
   if (!said || name === undefined) return STANDARD_SCHEDULER;
@@ -166,9 +174,9 @@ function schedulerIn(block: readonly Statement[], notes: Notes): string {
 
 /** Finds anything that would make the director's table differ from the imported service. */
 function beyondOf(
-  block: readonly Statement[],
-  reals: readonly Pick<RealServer, 'address' | 'at'>[],
-): Virtual['beyond'] {
+  block: readonly ConfigStatement[],
+  reals: readonly Pick<RealServerConfig, 'address' | 'at'>[],
+): VirtualServerConfig['beyond'] {
   const unknown = [block, ...reals.map((r) => r.at.block ?? [])]
     .flatMap((b) => last(b, ...METHOD) ?? [])
     .find(({ words: [, method] }) => method !== undefined && !modeNamed(method.toUpperCase()));
@@ -188,13 +196,13 @@ const ENOUGH = 10_000;
 export const TOO_FEW = `closed connections still count for two minutes, so the lab's tests would exceed a limit below ${ENOUGH}`;
 
 /** Converts thresholds to a lab connection limit. Returns undefined if the upper one is 0 (unlimited) or too low. */
-export function limitOf(upper = 0, lower = 0): Limit | undefined {
+export function limitOf(upper = 0, lower = 0): ConnectionLimit | undefined {
   if (upper < ENOUGH) return undefined;
   return lower === 0 ? { upper } : { upper, lower };
 }
 
 /** Finds statements that the lab cannot use: numbered flags, persistence engines and limits that tests would exceed. */
-function unsupportedIn(block: readonly Statement[]): readonly Omission[] {
+function unsupportedIn(block: readonly ConfigStatement[]): readonly Omission[] {
   const limits = all(block, 'real_server').flatMap(({ block: real = [] }) => {
     const stated = all(real, 'uthreshold', 'lthreshold');
     return limitOf(Number(wordOf(real, 'uthreshold') ?? 0)) ? [] : stated;
@@ -217,18 +225,21 @@ function unsupportedIn(block: readonly Statement[]): readonly Omission[] {
 }
 
 /** Settings that a real server inherits from its service. */
-interface OfService {
-  readonly defaults: Omit<CheckDefaults, 'address'>;
+interface InheritedSettings {
+  readonly defaults: Omit<CheckerDefaults, 'address'>;
   readonly inhibit: boolean;
   readonly mode: Mode;
-  readonly tunnel: Wrapped;
+  readonly tunnel: ImportedTunnel;
 }
 
 /**
  * Returns the forwarding method and tunnel that keepalived would use (keepalived.conf(5), lvs_method). It only
  * recognizes upper-case names.
  */
-function methodIn(block: readonly Statement[], notes: Notes): Pick<OfService, 'mode' | 'tunnel'> | undefined {
+function methodIn(
+  block: readonly ConfigStatement[],
+  notes: ImportNotes,
+): Pick<InheritedSettings, 'mode' | 'tunnel'> | undefined {
   const said = last(block, ...METHOD);
   const [, method, ...words] = said?.words ?? [];
   if (!said || method === undefined) return undefined;
@@ -248,15 +259,15 @@ function methodIn(block: readonly Statement[], notes: Notes): Pick<OfService, 'm
 }
 
 function readReal(
-  statement: Statement,
-  { defaults, inhibit, mode, tunnel }: OfService,
-  notes: Notes,
-): Omit<RealServer, 'port'> | undefined {
+  statement: ConfigStatement,
+  { defaults, inhibit, mode, tunnel }: InheritedSettings,
+  notes: ImportNotes,
+): Omit<RealServerConfig, 'port'> | undefined {
   const { words, block = [] } = statement;
   const address = addressIn(words[1], statement, notes);
   if (!address) return undefined;
   reportWords('real_server', block, notes);
-  const own: CheckDefaults = {
+  const own: CheckerDefaults = {
     every: timeOf(block, notes, 'delay_loop') ?? defaults.every,
     timeout: timeOf(block, notes, 'connect_timeout') ?? defaults.timeout,
     retry: numberOf(block, notes, 'retry') ?? defaults.retry,
@@ -278,7 +289,11 @@ function readReal(
 }
 
 /** Returns the addresses and ports of a virtual server: its own, or those of its group or firewall mark. */
-function pointsOf(statement: Statement, { groups, marks }: Names, notes: Notes): readonly Point[] {
+function pointsOf(
+  statement: ConfigStatement,
+  { groups, marks }: EndpointSources,
+  notes: ImportNotes,
+): readonly ServiceEndpoint[] {
   const { words, place, block = [] } = statement;
   const [, first = '', second] = words;
   if (first === 'fwmark') return pointsMarked(Number(second), { place, block }, marks, notes);
@@ -302,10 +317,10 @@ function pointsOf(statement: Statement, { groups, marks }: Names, notes: Notes):
 /** Resolves a firewall mark to endpoints, taking the default port and protocol from the service's block. */
 function pointsMarked(
   mark: number,
-  { place, block }: { readonly place: Place; readonly block: readonly Statement[] },
-  marks: readonly Marked[],
-  notes: Notes,
-): readonly Point[] {
+  { place, block }: { readonly place: ConfigLocation; readonly block: readonly ConfigStatement[] },
+  marks: readonly FirewallMark[],
+  notes: ImportNotes,
+): readonly ServiceEndpoint[] {
   const reals = all(block, 'real_server');
   const checked = reals.flatMap((real) =>
     (real.block ?? []).flatMap((check) => wordOf(check.block ?? [], 'connect_port')),
@@ -324,11 +339,15 @@ function pointsMarked(
  * Parses `ADDRESS [PORT]`, where the address may be a range: `A.B.C.D-E`, `A.B.C.D-E.F.G.H` or `A.B.C.D/N`. Like
  * keepalived, warns about an invalid statement and skips it.
  */
-function pointsIn(words: readonly (string | undefined)[], at: Statement, notes: Notes): readonly Point[] {
+function pointsIn(
+  words: readonly (string | undefined)[],
+  at: ConfigStatement,
+  notes: ImportNotes,
+): readonly ServiceEndpoint[] {
   const { place } = at;
   const [text = '', port = '0'] = words;
   const single = parseAddress(text);
-  const refuse = (why: string): readonly Point[] => {
+  const refuse = (why: string): readonly ServiceEndpoint[] => {
     notes.lose(place, why);
     notes.complaints.push({ at, text: why });
     return [];

@@ -1,11 +1,11 @@
 import { PASSWORD } from '../model/vrrp.ts';
 import { type Address, isLinkLocal, parseAddress, parseSubnet } from '../net/cidr.ts';
-import type { Held, Instance, Tracked, TrackScript } from './conf.ts';
+import type { ConfiguredAddress, TrackedItemConfig, TrackScriptConfig, VrrpInstanceConfig } from './conf.ts';
 import { reportWords } from './keywords.ts';
-import type { Notes } from './notes.ts';
-import type { Place } from './source-location.ts';
+import type { ImportNotes } from './notes.ts';
+import type { ConfigLocation } from './source-location.ts';
 import { addressIn, all, heldIn, isSet, last, numberOf, timeOf, wordOf } from './statements.ts';
-import type { Statement } from './syntax-tree.ts';
+import type { ConfigStatement } from './syntax-tree.ts';
 
 /** lvs_sync_daemon options that take a value (keepalived.conf(5)). */
 const OF_DAEMON = ['inst', 'id', 'maxlen', 'port', 'ttl', 'group'];
@@ -22,11 +22,11 @@ export interface VrrpGlobals {
    */
   readonly daemon: { readonly device: string | undefined; readonly instance: string | undefined };
   /** Where strict mode is turned on. */
-  readonly strict: Place | undefined;
+  readonly strict: ConfigLocation | undefined;
 }
 
 /** Reads the VRRP settings in `global_defs`. */
-export function readVrrpGlobals(globals: readonly Statement[], notes: Notes): VrrpGlobals {
+export function readVrrpGlobals(globals: readonly ConfigStatement[], notes: ImportNotes): VrrpGlobals {
   const [, device, ...daemon] = last(globals, 'lvs_sync_daemon')?.words ?? [];
   const inst = daemon.indexOf('inst');
   const named = OF_DAEMON.includes(daemon[0] ?? '') ? undefined : daemon[0];
@@ -43,8 +43,11 @@ export function readVrrpGlobals(globals: readonly Statement[], notes: Notes): Vr
 }
 
 /** Reads every vrrp_script of a configuration, by its name. */
-export function readScripts(tree: readonly Statement[], notes: Notes): ReadonlyMap<string, TrackScript> {
-  const scripts = new Map<string, TrackScript>();
+export function readScripts(
+  tree: readonly ConfigStatement[],
+  notes: ImportNotes,
+): ReadonlyMap<string, TrackScriptConfig> {
+  const scripts = new Map<string, TrackScriptConfig>();
   for (const { words, place, block = [] } of all(tree, 'vrrp_script')) {
     reportWords('vrrp_script', block, notes);
     const said = last(block, 'script');
@@ -66,7 +69,7 @@ export function readScripts(tree: readonly Statement[], notes: Notes): ReadonlyM
 }
 
 /** Returns the sync group of each instance, by the instance's name. */
-export function readSyncGroups(tree: readonly Statement[], notes: Notes): ReadonlyMap<string, string> {
+export function readSyncGroups(tree: readonly ConfigStatement[], notes: ImportNotes): ReadonlyMap<string, string> {
   const groups = new Map<string, string>();
   for (const { words, block = [] } of all(tree, 'vrrp_sync_group')) {
     reportWords('vrrp_sync_group', block, notes);
@@ -81,11 +84,11 @@ export function readSyncGroups(tree: readonly Statement[], notes: Notes): Readon
 
 /** Reads a vrrp_instance. Warns and returns undefined if it has no virtual_router_id. */
 export function readInstance(
-  statement: Statement,
+  statement: ConfigStatement,
   globals: VrrpGlobals,
   sync: ReadonlyMap<string, string>,
-  notes: Notes,
-): Instance | undefined {
+  notes: ImportNotes,
+): VrrpInstanceConfig | undefined {
   const { words, place, block = [] } = statement;
   const name = words[1] ?? '';
   reportWords('vrrp_instance', block, notes);
@@ -145,7 +148,7 @@ export function readInstance(
 }
 
 /** For VRRPv2, keepalived rounds the interval to whole seconds (vrrp_complete_instance). */
-function advertIn(block: readonly Statement[], fine: boolean, notes: Notes): number {
+function advertIn(block: readonly ConfigStatement[], fine: boolean, notes: ImportNotes): number {
   const said = timeOf(block, notes, 'advert_int') ?? 1000;
   const taken = fine ? said : Math.max(1000, 1000 * Math.round(said / 1000));
   if (taken !== said)
@@ -160,7 +163,7 @@ function advertIn(block: readonly Statement[], fine: boolean, notes: Notes): num
  * Reads the addresses listed in adverts. keepalived ignores any whose family differs from the first (alloc_vrrp_vip in
  * vrrp_data.c).
  */
-function advertisedIn(block: readonly Statement[], notes: Notes): readonly Held[] {
+function advertisedIn(block: readonly ConfigStatement[], notes: ImportNotes): readonly ConfiguredAddress[] {
   const said = all(block, 'virtual_ipaddress').flatMap((s) => s.block ?? []);
   let family: 4 | 6 | undefined;
   return said.flatMap((at) => {
@@ -177,7 +180,11 @@ function advertisedIn(block: readonly Statement[], notes: Notes): readonly Held[
  * Reads the floating addresses that are not listed in adverts. A link-local address is skipped if its interface has no
  * other IPv6 address, because that segment will have no IPv6 in the lab.
  */
-function excludedIn(block: readonly Statement[], advertised: readonly Held[], notes: Notes): readonly Held[] {
+function excludedIn(
+  block: readonly ConfigStatement[],
+  advertised: readonly ConfiguredAddress[],
+  notes: ImportNotes,
+): readonly ConfiguredAddress[] {
   const said = all(block, 'virtual_ipaddress_excluded').flatMap((s) => s.block ?? []);
   const each = said.flatMap((at) => heldIn([at], notes).map((held) => ({ at, held })));
   const others = [...advertised, ...each.map((e) => e.held)];
@@ -192,7 +199,7 @@ function excludedIn(block: readonly Statement[], advertised: readonly Held[], no
 }
 
 /** Finds the statement that makes an instance drop packets to its VIPs. Strict mode does so by default. */
-function dropsOf(block: readonly Statement[], strict: Place | undefined): Place | undefined {
+function dropsOf(block: readonly ConfigStatement[], strict: ConfigLocation | undefined): ConfigLocation | undefined {
   const refused = last(block, 'no_accept');
   if (refused || last(block, 'accept')) return refused?.place;
   const mode = last(block, 'strict_mode');
@@ -201,7 +208,7 @@ function dropsOf(block: readonly Statement[], strict: Place | undefined): Place 
 }
 
 /** Finds settings that the lab cannot verify: a custom virtual MAC address or IPsec adverts. */
-function beyondOf(block: readonly Statement[], auth: readonly Statement[]): Instance['beyond'] {
+function beyondOf(block: readonly ConfigStatement[], auth: readonly ConfigStatement[]): VrrpInstanceConfig['beyond'] {
   const mac = last(block, 'use_vmac');
   if (mac?.words.some((w) => /^([0-9a-f]{2}:){4,5}[0-9a-f]{2}$/i.test(w)))
     return { place: mac.place, text: 'lab files do not support use_vmac with a custom MAC address' };
@@ -211,16 +218,16 @@ function beyondOf(block: readonly Statement[], auth: readonly Statement[]): Inst
 
 const IPSEC = 'auth_type AH sends adverts as IPsec packets, which the lab cannot decode';
 
-function isIpsec(auth: readonly Statement[]): boolean {
+function isIpsec(auth: readonly ConfigStatement[]): boolean {
   return wordOf(auth, 'auth_type')?.toUpperCase() === 'AH';
 }
 
-function vmacOf(block: readonly Statement[]): Instance['vmac'] {
+function vmacOf(block: readonly ConfigStatement[]): VrrpInstanceConfig['vmac'] {
   if (!last(block, 'use_vmac')) return undefined;
   return isSet(block, 'vmac_xmit_base') ? 'addresses' : 'all';
 }
 
-function passwordOf(auth: readonly Statement[], notes: Notes): string | undefined {
+function passwordOf(auth: readonly ConfigStatement[], notes: ImportNotes): string | undefined {
   const said = last(auth, 'auth_pass');
   const password = said?.words[1];
   if (!said || password === undefined) return undefined;
@@ -237,13 +244,13 @@ function passwordOf(auth: readonly Statement[], notes: Notes): string | undefine
 }
 
 function trackedIn(
-  block: readonly Statement[],
+  block: readonly ConfigStatement[],
   word: 'track_script' | 'track_interface',
-  notes: Notes,
-): readonly Tracked[] {
+  notes: ImportNotes,
+): readonly TrackedItemConfig[] {
   return all(block, word)
     .flatMap((s) => s.block ?? [])
-    .map((s): Tracked => {
+    .map((s): TrackedItemConfig => {
       const at = s.words.indexOf('weight');
       const weight = at < 0 ? undefined : Number(s.words[at + 1]);
       if (s.words.includes('reverse')) notes.lose(s.place, 'reverse was not imported');
@@ -257,7 +264,7 @@ function trackedIn(
 }
 
 /** Reads the local addresses of Full-NAT, which only DPVS's keepalived has. */
-export function readLips(tree: readonly Statement[]): readonly Address[] {
+export function readLips(tree: readonly ConfigStatement[]): readonly Address[] {
   return all(tree, 'local_address_group').flatMap((g) =>
     (g.block ?? []).flatMap((s) => parseAddress(s.words[0] ?? '') ?? []),
   );

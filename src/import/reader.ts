@@ -1,36 +1,36 @@
 import { dirname, isAbsolute, join } from 'node:path';
 import { omitting } from './comment-out.ts';
-import { type FileAt, type Files, filesBeside, HOME_OF_CONF } from './files.ts';
+import { type ConfigFilePath, type ConfigFileSource, filesBeside, HOME_OF_CONF } from './files.ts';
 import { calling } from './hosts.ts';
 import { beyond, IMPORT_LIMITS } from './limits.ts';
-import type { Notes } from './notes.ts';
-import { type Place, shownPath } from './source-location.ts';
+import type { ImportNotes } from './notes.ts';
+import { type ConfigLocation, shownPath } from './source-location.ts';
 import type { Omission } from './syntax-tree.ts';
-import { definitionIn, loneUse, repetitionIn, substituted, type Variables } from './variables.ts';
+import { type ConfigVariables, definitionIn, loneUse, repetitionIn, substituted } from './variables.ts';
 import { trimmed, withoutComment } from './words.ts';
 
 /** A non-empty line with comments removed and parameters expanded. */
-export interface Line {
+export interface ConfigLine {
   readonly text: string;
-  readonly place: Place;
+  readonly place: ConfigLocation;
 }
 
 /** A configuration file and its contents. */
-export interface ConfFile extends FileAt {
+export interface LoadedConfigFile extends ConfigFilePath {
   readonly bytes: Buffer;
 }
 
 /** A configuration's expanded lines and the files they came from. */
-export interface Conf {
-  readonly lines: readonly Line[];
+export interface PreprocessedConfig {
+  readonly lines: readonly ConfigLine[];
   /** The main file first. */
-  readonly files: readonly ConfFile[];
+  readonly files: readonly LoadedConfigFile[];
   /** The host names used in `@` and `@^` conditionals. */
   readonly hosts: readonly string[];
 }
 
 /** Options for `preprocessConfig`. */
-export interface Sources {
+export interface PreprocessOptions {
   /** Whether files may be outside the folder of the configuration. */
   readonly allowOutside: boolean;
   /** The config-id that `@` conditionals are compared with. */
@@ -41,38 +41,45 @@ export interface Sources {
   readonly called?: ReadonlyMap<string, string>;
 }
 
-type Item = { readonly text: string; readonly place: Place } | { readonly set: readonly (readonly [string, string])[] };
+type WorkItem =
+  | { readonly text: string; readonly place: ConfigLocation }
+  | { readonly set: readonly (readonly [string, string])[] };
 
 const INCLUDE = /^include[rmwba]?\s+(\S.*)$/;
 
 /** Reads a keepalived.conf with its includes, conditions, parameters and repetitions (keepalived.conf(5)). */
 export function readConf(
   file: string,
-  { allowOutside, host, omissions, called = new Map() }: Sources,
-  notes: Notes,
-): Conf {
+  { allowOutside, host, omissions, called = new Map() }: PreprocessOptions,
+  notes: ImportNotes,
+): PreprocessedConfig {
   const files = calling(filesBeside(file, { allowOutside }), called);
   return readConfFrom(omitting(files, omissions, notes), file, host, notes);
 }
 
 /** Like `preprocessConfig`, but reads from the given file source. `host` is the config-id. */
-export function readConfFrom(files: Files, local: string, host: string | undefined, notes: Notes): Conf {
-  const reader = new Reader(files, host, notes);
+export function readConfFrom(
+  files: ConfigFileSource,
+  local: string,
+  host: string | undefined,
+  notes: ImportNotes,
+): PreprocessedConfig {
+  const reader = new Preprocessor(files, host, notes);
   reader.file({ local, there: join(HOME_OF_CONF, 'keepalived.conf') }, []);
   return { lines: reader.lines, files: reader.files, hosts: [...reader.hosts] };
 }
 
-class Reader {
-  readonly lines: Line[] = [];
-  readonly files: ConfFile[] = [];
+class Preprocessor {
+  readonly lines: ConfigLine[] = [];
+  readonly files: LoadedConfigFile[] = [];
   readonly hosts = new Set<string>();
-  readonly #variables: Variables = new Map();
-  readonly #files: Files;
+  readonly #variables: ConfigVariables = new Map();
+  readonly #files: ConfigFileSource;
   readonly #host: string | undefined;
-  readonly #notes: Notes;
+  readonly #notes: ImportNotes;
   #full = false;
 
-  constructor(files: Files, host: string | undefined, notes: Notes) {
+  constructor(files: ConfigFileSource, host: string | undefined, notes: ImportNotes) {
     this.#files = files;
     this.#host = host;
     this.#notes = notes;
@@ -81,7 +88,7 @@ class Reader {
   }
 
   /** Reads a file. `includeChain` lists the include statements that led to it. */
-  file({ local, there }: FileAt, via: readonly Place[]): void {
+  file({ local, there }: ConfigFilePath, via: readonly ConfigLocation[]): void {
     const from = via.at(-1);
     const tell = (message: string) =>
       from === undefined
@@ -105,12 +112,12 @@ class Reader {
     if (above !== undefined) this.#variables.set('_PWD', above);
   }
 
-  #stop(place: Place | undefined, message: string): void {
+  #stop(place: ConfigLocation | undefined, message: string): void {
     if (!this.#full) this.#notes.wrong(place ?? { file: this.files[0]?.local ?? '', line: 1 }, message);
     this.#full = true;
   }
 
-  #text(text: string, local: string, there: string, via: readonly Place[]): void {
+  #text(text: string, local: string, there: string, via: readonly ConfigLocation[]): void {
     const raw = text.split(/\r?\n/);
     for (let n = 0; n < raw.length && !this.#full; n++) {
       const place = { file: local, line: n + 1 };
@@ -124,8 +131,8 @@ class Reader {
   }
 
   /** Processes a line and all the lines it expands to. */
-  #all(text: string, place: Place, there: string, via: readonly Place[]): void {
-    const queue: Item[] = [{ text, place }];
+  #all(text: string, place: ConfigLocation, there: string, via: readonly ConfigLocation[]): void {
+    const queue: WorkItem[] = [{ text, place }];
     while (queue.length > 0 && !this.#full) {
       const item = queue.pop();
       if (item === undefined) return;
@@ -137,7 +144,7 @@ class Reader {
   }
 
   /** Processes one line and returns its expansion, if any. */
-  #one(text: string, place: Place, there: string, via: readonly Place[]): Item[] {
+  #one(text: string, place: ConfigLocation, there: string, via: readonly ConfigLocation[]): WorkItem[] {
     if (text === '') return [];
     const [, not, host, rest = ''] = /^@(\^?)([^\s]*)\s*(.*)$/s.exec(text) ?? [];
     if (host !== undefined) {
@@ -181,14 +188,14 @@ class Reader {
 
   #lines = 0;
   #characters = 0;
-  #count(place: Place, characters = 0): void {
+  #count(place: ConfigLocation, characters = 0): void {
     this.#characters += characters;
     if (++this.#lines > IMPORT_LIMITS.lines) this.#stop(place, beyond(IMPORT_LIMITS.lines, 'lines'));
     else if (this.#characters > IMPORT_LIMITS.characters)
       this.#stop(place, beyond(IMPORT_LIMITS.characters, 'characters after expanding variables'));
   }
 
-  #include(pattern: string, place: Place, there: string, via: readonly Place[]): void {
+  #include(pattern: string, place: ConfigLocation, there: string, via: readonly ConfigLocation[]): void {
     const onTheMachine = isAbsolute(pattern) ? pattern : join(dirname(there), pattern);
     const found = this.#files.find(onTheMachine);
     if (found.length === 0) {

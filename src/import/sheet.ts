@@ -1,32 +1,32 @@
-import { type Dropped, keyOf, type Origin, type Out } from './given.ts';
+import { type GeneratedLine, type ImportExclusions, keyOf, type LineOrigin } from './given.ts';
 
 /** Where lines come from that belong to no entry. */
-export const LAB: Origin = { kind: 'lab', name: 'lab' };
+export const LAB: LineOrigin = { kind: 'lab', name: 'lab' };
 
 /** The lines of a lab file that is being written, without what was dropped. */
 export class Sheet {
-  readonly #dropped: Dropped;
-  readonly #lines: Out[] = [];
+  readonly #dropped: ImportExclusions;
+  readonly #lines: GeneratedLine[] = [];
 
-  constructor(dropped: Dropped) {
+  constructor(dropped: ImportExclusions) {
     this.#dropped = dropped;
   }
 
-  get lines(): readonly Out[] {
+  get lines(): readonly GeneratedLine[] {
     return this.#lines;
   }
 
   /** Returns whether an entry, or a part of it, was dropped. */
-  isDropped(origin: Origin): boolean {
+  isDropped(origin: LineOrigin): boolean {
     return this.#dropped.has(keyOf(origin));
   }
 
-  say(text: string, origin: Origin = LAB, more: Partial<Pick<Out, 'place' | 'guesses'>> = {}): void {
+  say(text: string, origin: LineOrigin = LAB, more: Partial<Pick<GeneratedLine, 'place' | 'guesses'>> = {}): void {
     this.#lines.push({ text, origin, place: more.place, guesses: more.guesses ?? [] });
   }
 
   /** Says a part of an entry, unless the part was dropped. */
-  part(origin: Origin, text: string | undefined, place?: Out['place']): void {
+  part(origin: LineOrigin, text: string | undefined, place?: GeneratedLine['place']): void {
     if (text !== undefined && !this.isDropped(origin)) this.say(text, origin, { place });
   }
 }

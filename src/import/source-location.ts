@@ -1,7 +1,7 @@
 import { relative } from 'node:path';
 
 /** A location in an imported file. Line numbers start at 1. */
-export interface Place {
+export interface ConfigLocation {
   readonly file: string;
   readonly line: number;
 }

@@ -1,7 +1,7 @@
 import type { LabNode } from '../model/node.ts';
 import { endpoint } from '../net/cidr.ts';
 import { filesOf, HOME_OF_CONF } from './files.ts';
-import { Notes } from './notes.ts';
+import { ImportNotes } from './notes.ts';
 import { readDirector } from './read-director.ts';
 import { readConfFrom } from './reader.ts';
 
@@ -22,7 +22,7 @@ export function sparedBy(node: LabNode, before: string, after: string): (service
 /** Serializes the service definitions in a configuration, keyed by address and port. */
 function saidIn(node: LabNode, text: string): ReadonlyMap<string, string> {
   const keepalived = { path: 'keepalived.conf', base64: Buffer.from(text).toString('base64'), mode: 0o644 };
-  const notes = new Notes();
+  const notes = new ImportNotes();
   const conf = readConfFrom(
     filesOf({ keepalived, files: node.files }, HOME_OF_CONF),
     'keepalived.conf',

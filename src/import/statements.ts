@@ -1,25 +1,29 @@
 import { type Address, parseAddress, parseSubnet } from '../net/cidr.ts';
-import type { Held } from './conf.ts';
-import type { Notes } from './notes.ts';
-import type { Statement } from './syntax-tree.ts';
+import type { ConfiguredAddress } from './conf.ts';
+import type { ImportNotes } from './notes.ts';
+import type { ConfigStatement } from './syntax-tree.ts';
 
 /** Finds the last statement with one of these keywords, which is the one that takes effect. */
-export function last(block: readonly Statement[], ...names: readonly string[]): Statement | undefined {
+export function last(block: readonly ConfigStatement[], ...names: readonly string[]): ConfigStatement | undefined {
   return block.findLast((s) => names.includes(s.words[0] ?? ''));
 }
 
 /** Finds all statements with one of these keywords. */
-export function all(block: readonly Statement[], ...names: readonly string[]): readonly Statement[] {
+export function all(block: readonly ConfigStatement[], ...names: readonly string[]): readonly ConfigStatement[] {
   return block.filter((s) => names.includes(s.words[0] ?? ''));
 }
 
 /** Returns a keyword's first argument. */
-export function wordOf(block: readonly Statement[], ...names: readonly string[]): string | undefined {
+export function wordOf(block: readonly ConfigStatement[], ...names: readonly string[]): string | undefined {
   return last(block, ...names)?.words[1];
 }
 
 /** Returns a keyword's numeric argument, and warns if it is not a number. */
-export function numberOf(block: readonly Statement[], notes: Notes, ...names: readonly string[]): number | undefined {
+export function numberOf(
+  block: readonly ConfigStatement[],
+  notes: ImportNotes,
+  ...names: readonly string[]
+): number | undefined {
   const statement = last(block, ...names);
   if (!statement) return undefined;
   const [, word = ''] = statement.words;
@@ -32,20 +36,24 @@ export function numberOf(block: readonly Statement[], notes: Notes, ...names: re
 }
 
 /** Reads an argument given in seconds and returns it in milliseconds. */
-export function timeOf(block: readonly Statement[], notes: Notes, ...names: readonly string[]): number | undefined {
+export function timeOf(
+  block: readonly ConfigStatement[],
+  notes: ImportNotes,
+  ...names: readonly string[]
+): number | undefined {
   const seconds = numberOf(block, notes, ...names);
   return seconds === undefined ? undefined : Math.round(seconds * 1000);
 }
 
 /** Returns whether a keyword is present and not followed by off, false or no. */
-export function isSet(block: readonly Statement[], name: string): boolean {
+export function isSet(block: readonly ConfigStatement[], name: string): boolean {
   const said = last(block, name);
   return said !== undefined && !['off', 'false', 'no'].includes(said.words[1] ?? '');
 }
 
 /** Reads addresses with their devices: `ADDRESS[/PREFIX] [dev DEVICE] ...`, one on a line. */
-export function heldIn(block: readonly Statement[], notes: Notes): readonly Held[] {
-  return block.flatMap((statement): Held[] => {
+export function heldIn(block: readonly ConfigStatement[], notes: ImportNotes): readonly ConfiguredAddress[] {
+  return block.flatMap((statement): ConfiguredAddress[] => {
     const { words, place } = statement;
     const [first = ''] = words;
     const subnet = parseSubnet(first);
@@ -62,7 +70,11 @@ export function heldIn(block: readonly Statement[], notes: Notes): readonly Held
 /**
  * Parses an IP address, and warns if it is invalid. keepalived does not resolve host names and skips such statements.
  */
-export function addressIn(word: string | undefined, statement: Statement, notes: Notes): Address | undefined {
+export function addressIn(
+  word: string | undefined,
+  statement: ConfigStatement,
+  notes: ImportNotes,
+): Address | undefined {
   const address = parseAddress(word ?? '');
   if (address) return address;
   const text = `"${word ?? ''}" is not an address and was ignored (keepalived also warns about this)`;

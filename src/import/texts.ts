@@ -1,5 +1,5 @@
 import type { Address } from '../net/cidr.ts';
-import type { Placed } from './topology.ts';
+import type { AddressAssignment } from './topology.ts';
 import { subnetText } from './wires.ts';
 
 /** Formats a non-zero track weight as an additional mapping field. */
@@ -23,7 +23,7 @@ export function mapKey(to: string): string {
 }
 
 /** Formats a node's interfaces as `SEGMENT: ADDRESS` pairs. */
-export function cards(placed: readonly Placed[]): string {
+export function cards(placed: readonly AddressAssignment[]): string {
   const wires = [...new Set(placed.map((p) => p.wire))];
   return wires
     .map((wire) => {
@@ -34,7 +34,7 @@ export function cards(placed: readonly Placed[]): string {
 }
 
 /** Explains each address that was guessed. */
-export function guessed(placed: readonly Placed[], whose: string): readonly string[] {
+export function guessed(placed: readonly AddressAssignment[], whose: string): readonly string[] {
   return placed
     .filter((p) => p.guess)
     .map(({ wire, subnet, address, absent }) =>
@@ -45,14 +45,17 @@ export function guessed(placed: readonly Placed[], whose: string): readonly stri
 }
 
 /** Formats default routes via these gateways. */
-export function defaults(gates: readonly Pick<Placed, 'address'>[]): string {
+export function defaults(gates: readonly Pick<AddressAssignment, 'address'>[]): string {
   return gates
     .map(({ address }) => `${address.family === 4 ? 'default' : '"::/0"'}: ${addressText(address)}`)
     .join(', ');
 }
 
 /** Returns a default route via the router for each address family in which the node shares a subnet with it. */
-export function defaultsOf(placed: readonly Placed[], router: readonly Placed[]): readonly string[] {
+export function defaultsOf(
+  placed: readonly AddressAssignment[],
+  router: readonly AddressAssignment[],
+): readonly string[] {
   return ([4, 6] as const).flatMap((family) => {
     const gate = router.find((g) => g.address.family === family && placed.some((p) => p.subnet === g.subnet));
     return gate ? [defaults([gate])] : [];

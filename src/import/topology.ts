@@ -1,16 +1,16 @@
 import type { Mode } from '../model/words.ts';
 import { modes, routesBack } from '../modes/index.ts';
 import { type Address, contains, isLoopback, networkOf, parseAddress, type Subnet } from '../net/cidr.ts';
-import { Addresses } from './addresses.ts';
-import type { Virtual } from './conf.ts';
+import { AddressAllocator } from './addresses.ts';
+import type { VirtualServerConfig } from './conf.ts';
 import { plainDevice } from './device-name.ts';
-import type { Given, Named } from './given.ts';
-import { isUnconfigured, type Party } from './parties.ts';
-import { isOn, subnetText, unusedSubnet, usualSubnet, type Wire, wireOf, wiresOf } from './wires.ts';
+import type { ImportInput, NamedVirtualServer } from './given.ts';
+import { type ImportedDirector, isUnconfigured } from './parties.ts';
+import { type InferredSegment, isOn, subnetText, unusedSubnet, usualSubnet, wireOf, wiresOf } from './wires.ts';
 
 /** A node's address on a segment. */
-export interface Placed {
-  readonly wire: Wire;
+export interface AddressAssignment {
+  readonly wire: InferredSegment;
   readonly subnet: Subnet;
   readonly address: Address;
   readonly guess: boolean;
@@ -19,30 +19,30 @@ export interface Placed {
 }
 
 /** A machine behind the directors: a real server or a sorry server. */
-export interface Server {
+export interface InferredServer {
   readonly name: string;
-  readonly placed: readonly Placed[];
+  readonly placed: readonly AddressAssignment[];
   readonly modes: ReadonlySet<Mode>;
 }
 
 /** A router between the directors and NAT real servers that sends replies to the current master. */
-export interface Inner {
+export interface BackendRouter {
   /** The address facing the directors. */
-  readonly front: Placed;
+  readonly front: AddressAssignment;
   /** The addresses facing the real servers. */
-  readonly back: readonly Placed[];
+  readonly back: readonly AddressAssignment[];
   /** The router's gateway, which is a floating VRRP address. */
   readonly via: Address;
 }
 
 /** The segments and node addresses of an imported lab. */
-export interface Topology {
-  readonly wires: readonly Wire[];
-  readonly directors: ReadonlyMap<string, readonly Placed[]>;
-  readonly router: readonly Placed[];
-  readonly inner: readonly Inner[];
-  readonly client: readonly Placed[];
-  readonly servers: ReadonlyMap<string, Server>;
+export interface InferredTopology {
+  readonly wires: readonly InferredSegment[];
+  readonly directors: ReadonlyMap<string, readonly AddressAssignment[]>;
+  readonly router: readonly AddressAssignment[];
+  readonly inner: readonly BackendRouter[];
+  readonly client: readonly AddressAssignment[];
+  readonly servers: ReadonlyMap<string, InferredServer>;
   readonly lips: ReadonlyMap<string, readonly Address[]>;
 }
 
@@ -56,22 +56,26 @@ const UNKNOWN = Array.from({ length: 200 }, (_, i) => `10.254.${i}.0/24`);
  * Infers the lab's network from all known addresses. If there are no services, `probeAddress` is the floating address
  * that the client queries instead.
  */
-export function topologyOf(given: Given, services: readonly Named[], held: Address | undefined): Topology {
-  return new Network(given, services, held).build();
+export function topologyOf(
+  given: ImportInput,
+  services: readonly NamedVirtualServer[],
+  held: Address | undefined,
+): InferredTopology {
+  return new TopologyBuilder(given, services, held).build();
 }
 
-class Network {
-  readonly #given: Given;
-  readonly #services: readonly Virtual[];
+class TopologyBuilder {
+  readonly #given: ImportInput;
+  readonly #services: readonly VirtualServerConfig[];
   readonly #held: Address | undefined;
-  readonly #addresses = new Addresses();
+  readonly #addresses = new AddressAllocator();
   readonly #vips: readonly Address[];
-  #wires: Wire[] = [];
-  readonly #routed = new Set<Wire>();
+  #wires: InferredSegment[] = [];
+  readonly #routed = new Set<InferredSegment>();
   /** Segments behind a backend router, mapped to that router's gateway. */
-  readonly #inner = new Map<Wire, Address>();
+  readonly #inner = new Map<InferredSegment, Address>();
 
-  constructor(given: Given, services: readonly Named[], held: Address | undefined) {
+  constructor(given: ImportInput, services: readonly NamedVirtualServer[], held: Address | undefined) {
     this.#given = given;
     this.#held = held;
     this.#services = services.map((s) => s.virtual);
@@ -81,7 +85,7 @@ class Network {
     ];
   }
 
-  build(): Topology {
+  build(): InferredTopology {
     const { parties, shared, machines, services } = this.#given;
     const backs = services.flatMap(({ virtual: v }) => [
       ...v.reals.map((r) => r.address),
@@ -142,7 +146,7 @@ class Network {
 
   /** Puts VIPs with no known device on a new segment. Loopback VIPs, which kube-proxy creates, need no segment. */
   #placeVips(): void {
-    let wire: Wire | undefined;
+    let wire: InferredSegment | undefined;
     for (const { vip } of this.#given.services.map((s) => s.virtual)) {
       if (wireOf(this.#wires, vip) || isLoopback(vip)) continue;
       wire ??= this.#newWire(this.#given.parties);
@@ -150,21 +154,21 @@ class Network {
     }
   }
 
-  #newWire(parties: readonly Party[]): Wire {
-    const wire: Wire = { name: '', subnets: [], guesses: [], devices: new Map() };
+  #newWire(parties: readonly ImportedDirector[]): InferredSegment {
+    const wire: InferredSegment = { name: '', subnets: [], guesses: [], devices: new Map() };
     for (const party of parties) this.#join(wire, party);
     this.#wires.push(wire);
     return wire;
   }
 
   /** Connects a director to a segment using its first unused ethN name. */
-  #join(wire: Wire, party: Party): void {
+  #join(wire: InferredSegment, party: ImportedDirector): void {
     const taken = this.#wires.flatMap((w) => w.devices.get(party.name) ?? []);
     const free = Array.from({ length: taken.length + 1 }, (_, i) => `eth${i}`).find((n) => !taken.includes(n));
     wire.devices.set(party.name, free ?? 'eth99');
   }
 
-  #guessSubnet(wire: Wire, address: Address, what: string): void {
+  #guessSubnet(wire: InferredSegment, address: Address, what: string): void {
     const own = this.#given.machines.flatMap((m) => m.addresses).find((a) => a.address.text === address.text);
     const known = this.#wires.flatMap((w) => w.subnets);
     const exact = own && networkOf({ address, prefix: own.prefix });
@@ -217,15 +221,15 @@ class Network {
    * Returns the VIP as the return-path gateway for a NAT real server that is on no known director segment. Undefined if
    * there is only one director or the server's actual gateway is known.
    */
-  #movedGateway({ vip }: Virtual, address: Address, mode: Mode): Address | undefined {
+  #movedGateway({ vip }: VirtualServerConfig, address: Address, mode: Mode): Address | undefined {
     const { parties, machines } = this.#given;
     const known = machines.some((m) => m.addresses.some((a) => a.address.text === address.text));
     if (parties.length < 2 || known || !routesBack(modes[mode].wire) || vip.family !== address.family) return undefined;
     return this.#isMoved(vip.text) && wireOf(this.#wires, vip) ? vip : undefined;
   }
 
-  #innerRouter(wire: Wire, via: Address): readonly Inner[] {
-    const placed = (subnet: Subnet, on: Wire): readonly Placed[] => {
+  #innerRouter(wire: InferredSegment, via: Address): readonly BackendRouter[] {
+    const placed = (subnet: Subnet, on: InferredSegment): readonly AddressAssignment[] => {
       const address = this.#addresses.free(subnet);
       return address ? [{ wire: on, subnet, address, guess: true }] : [];
     };
@@ -234,20 +238,20 @@ class Network {
     return front ? [{ front, back, via }] : [];
   }
 
-  #place(address: Address, guess = false): Placed[] {
+  #place(address: Address, guess = false): AddressAssignment[] {
     const wire = wireOf(this.#wires, address);
     const subnet = wire?.subnets.find((s) => contains(s, address));
     return wire && subnet ? [{ wire, subnet, address, guess }] : [];
   }
 
   /** Returns a director's known addresses, and allocates any others that it needs. */
-  #director(party: Party): readonly Placed[] {
+  #director(party: ImportedDirector): readonly AddressAssignment[] {
     const statics = isUnconfigured(party, this.#given.parties) ? [] : party.director.statics;
     const known = [
       ...(party.machine?.addresses ?? []).filter((a) => !this.#isMoved(a.address.text)),
       ...[...party.own, ...statics.map((s) => ({ address: s.address, dev: plainDevice(s.dev ?? 'eth0') }))],
     ].map((a) => a.address);
-    const placed: Placed[] = [];
+    const placed: AddressAssignment[] = [];
     for (const address of known)
       if (!placed.some((p) => p.address.text === address.text))
         placed.push(...this.#place(address).filter((p) => p.wire.devices.has(party.name)));
@@ -270,7 +274,7 @@ class Network {
   }
 
   /** Assigns addresses to the router that connects clients, directors and real servers that reply directly. */
-  #router(directors: ReadonlyMap<string, readonly Placed[]>): readonly Placed[] {
+  #router(directors: ReadonlyMap<string, readonly AddressAssignment[]>): readonly AddressAssignment[] {
     if (this.#services.length === 0) return [];
     const taken = new Set([...this.#vips, ...[...directors.values()].flat().map((p) => p.address)].map((a) => a.text));
     const { machines, parties } = this.#given;
@@ -278,7 +282,7 @@ class Network {
       ...machines.flatMap((m) => m.routes.map((r) => r.via)),
       ...parties.flatMap((p) => p.director.gateways),
     ].filter((a) => !taken.has(a.text));
-    const placed: Placed[] = [];
+    const placed: AddressAssignment[] = [];
     for (const address of gateways)
       if (!placed.some((p) => p.address.text === address.text))
         placed.push(...this.#place(address).filter((p) => this.#routed.has(p.wire)));
@@ -301,17 +305,17 @@ class Network {
   }
 
   /** Places the client behind the router and returns the addresses of both on that segment. */
-  #client(): { readonly client: readonly Placed[]; readonly gate: readonly Placed[] } {
+  #client(): { readonly client: readonly AddressAssignment[]; readonly gate: readonly AddressAssignment[] } {
     const families = [...new Set(this.#services.map((s) => s.vip.family))].sort();
     if (families.length === 0) return { client: this.#neighbour(), gate: [] };
-    const gate: Placed[] = [];
-    const wire: Wire = {
+    const gate: AddressAssignment[] = [];
+    const wire: InferredSegment = {
       name: 'outside',
       subnets: [],
       guesses: ['the client network is unknown; assuming that clients are behind a router'],
       devices: new Map(),
     };
-    const client = families.flatMap((family): Placed[] => {
+    const client = families.flatMap((family): AddressAssignment[] => {
       const subnet = unusedSubnet(OUTSIDE[family], this.#wires);
       wire.subnets.push(subnet);
       const [at, near] = [10n, 1n].map((n) => parseAddress(subnetHost(subnet, n)));
@@ -323,7 +327,7 @@ class Network {
   }
 
   /** Places the client on the same subnet as the probe address, where it sees which director announces it. */
-  #neighbour(): readonly Placed[] {
+  #neighbour(): readonly AddressAssignment[] {
     const held = this.#held;
     const wire = held && wireOf(this.#wires, held);
     const subnet = held && wire?.subnets.find((s) => contains(s, held));
@@ -335,9 +339,10 @@ class Network {
    * Allocates an address for a third node on each director-only segment that cannot be a direct cable, because it
    * carries VIPs or VLANs. `populated` holds the segments that already have other nodes.
    */
-  #switched(shared: ReadonlySet<Wire>): readonly Placed[] {
+  #switched(shared: ReadonlySet<InferredSegment>): readonly AddressAssignment[] {
     const names = this.#wires.flatMap((w) => [...w.devices.values()]);
-    const isTrunk = (w: Wire) => [...w.devices.values()].some((dev) => names.some((n) => n.startsWith(`${dev}.`)));
+    const isTrunk = (w: InferredSegment) =>
+      [...w.devices.values()].some((dev) => names.some((n) => n.startsWith(`${dev}.`)));
     return this.#wires
       .filter((w) => w.devices.size > 1 && !shared.has(w) && (isTrunk(w) || this.#vips.some((v) => isOn(w, v))))
       .flatMap((wire) => {
@@ -347,9 +352,9 @@ class Network {
       });
   }
 
-  #servers(directors: ReadonlyMap<string, readonly Placed[]>): ReadonlyMap<string, Server> {
-    const servers = new Map<string, Server & { modes: Set<Mode>; placed: Placed[] }>();
-    const nodes: (Server & { modes: Set<Mode>; placed: Placed[] })[] = [];
+  #servers(directors: ReadonlyMap<string, readonly AddressAssignment[]>): ReadonlyMap<string, InferredServer> {
+    const servers = new Map<string, InferredServer & { modes: Set<Mode>; placed: AddressAssignment[] }>();
+    const nodes: (InferredServer & { modes: Set<Mode>; placed: AddressAssignment[] })[] = [];
     const add = (address: Address, mode: Mode, stem: string) => {
       const own = [...directors].find(([, placed]) => placed.some((p) => p.address.text === address.text));
       const machine = this.#given.machines.find((m) => m.addresses.some((a) => a.address.text === address.text));
@@ -375,7 +380,7 @@ class Network {
   }
 
   /** Returns each director's LIPs if a service needs them, allocating one on any subnet that has none configured. */
-  #lips(directors: ReadonlyMap<string, readonly Placed[]>): ReadonlyMap<string, readonly Address[]> {
+  #lips(directors: ReadonlyMap<string, readonly AddressAssignment[]>): ReadonlyMap<string, readonly Address[]> {
     const needing = this.#services.flatMap((s) => s.reals.filter((r) => modes[r.mode].needsLips));
     const used = new Set<string>();
     return new Map(
@@ -397,7 +402,7 @@ class Network {
   /** Names each segment `front` (has VIPs), `back` or `far` (has no directors). A single segment is named `lan`. */
   #name(): void {
     const inside = this.#wires.filter((w) => w.name === '');
-    const isFront = (w: Wire) =>
+    const isFront = (w: InferredSegment) =>
       this.#vips.some(
         (v) => isOn(w, v) && (this.#services.length === 0 || this.#services.some((s) => s.vip.text === v.text)),
       );

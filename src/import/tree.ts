@@ -1,16 +1,16 @@
 import { beyond, IMPORT_LIMITS } from './limits.ts';
-import type { Notes } from './notes.ts';
-import type { Line } from './reader.ts';
-import type { Statement } from './syntax-tree.ts';
-import { type Token, tokensOf } from './words.ts';
+import type { ImportNotes } from './notes.ts';
+import type { ConfigLine } from './reader.ts';
+import type { ConfigStatement } from './syntax-tree.ts';
+import { type ConfigToken, tokensOf } from './words.ts';
 
-interface Open extends Statement {
+interface MutableStatement extends ConfigStatement {
   until: number;
-  block?: Open[];
+  block?: MutableStatement[];
 }
 
 /** Detects the start of an unquoted template tag: {{ or {%. */
-function isTag(token: Token, next: Token | undefined): boolean {
+function isTag(token: ConfigToken, next: ConfigToken | undefined): boolean {
   if (!next || !('brace' in token) || token.brace !== '{') return false;
   return 'brace' in next ? next.brace === '{' : next.word.startsWith('%');
 }
@@ -19,9 +19,9 @@ function isTag(token: Token, next: Token | undefined): boolean {
  * Parses lines into nested statements. An unclosed block, an unnamed block and excessive nesting are errors. As in
  * keepalived, an unmatched closing brace is only a warning.
  */
-export function treeOf(lines: readonly Line[], notes: Notes): readonly Statement[] {
-  const top: Open[] = [];
-  const open: Open[] = [];
+export function treeOf(lines: readonly ConfigLine[], notes: ImportNotes): readonly ConfigStatement[] {
+  const top: MutableStatement[] = [];
+  const open: MutableStatement[] = [];
   for (const { text, place } of lines) {
     const { tokens, open: unquoted } = tokensOf(text);
     if (unquoted) notes.lose(place, 'unterminated quote (keepalived also warns about this)');

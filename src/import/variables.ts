@@ -1,7 +1,7 @@
 import { IMPORT_LIMITS } from './limits.ts';
 
 /** The parameters defined so far, by name. */
-export type Variables = Map<string, string>;
+export type ConfigVariables = Map<string, string>;
 
 /** A line `$NAME=VALUE`. */
 const DEFINITION = /^\$([A-Za-z_][A-Za-z0-9_]*)=(.*)$/s;
@@ -26,7 +26,7 @@ export function loneUse(line: string): string | undefined {
  * Expands parameters recursively, leaving undefined ones as they are. Returns undefined if the line becomes too long or
  * a parameter is recursive.
  */
-export function substituted(line: string, variables: Variables): string | undefined {
+export function substituted(line: string, variables: ConfigVariables): string | undefined {
   let text = line;
   for (let round = 0; round < MOST_ROUNDS; round++) {
     if (!text.includes('$')) return text;

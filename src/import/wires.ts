@@ -1,10 +1,10 @@
 import { type Address, contains, isLinkLocal, networkOf, overlaps, parseSubnet, type Subnet } from '../net/cidr.ts';
-import type { Held } from './conf.ts';
+import type { ConfiguredAddress } from './conf.ts';
 import { plainDevice } from './device-name.ts';
-import { deviceOf, type Party, type Shared } from './parties.ts';
+import { deviceOf, type ImportedDirector, type SharedVrrpInstance } from './parties.ts';
 
 /** A segment of the lab, with the devices that are on it. */
-export interface Wire {
+export interface InferredSegment {
   name: string;
   readonly subnets: Subnet[];
   /** Explanations of anything that was guessed. */
@@ -23,12 +23,12 @@ export function subnetText({ address, prefix }: Subnet): string {
 }
 
 /** Returns whether an address is in one of a segment's subnets. */
-export function isOn(wire: Wire, address: Address): boolean {
+export function isOn(wire: InferredSegment, address: Address): boolean {
   return wire.subnets.some((s) => contains(s, address));
 }
 
 /** Finds the segment that contains an address. */
-export function wireOf(wires: readonly Wire[], address: Address): Wire | undefined {
+export function wireOf(wires: readonly InferredSegment[], address: Address): InferredSegment | undefined {
   return wires.find((w) => isOn(w, address));
 }
 
@@ -40,12 +40,12 @@ export function usualSubnet(address: Address, known: readonly Subnet[]): Subnet 
   return at();
 }
 
-function isWhole({ address, prefix }: Held): boolean {
+function isWhole({ address, prefix }: ConfiguredAddress): boolean {
   return prefix === undefined || prefix >= (address.family === 4 ? 31 : 127);
 }
 
 /** One device of a director, and what is known of the subnets on it. */
-interface End {
+interface Attachment {
   readonly party: string;
   readonly dev: string;
   readonly subnets: Subnet[];
@@ -57,13 +57,22 @@ interface End {
  * Groups the directors' devices into segments by shared subnet or VRRP instance. `vips` holds the addresses that do not
  * permanently belong to a machine.
  */
-export function wiresOf(parties: readonly Party[], shared: readonly Shared[], vips: ReadonlySet<string>): Wire[] {
+export function wiresOf(
+  parties: readonly ImportedDirector[],
+  shared: readonly SharedVrrpInstance[],
+  vips: ReadonlySet<string>,
+): InferredSegment[] {
   const ends = parties.flatMap((party) => endsOf(party, shared, vips));
   const known = ends.flatMap((e) => e.subnets);
-  const wires: Wire[] = [];
+  const wires: InferredSegment[] = [];
   const groups = grouped(ends);
   for (const group of groups) {
-    const wire: Wire = { name: '', subnets: [], guesses: [], devices: new Map(group.map((e) => [e.party, e.dev])) };
+    const wire: InferredSegment = {
+      name: '',
+      subnets: [],
+      guesses: [],
+      devices: new Map(group.map((e) => [e.party, e.dev])),
+    };
     for (const subnet of group.flatMap((e) => e.subnets).sort((a, b) => a.prefix - b.prefix))
       if (!wire.subnets.some((s) => overlaps(s, subnet))) wire.subnets.push(subnet);
     wires.push(wire);
@@ -81,15 +90,19 @@ export function wiresOf(parties: readonly Party[], shared: readonly Shared[], vi
   return wires;
 }
 
-function endsOf(party: Party, shared: readonly Shared[], vips: ReadonlySet<string>): readonly End[] {
-  const ends = new Map<string, End>();
-  const end = (dev: string): End => {
+function endsOf(
+  party: ImportedDirector,
+  shared: readonly SharedVrrpInstance[],
+  vips: ReadonlySet<string>,
+): readonly Attachment[] {
+  const ends = new Map<string, Attachment>();
+  const end = (dev: string): Attachment => {
     const plain = plainDevice(dev);
     const found = ends.get(plain) ?? { party: party.name, dev: plain, subnets: [], loose: [], instances: new Set() };
     ends.set(plain, found);
     return found;
   };
-  const take = (held: Held, dev: string, what: string) => {
+  const take = (held: ConfiguredAddress, dev: string, what: string) => {
     // A link-local address does not identify a segment.
     if (isLinkLocal(held.address)) end(dev);
     else if (isWhole(held)) end(dev).loose.push({ address: held.address, what });
@@ -114,11 +127,11 @@ function endsOf(party: Party, shared: readonly Shared[], vips: ReadonlySet<strin
   return [...ends.values()];
 }
 
-function grouped(ends: readonly End[]): readonly (readonly End[])[] {
-  const groups: End[][] = [];
-  const isBlank = (e: End) => e.instances.size + e.subnets.length + e.loose.length === 0;
-  const reaches = (a: End, b: End) => a.subnets.some((s) => b.loose.some((l) => contains(s, l.address)));
-  const joins = (a: End, b: End) =>
+function grouped(ends: readonly Attachment[]): readonly (readonly Attachment[])[] {
+  const groups: Attachment[][] = [];
+  const isBlank = (e: Attachment) => e.instances.size + e.subnets.length + e.loose.length === 0;
+  const reaches = (a: Attachment, b: Attachment) => a.subnets.some((s) => b.loose.some((l) => contains(s, l.address)));
+  const joins = (a: Attachment, b: Attachment) =>
     a.party !== b.party &&
     ([...a.instances].some((i) => b.instances.has(i)) ||
       (a.dev === b.dev && (isBlank(a) || isBlank(b))) ||
@@ -134,7 +147,7 @@ function grouped(ends: readonly End[]): readonly (readonly End[])[] {
 }
 
 /** Returns the first candidate that does not overlap any segment. */
-export function unusedSubnet(candidates: readonly string[], wires: readonly Wire[]): Subnet {
+export function unusedSubnet(candidates: readonly string[], wires: readonly InferredSegment[]): Subnet {
   const all = wires.flatMap((w) => w.subnets);
   const found = candidates.flatMap((c) => parseSubnet(c) ?? []).find((s) => !all.some((o) => overlaps(o, s)));
   if (!found) throw new Error('every candidate overlaps a subnet of the lab');

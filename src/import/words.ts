@@ -1,5 +1,5 @@
 /** A part of a line: a word without its quotes, or a brace that opens or closes a block. */
-export type Token = { readonly word: string } | { readonly brace: '{' | '}' };
+export type ConfigToken = { readonly word: string } | { readonly brace: '{' | '}' };
 
 const ESCAPES: Readonly<Record<string, string>> = {
   a: '\x07',
@@ -34,8 +34,8 @@ export function withoutComment(line: string): string {
  * Splits a line into whitespace-separated words and braces. Quotes group text and are removed. The braces in `${NAME}`
  * do not form a block (keepalived.conf(5), Quoted strings).
  */
-export function tokensOf(line: string): { readonly tokens: readonly Token[]; readonly open: boolean } {
-  const tokens: Token[] = [];
+export function tokensOf(line: string): { readonly tokens: readonly ConfigToken[]; readonly open: boolean } {
+  const tokens: ConfigToken[] = [];
   let word: string | undefined;
   let quote = '';
   const end = () => {

@@ -2,8 +2,8 @@ import { firstMacOf } from '../model/lookup.ts';
 import { WIRE_MTU } from '../model/mtu.ts';
 import type { Interface, LabNode } from '../model/node.ts';
 import { mtuLine } from '../nodes/devices.ts';
-import type { Module } from '../nodes/modules.ts';
-import type { Cards } from './kernel.ts';
+import type { KernelModule } from '../nodes/modules.ts';
+import type { InterfaceSetup } from './kernel.ts';
 
 /**
  * Code shared by guest kernels. A guest kernel runs as a process in the node's container and has one NIC per link
@@ -32,7 +32,7 @@ export function carrierOf(node: LabNode, card: Interface): string | undefined {
 }
 
 /** Creates an interface as a veth pair, and redirects frames between its peer and the guest NIC. */
-function wholeCard(card: Interface, index: number): Cards {
+function wholeCard(card: Interface, index: number): InterfaceSetup {
   const [driver, far] = [`vec${index}`, plug(index)];
   const hand = (from: string, to: string) => [
     `qdisc replace dev ${from} clsact`,
@@ -50,7 +50,7 @@ function wholeCard(card: Interface, index: number): Cards {
 }
 
 /** Returns the commands that create a guest's interfaces. */
-export function guestCards(node: LabNode): Cards {
+export function guestCards(node: LabNode): InterfaceSetup {
   const parts = node.interfaces.map((card, i) =>
     isWhole(node)
       ? wholeCard(card, i + 1)
@@ -93,7 +93,7 @@ export function guestFiles(
 }
 
 /** Returns the line that loads a module with its dependencies and options. */
-export function loadLine({ name, also, options }: Module): string {
+export function loadLine({ name, also, options }: KernelModule): string {
   return also
     ? `modprobe -a ${[name, ...also].join(' ')}`
     : `modprobe ${name}${options === undefined ? '' : ` ${options}`}`;

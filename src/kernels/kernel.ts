@@ -1,19 +1,19 @@
 import type { Image } from '../engine/images.ts';
-import type { ContainerNeeds } from '../model/container.ts';
-import type { Builds } from '../model/lab.ts';
+import type { ContainerRequirements } from '../model/container.ts';
+import type { CustomBuilds } from '../model/lab.ts';
 import type { Interface, LabNode } from '../model/node.ts';
 import type { KernelName } from '../model/words.ts';
-import type { Module } from '../nodes/modules.ts';
+import type { KernelModule } from '../nodes/modules.ts';
 
 /** Whether a kernel works on this engine, with an explanation. */
-export interface Availability {
+export interface KernelAvailability {
   readonly usable: boolean;
   readonly version: string;
   readonly why: string;
 }
 
 /** The commands that create a node's interfaces, run before any other configuration. */
-export interface Cards {
+export interface InterfaceSetup {
   /** Lines of `ip -batch`. */
   readonly ip: readonly string[];
   /** Lines of `tc -batch`. */
@@ -23,9 +23,9 @@ export interface Cards {
 }
 
 /** A test of whether a kernel has the required features. */
-export interface Trial {
+export interface CapabilityProbe {
   /** Modules that must exist. */
-  readonly modules: readonly Module[];
+  readonly modules: readonly KernelModule[];
   /** Scripts in the image to run on the kernel. Each fails if a feature is missing. */
   readonly scripts: readonly string[];
   readonly works: string;
@@ -36,20 +36,20 @@ export interface Trial {
 }
 
 /** What a kernel is probed for: a driver, a node's requirements, or both. */
-export interface Tried {
+export interface KernelProbeTarget {
   /** A unique name, used as a cache key. */
   readonly name: string;
-  readonly trial: Trial;
+  readonly trial: CapabilityProbe;
   /** What its containers need beyond the kernel's needs. */
-  readonly needs: Pick<ContainerNeeds, 'memoryMb' | 'devices'>;
+  readonly needs: Pick<ContainerRequirements, 'memoryMb' | 'devices'>;
   /** The image to run the probe in. */
-  image(builds?: Builds): Image;
+  image(builds?: CustomBuilds): Image;
 }
 
 /** A small guest kernel that the fabric inserts into a link to shape a node's outgoing traffic. */
-export interface Hop {
+export interface NetemHop {
   /** What the fabric's container needs for it. */
-  readonly needs: ContainerNeeds;
+  readonly needs: ContainerRequirements;
   /**
    * The hop's init script, started through a symlink in the hop's folder. It forwards frames between both ends, applies
    * the settings in that folder's `netem` file, and then writes the file `shown`.
@@ -68,11 +68,11 @@ export interface Kernel {
   /** True for a guest kernel that boots with the node, false for the shared host kernel. */
   readonly own: boolean;
   /** Adds the kernel to a node's image. Absent if no extra layer is needed. */
-  image?(on: Image, builds?: Builds): Image;
+  image?(on: Image, builds?: CustomBuilds): Image;
   /** Returns an error message if a user-supplied kernel is unusable. */
-  missing?(builds?: Builds): string | undefined;
+  missing?(builds?: CustomBuilds): string | undefined;
   /** What the container needs, whatever runs in it. */
-  readonly needs: ContainerNeeds;
+  readonly needs: ContainerRequirements;
   /** Whether a userspace program can take over the NICs, as DPDK drivers require. */
   readonly givesCards: boolean;
   /** Host memory used per node, as measured plus a margin. */
@@ -93,20 +93,20 @@ export interface Kernel {
    */
   capabilities(programs: readonly string[]): readonly string[];
   /** Returns the commands that load kernel modules. Arguments contain no spaces. */
-  load(modules: readonly Module[]): readonly string[];
+  load(modules: readonly KernelModule[]): readonly string[];
   /** Returns the files needed to boot the kernel. See `CapabilityProbe` for huge pages. */
   files(node: LabNode, hugeMb?: number): Readonly<Record<string, string>>;
   /** Returns the commands that create a node's interfaces. */
-  cards(node: LabNode): Cards;
+  cards(node: LabNode): InterfaceSetup;
   /**
    * Returns the device to set down to remove an interface's carrier, if cutting the link in the fabric is not enough.
    */
   carrier(node: LabNode, card: Interface): string | undefined;
   /** Set if this kernel can serve as a netem hop. */
-  readonly hop?: Hop;
+  readonly hop?: NetemHop;
   /**
    * Returns a command that prints the kernel version and exits with 0 if the probe succeeds. Run it in a container
    * created with `needs`.
    */
-  probe(trial: Trial): readonly string[];
+  probe(trial: CapabilityProbe): readonly string[];
 }

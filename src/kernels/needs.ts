@@ -1,17 +1,21 @@
 import type { Image } from '../engine/images.ts';
-import type { Need } from '../model/words.ts';
+import type { OptionalKernelFeature } from '../model/words.ts';
 import { script } from '../shell.ts';
-import type { Tried } from './kernel.ts';
+import type { KernelProbeTarget } from './kernel.ts';
 
 /** The description and probe script of each kernel feature. */
-const USED: Readonly<Record<Need, { readonly words: string; readonly script: string }>> = {
+const USED: Readonly<Record<OptionalKernelFeature, { readonly words: string; readonly script: string }>> = {
   netfilter: { words: 'iptables and nftables', script: script('try-netfilter')[0] },
   sctp: { words: 'SCTP', script: script('try-sctp')[0] },
   processes: { words: 'process events', script: script('try-processes')[0] },
 };
 
 /** Combines an optional driver and a node's required features into one probe target. */
-export function needed(driver: Tried | undefined, needs: readonly Need[], image: () => Image): Tried {
+export function needed(
+  driver: KernelProbeTarget | undefined,
+  needs: readonly OptionalKernelFeature[],
+  image: () => Image,
+): KernelProbeTarget {
   const all = [...new Set(needs)].sort();
   if (driver && all.length === 0) return driver;
   const words = all.map((need) => USED[need].words).join(', ');

@@ -4,28 +4,28 @@ import { dirname, join } from 'node:path';
 import type { Engine } from '../engine/engine.ts';
 import { type Image, imageTag, withBelow } from '../engine/images.ts';
 import { isStatus } from '../engine/refusal.ts';
-import type { Builds } from '../model/lab.ts';
+import type { CustomBuilds } from '../model/lab.ts';
 import type { KernelName } from '../model/words.ts';
 import { makeFolder } from '../own-file.ts';
 import { kernels } from './index.ts';
-import type { Availability, Tried } from './kernel.ts';
+import type { KernelAvailability, KernelProbeTarget } from './kernel.ts';
 
-type Remembered = Readonly<Record<string, Availability>>;
+type ProbeCache = Readonly<Record<string, KernelAvailability>>;
 
 /** Returns the path of the probe cache, which is keyed by engine, kernel and image and is safe to delete. */
 function cacheFile(): string {
   return join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'lvslab', 'kernels.json');
 }
 
-function remembered(): Remembered {
+function remembered(): ProbeCache {
   try {
-    return JSON.parse(readFileSync(cacheFile(), 'utf8')) as Remembered;
+    return JSON.parse(readFileSync(cacheFile(), 'utf8')) as ProbeCache;
   } catch {
     return {};
   }
 }
 
-function remember(key: string, value: Availability): void {
+function remember(key: string, value: KernelAvailability): void {
   try {
     makeFolder(dirname(cacheFile()));
     writeFileSync(cacheFile(), JSON.stringify({ ...remembered(), [key]: value }, null, 1));
@@ -43,7 +43,7 @@ function withoutDevice(said: string, devices: readonly string[]): string {
 }
 
 /** Returns the target's image with the kernel's layer added, if it has one. */
-export function imageWith(name: KernelName, of: Pick<Tried, 'image'>, builds?: Builds): Image {
+export function imageWith(name: KernelName, of: Pick<KernelProbeTarget, 'image'>, builds?: CustomBuilds): Image {
   const image = of.image(builds);
   const { image: withKernel } = kernels[name];
   return withKernel ? withBelow(image, (on) => withKernel(on, builds)) : image;
@@ -56,9 +56,9 @@ export function imageWith(name: KernelName, of: Pick<Tried, 'image'>, builds?: B
 export async function probeKernel(
   engine: Engine,
   name: KernelName,
-  tried: Tried,
-  options: { again?: boolean; builds?: Builds | undefined } = {},
-): Promise<Availability> {
+  tried: KernelProbeTarget,
+  options: { again?: boolean; builds?: CustomBuilds | undefined } = {},
+): Promise<KernelAvailability> {
   const { trial } = tried;
   const info = await engine.info();
   const image = imageTag(imageWith(name, tried, options.builds));
@@ -82,7 +82,7 @@ export async function probeKernel(
   const why = usable
     ? [trial.works, ...rest.slice(-1)].join(': ')
     : (rest.filter((l) => l.trim() !== '').at(-1) ?? version ?? 'the probe printed nothing');
-  const found: Availability = { usable, version, why };
+  const found: KernelAvailability = { usable, version, why };
   // Failures are not cached, because a missing device or module may be fixed at any time.
   if (usable) remember(key, found);
   return found;

@@ -1,8 +1,8 @@
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { Image } from '../engine/images.ts';
-import { type Named, ownNamed } from '../engine/own-build.ts';
-import type { Builds } from '../model/lab.ts';
+import { ownNamed, type ProgramOverride } from '../engine/own-build.ts';
+import type { CustomBuilds } from '../model/lab.ts';
 import { KERNEL_VERSION, STOCK_KERNELS } from '../model/words.ts';
 import { script } from '../shell.ts';
 import { carrierOf, GUEST_DEVICES, guestCards, guestFiles, loadLine } from './guest.ts';
@@ -20,7 +20,7 @@ const TRIAL_S = 120;
 /** A node running DPVS with NIC passthrough takes a minute to boot under TCG. */
 const START_MS = 300_000;
 
-function kernelNamed(builds: Builds | undefined): Named | undefined {
+function kernelNamed(builds: CustomBuilds | undefined): ProgramOverride | undefined {
   return ownNamed('LAB_QEMU', '--qemu', builds?.qemu);
 }
 
@@ -28,7 +28,7 @@ function kernelNamed(builds: Builds | undefined): Named | undefined {
  * Returns the image options for the kernel set in LAB_QEMU or the lab file: a Debian kernel version, or a folder with
  * bzImage or vmlinux and lib/modules/NAME. The default is Debian's latest kernel.
  */
-function ownKernel(builds?: Builds): Pick<Image, 'arguments' | 'brings'> {
+function ownKernel(builds?: CustomBuilds): Pick<Image, 'arguments' | 'brings'> {
   const named = kernelNamed(builds);
   if (!named || whyNoKernel(builds) !== undefined) return {};
   if (KERNEL_VERSION.test(named.value)) return { arguments: { KERNEL: named.value } };
@@ -36,7 +36,7 @@ function ownKernel(builds?: Builds): Pick<Image, 'arguments' | 'brings'> {
 }
 
 /** Returns an error message if a custom kernel is specified but unusable. */
-function whyNoKernel(builds?: Builds): string | undefined {
+function whyNoKernel(builds?: CustomBuilds): string | undefined {
   const named = kernelNamed(builds);
   if (!named || STOCK_KERNELS.includes(named.value)) return undefined;
   const stock = `a version available in Debian (${STOCK_KERNELS.join(', ')})`;

@@ -1,7 +1,7 @@
 import type { LabNode } from '../model/node.ts';
 import { script } from '../shell.ts';
 import { carrierOf, GUEST_DEVICES, guestCards, guestFiles, isWhole, loadLine } from './guest.ts';
-import type { Hop, Kernel } from './kernel.ts';
+import type { Kernel, NetemHop } from './kernel.ts';
 
 const NODE_MB = 192;
 /** A netem hop only forwards frames. */
@@ -16,7 +16,7 @@ const NEEDS: Kernel['needs'] = {
   memoryMb: 512,
 };
 
-const hop: Hop = {
+const hop: NetemHop = {
   needs: NEEDS,
   init: script('hop-init')[0],
   command: (init, taps, mtu) => script('uml', String(HOP_MB), init, ...taps.map((tap) => `tap,${tap},${mtu}`)),

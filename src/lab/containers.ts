@@ -4,14 +4,14 @@ import type { Lab } from '../model/lab.ts';
 import type { LabNode } from '../model/node.ts';
 
 /** IDs of user-provided containers, keyed by the node that each one replaces. */
-export type Containers = Readonly<Record<string, string>>;
+export type ContainersByNode = Readonly<Record<string, string>>;
 
 /**
  * Replaces real servers or clients with user-provided containers. lvslab configures their network from the lab file,
  * and they keep running their own programs.
  * @throws Failure if a node does not exist or cannot be replaced.
  */
-export function withContainers(lab: Lab, containers: Containers): Lab {
+export function withContainers(lab: Lab, containers: ContainersByNode): Lab {
   const names = Object.keys(containers);
   if (names.length === 0) return lab;
   for (const name of names) {

@@ -1,4 +1,4 @@
-import type { Driver, Parts, Refused } from '../drivers/driver.ts';
+import type { Driver, DriverLabView, UnsupportedServiceFeature } from '../drivers/driver.ts';
 import { carriers, driverOf } from '../drivers/index.ts';
 import {
   addressesOf,
@@ -13,11 +13,11 @@ import {
   segmentOf,
 } from '../model/lookup.ts';
 import type { LabNode, Lip } from '../model/node.ts';
-import type { Real, Service } from '../model/service.ts';
+import type { RealServer, Service } from '../model/service.ts';
 import { modes, modesThat } from '../modes/index.ts';
 import { reportMarks } from './resolve-entry.ts';
 import type { Resolver } from './resolver.ts';
-import type { Path } from './source.ts';
+import type { YamlPath } from './source.ts';
 
 /**
  * Reports errors that involve several sections, such as a VIP that no director announces or an unmet mode requirement.
@@ -26,7 +26,7 @@ export function crossCheck(
   r: Resolver,
   nodes: readonly LabNode[],
   services: readonly Service[],
-  { snat, vrrp, ospf, bgp = [] }: Pick<Parts, 'snat' | 'vrrp' | 'ospf' | 'bgp'>,
+  { snat, vrrp, ospf, bgp = [] }: Pick<DriverLabView, 'snat' | 'vrrp' | 'ospf' | 'bgp'>,
 ): void {
   const announcing = [...vrrp, ...ospf, ...bgp];
   const balancers = nodes.filter((n) => n.kind === 'director');
@@ -109,7 +109,7 @@ function reportChecksums(r: Resolver, services: readonly Service[]): void {
 }
 
 /** Reports each feature that a director's driver does not support, without duplicates. */
-function reportRefused(r: Resolver, balancers: readonly LabNode[], parts: Parts): void {
+function reportRefused(r: Resolver, balancers: readonly LabNode[], parts: DriverLabView): void {
   const reported = new Set<string>();
   for (const { path, why } of balancers.flatMap((node) => driverOf(node).refusesOf(parts, node))) {
     const key = JSON.stringify([path, why]);
@@ -165,7 +165,7 @@ function apart(
   { mode, reals }: Service,
   balancers: readonly LabNode[],
   nodes: readonly LabNode[],
-): readonly { readonly real: Real; readonly message: string }[] {
+): readonly { readonly real: RealServer; readonly message: string }[] {
   if (!modes[mode].needsSegment) return [];
   const others = modesThat((m) => m.wire.target === 'vip' && !m.needsSegment, 'or');
   const wires = (name: string) => nodes.find((n) => n.name === name)?.interfaces.map((i) => i.segment) ?? [];
@@ -188,7 +188,7 @@ function apart(
 }
 
 /** Finds the options of a service that a driver does not support. */
-function unsupported(driver: Driver, service: Service): readonly Refused[] {
+function unsupported(driver: Driver, service: Service): readonly UnsupportedServiceFeature[] {
   const { name, modes: forwards, families, schedulers, protocols } = driver;
   const asked = [
     { key: 'mode', word: `mode ${service.mode}`, can: forwards.includes(service.mode), list: forwards },
@@ -220,7 +220,7 @@ export function reportUnused(r: Resolver, nodes: readonly LabNode[], services: r
     for (const [i, lip] of node.lips.entries()) reportIdleLip(r, ['nodes', node.name, 'lips', i], lip, services);
 }
 
-function reportIdleLip(r: Resolver, path: Path, { address }: Lip, services: readonly Service[]): void {
+function reportIdleLip(r: Resolver, path: YamlPath, { address }: Lip, services: readonly Service[]): void {
   const fitting = services.filter((s) => modes[s.mode].needsLips && innerFamily(s) === familyOf(address));
   const ends = `, so LIP ${address} is never used`;
   if (fitting.length === 0)

@@ -4,7 +4,7 @@ import type { Redactor } from '../secrets.ts';
 import { visibleLine } from '../visible.ts';
 
 /** A span on one line of a file. Line and column are 1-based, and the length is in characters. */
-export interface Place {
+export interface SourceLocation {
   readonly line: number;
   readonly column: number;
   readonly length: number;
@@ -15,7 +15,7 @@ export interface Diagnostic {
   readonly file: string;
   readonly message: string;
   /** Absent if the error concerns the entire file (missing, binary, too large). */
-  readonly place?: Place;
+  readonly place?: SourceLocation;
   /** The source line at `place`. */
   readonly source?: string;
   /** A related location, such as "first used here". */
@@ -59,7 +59,7 @@ export function formatDiagnostic(d: Diagnostic): string {
 const MOST_SHOWN = 50;
 
 /** Collects the errors of a file. Past the limit it only counts them, which avoids computing their locations. */
-export class Mistakes {
+export class DiagnosticCollector {
   readonly #file: string;
   readonly #shown: Diagnostic[] = [];
   #count = 0;
@@ -79,7 +79,7 @@ export class Mistakes {
   }
 
   /** Adds the errors of another collector. */
-  take(other: Mistakes): void {
+  take(other: DiagnosticCollector): void {
     for (const mistake of other.#shown) this.add(() => mistake);
     this.#count += other.#count - other.#shown.length;
   }

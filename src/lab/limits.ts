@@ -17,7 +17,7 @@ export const LIMITS = {
 } as const;
 
 /** An exceeded limit, and the offset at which a file exceeds it. */
-export interface Excess {
+export interface LimitViolation {
   readonly at: number;
   readonly message: string;
 }
@@ -31,7 +31,7 @@ export function excess(what: string, most: number): string {
  * Scans YAML token by token and stops at the first exceeded limit. No document is built, so the token limit bounds the
  * running time.
  */
-export function excessOf(text: string): Excess | undefined {
+export function excessOf(text: string): LimitViolation | undefined {
   const parser = new Parser();
   let [tokens, aliases] = [0, 0];
   for (const token of new Lexer().lex(text)) {

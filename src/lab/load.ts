@@ -1,12 +1,12 @@
 import type { z } from 'zod';
 import { didYouMean } from '../nearest.ts';
-import type { Mistakes } from './diagnostic.ts';
+import type { DiagnosticCollector } from './diagnostic.ts';
 import { labFile, NODE_KEYS, type RawLab } from './schema.ts';
-import type { Path, Source } from './source.ts';
+import type { LabSource, YamlPath } from './source.ts';
 
 type Issue = z.core.$ZodIssue;
 
-function valueAt(value: unknown, path: Path): unknown {
+function valueAt(value: unknown, path: YamlPath): unknown {
   return path.reduce<unknown>(
     (v, key) =>
       v !== null && typeof v === 'object' && Object.hasOwn(v, key)
@@ -25,7 +25,7 @@ function shown(value: unknown): string {
 }
 
 /** Returns the keys that the schema has at a path, to suggest the nearest one for a misspelling. */
-function knownKeys(schema: unknown, path: Path): readonly string[] {
+function knownKeys(schema: unknown, path: YamlPath): readonly string[] {
   let at = schema as
     | {
         def?: {
@@ -57,7 +57,7 @@ function withoutSpace(text: string, known: readonly string[]): string {
 }
 
 /** Returns whether a path is a node key that the schema does not define. Such a key may be a segment name. */
-function isNodeKey(path: Path): boolean {
+function isNodeKey(path: YamlPath): boolean {
   return path.length === 3 && path[0] === 'nodes' && !NODE_KEYS.includes(String(path[2]));
 }
 
@@ -71,10 +71,10 @@ function innermost(issue: Issue): readonly Issue[] {
   return form?.flatMap((inner) => innermost({ ...inner, path: [...issue.path, ...inner.path] })) ?? [issue];
 }
 
-function report(source: Source, issue: Issue, mistakes: Mistakes): void {
-  const path = issue.path as Path;
+function report(source: LabSource, issue: Issue, mistakes: DiagnosticCollector): void {
+  const path = issue.path as YamlPath;
   const value = valueAt(source.value, path);
-  const wrong = (at: Path, message: () => string, where: 'key' | 'value') =>
+  const wrong = (at: YamlPath, message: () => string, where: 'key' | 'value') =>
     mistakes.add(() => source.at(at, message(), where));
   if (issue.code === 'unrecognized_keys') {
     const known = knownKeys(labFile, path);
@@ -107,7 +107,7 @@ function report(source: Source, issue: Issue, mistakes: Mistakes): void {
 }
 
 /** The part of a lab file that passed schema validation. */
-export interface Shape {
+export interface SchemaResult {
   /** The file without its invalid entries; undefined if too little is left to check further. */
   readonly raw: RawLab | undefined;
   /** Entries that were removed, such as `nodes.rs1`. References to them are not reported as errors. */
@@ -115,7 +115,7 @@ export interface Shape {
 }
 
 /** Validates a parsed file against the schema. Adds all errors to `diagnostics` and returns the valid remainder. */
-export function checkShape(source: Source, mistakes: Mistakes): Shape {
+export function checkShape(source: LabSource, mistakes: DiagnosticCollector): SchemaResult {
   const parsed = labFile.safeParse(source.value);
   if (parsed.success && source.unread.size === 0) {
     unknownNodeKeys(source, parsed.data.segments, mistakes);
@@ -133,8 +133,8 @@ export function checkShape(source: Source, mistakes: Mistakes): Shape {
 }
 
 /** Drops an issue, or those of its keys, that a syntax error may have caused. */
-function readable(source: Source, issue: Issue): readonly Issue[] {
-  const path = issue.path as Path;
+function readable(source: LabSource, issue: Issue): readonly Issue[] {
+  const path = issue.path as YamlPath;
   if (!isUnread(source, path)) return [issue];
   if (issue.code !== 'unrecognized_keys') return [];
   const keys = issue.keys.filter((key) => !isUnread(source, [...path, key]));
@@ -142,7 +142,7 @@ function readable(source: Source, issue: Issue): readonly Issue[] {
 }
 
 /** Returns whether a syntax error at or before a path prevented it from being parsed. */
-function isUnread(source: Source, [section, entry, key]: Path): boolean {
+function isUnread(source: LabSource, [section, entry, key]: YamlPath): boolean {
   const all = unreadOf(source);
   if (section === undefined) return false;
   if (valueAt(source.value, [section]) === undefined) return all.has(`${section}.`);
@@ -151,7 +151,7 @@ function isUnread(source: Source, [section, entry, key]: Path): boolean {
 }
 
 /** Returns the paths that could not be parsed. Includes missing sections, which a syntax error may have swallowed. */
-function unreadOf({ unread, value }: Source): ReadonlySet<string> {
+function unreadOf({ unread, value }: LabSource): ReadonlySet<string> {
   if (unread.size === 0) return unread;
   const missing = Object.keys(labFile.shape).filter((section) => valueAt(value, [section]) === undefined);
   return new Set([...unread, ...missing.map((section) => `${section}.`)]);
@@ -182,7 +182,7 @@ function withoutMistakes(
   const steps = new Set<number>();
   for (const part of unread) if (/^scenario\.\d/.test(part)) steps.add(Number(part.slice('scenario.'.length)));
   for (const issue of issues) {
-    const path = issue.path as Path;
+    const path = issue.path as YamlPath;
     const owner = issue.code === 'unrecognized_keys' ? valueAt(copy, path) : undefined;
     if (issue.code === 'unrecognized_keys' && owner !== null && typeof owner === 'object') {
       for (const key of issue.keys) delete (owner as Record<string, unknown>)[key];
@@ -208,7 +208,7 @@ function withoutMistakes(
 }
 
 /** Reports keys of nodes that are neither known nor the name of a segment. */
-function unknownNodeKeys(source: Source, segments: unknown, mistakes: Mistakes): void {
+function unknownNodeKeys(source: LabSource, segments: unknown, mistakes: DiagnosticCollector): void {
   const names = segments !== null && typeof segments === 'object' ? Object.keys(segments) : [];
   const known = new Set([...names, ...NODE_KEYS]);
   const nodes = valueAt(source.value, ['nodes']);

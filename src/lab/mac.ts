@@ -3,7 +3,7 @@ import type { HostAddress } from '../model/node.ts';
 import { parseAddress } from '../net/cidr.ts';
 
 /** Allocates unique MAC addresses within a lab. */
-export class Macs {
+export class MacAllocator {
   readonly #given = new Set<string>();
 
   /**

@@ -1,4 +1,4 @@
 import type { RawLab } from './schema.ts';
 
 export type RawService = NonNullable<RawLab['services']>[string];
-export type RawReal = RawService['reals'][string];
+export type RawRealServer = RawService['reals'][string];

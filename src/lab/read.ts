@@ -6,9 +6,9 @@ import { fail, ok, type Result } from '../result.ts';
 import type { Diagnostic } from './diagnostic.ts';
 import { LIMITS } from './limits.ts';
 import { isFile, labFolders, labNames, statOf } from './names.ts';
-import { checkLab, type Override } from './resolve.ts';
-import { readSource, type Source } from './source.ts';
-import { findBuild, megabytes, type Taken, takeFile } from './take.ts';
+import { checkLab, type LabOverrides } from './resolve.ts';
+import { type LabSource, readSource } from './source.ts';
+import { type FileContent, findBuild, megabytes, takeFile } from './take.ts';
 
 /** Returns whether an argument is a path rather than a lab name. */
 export function isPath(argument: string): boolean {
@@ -38,7 +38,7 @@ export function findLabFile(argument: string): string {
 }
 
 /** Options for reading a lab file. */
-export interface ReadOptions extends Override {
+export interface ReadOptions extends LabOverrides {
   /** Whether files may come from anywhere on this machine, not only from the lab's folder. */
   readonly allowOutside?: boolean | undefined;
   /** Unsaved content to use instead of the file on disk. */
@@ -62,7 +62,7 @@ export function readLab(file: string, options: ReadOptions = {}): Result<Lab, re
 /** A lab with the file that it was read from. */
 export interface LabFile {
   readonly lab: Lab;
-  readonly source: Source;
+  readonly source: LabSource;
   /** The base folder for relative paths in the file. */
   readonly folder: string;
 }
@@ -77,7 +77,7 @@ export function readLabFile(file: string, options: ReadOptions = {}): Result<Lab
   const source = readSource(shown, taken.value.bytes);
   if (!source.ok) return source;
   let left = MOST_OF_A_LAB;
-  const beside = (path: string): Result<Taken, string> => {
+  const beside = (path: string): Result<FileContent, string> => {
     const found = takeFile(resolvePath(folder, path), { within, most: MOST_OF_A_FILE });
     if (!found.ok) return found;
     left -= found.value.bytes.length;

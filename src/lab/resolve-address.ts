@@ -1,13 +1,13 @@
 import type { HostAddress } from '../model/node.ts';
 import { type Address, contains, notAHost, parseAddress, parseSubnet, reservedAs, type Subnet } from '../net/cidr.ts';
 import type { Resolver } from './resolver.ts';
-import type { Path } from './source.ts';
+import type { YamlPath } from './source.ts';
 
 /**
  * Reports an address that cannot be assigned: multicast, loopback and the like, or one reserved in the lab's subnet or
  * in `explicitSubnet` (for an address written with a prefix).
  */
-export function reportUnusable(r: Resolver, address: Address, path: Path, own?: Subnet): void {
+export function reportUnusable(r: Resolver, address: Address, path: YamlPath, own?: Subnet): void {
   const kind = notAHost(address);
   const home = r.subnetOf(address);
   const inLab = home && reservedAs(home.subnet, address);
@@ -26,7 +26,7 @@ export function onSegment(
   r: Resolver,
   text: string,
   segment: string,
-  path: Path,
+  path: YamlPath,
   what: string,
 ): HostAddress | undefined {
   const placed = parseSubnet(text);
@@ -49,7 +49,7 @@ export function onSegment(
 }
 
 /** Resolves a device address, which needs an explicit prefix unless it is in one of the lab's subnets. */
-export function onDevice(r: Resolver, text: string, path: Path, what: string): HostAddress | undefined {
+export function onDevice(r: Resolver, text: string, path: YamlPath, what: string): HostAddress | undefined {
   const placed = parseSubnet(text);
   const address = placed?.address ?? parseAddress(text);
   if (!address) return undefined;

@@ -1,6 +1,6 @@
 import { appOf } from '../apps/index.ts';
 import type { LabNode } from '../model/node.ts';
-import type { Real } from '../model/service.ts';
+import type { RealServer } from '../model/service.ts';
 import { type App, type Protocol, SERVED_PROTOCOLS, type ServedProtocol } from '../model/words.ts';
 import { isAmong, partsOf } from './real-key.ts';
 import type { Resolver } from './resolver.ts';
@@ -29,7 +29,7 @@ const CHECKED = [
  */
 export function appFor(
   raw: RawService,
-  reals: readonly Real[],
+  reals: readonly RealServer[],
   nodes: readonly LabNode[],
   all: readonly RawService[],
 ): App {

@@ -6,7 +6,7 @@ import { ms } from '../net/duration.ts';
 import { announced, before, bfdOf, endsOf, familyOfDomain, reportNames, reportShared } from './resolve-domain.ts';
 import type { Resolver } from './resolver.ts';
 import type { RawLab } from './schema.ts';
-import type { Path } from './source.ts';
+import type { YamlPath } from './source.ts';
 
 type RawBgp = NonNullable<RawLab['bgp']>[string];
 
@@ -52,7 +52,7 @@ export function resolveBgp(
 }
 
 /** Reports conflicts with earlier domains: a shared segment in the same address family, or different AS numbers. */
-function reportTwins(r: Resolver, name: string, raw: RawBgp, path: Path): void {
+function reportTwins(r: Resolver, name: string, raw: RawBgp, path: YamlPath): void {
   const others = before(r.raw.bgp, name);
   reportShared(r, raw, others, path);
   for (const [other, { as, peer }] of others)

@@ -1,5 +1,5 @@
 import { VERSIONED } from '../kernels/index.ts';
-import type { Builds } from '../model/lab.ts';
+import type { CustomBuilds } from '../model/lab.ts';
 import { KERNEL_VERSION, type KernelChoice, PROGRAM_VERSION, STOCK_KERNELS } from '../model/words.ts';
 import { ok, type Result } from '../result.ts';
 import type { Resolver } from './resolver.ts';
@@ -9,7 +9,7 @@ import type { RawLab } from './schema.ts';
  * Returns the absolute path of a custom build. An error is a phrase to append to the build's name, such as "does not
  * exist".
  */
-export type FindBuild = (path: string, kind: 'file' | 'folder' | 'file or folder') => Result<string, string>;
+export type BuildLocator = (path: string, kind: 'file' | 'folder' | 'file or folder') => Result<string, string>;
 
 /** Returns the lab-wide kernel choice. */
 export function kernelOf({ kernel }: RawLab): KernelChoice {
@@ -17,11 +17,11 @@ export function kernelOf({ kernel }: RawLab): KernelChoice {
 }
 
 /** Resolves the custom builds, if any, and reports those that cannot be used. */
-export function resolveBuilds(r: Resolver, find: FindBuild = ok): Builds | undefined {
+export function resolveBuilds(r: Resolver, find: BuildLocator = ok): CustomBuilds | undefined {
   const { kernel, builds } = r.raw;
   const at = (
     name: string | undefined,
-    kind: Parameters<FindBuild>[1],
+    kind: Parameters<BuildLocator>[1],
     path: readonly string[],
   ): string | undefined => {
     if (name === undefined || (path[0] === 'builds' && PROGRAM_VERSION.test(name))) return name;

@@ -5,16 +5,16 @@ import { onSegment } from './resolve-address.ts';
 import { mtuOfCard } from './resolve-mtu.ts';
 import type { Resolver } from './resolver.ts';
 import { NODE_KEYS, type RawLab } from './schema.ts';
-import type { Path } from './source.ts';
+import type { YamlPath } from './source.ts';
 
 type RawNode = RawLab['nodes'][string];
 
 /** An interface as declared in the lab file. */
-interface Wanted {
+interface InterfaceSpec {
   readonly segment: string;
   readonly value: unknown;
-  readonly path: Path;
-  readonly named: { readonly name: string; readonly path: Path } | undefined;
+  readonly path: YamlPath;
+  readonly named: { readonly name: string; readonly path: YamlPath } | undefined;
   /** The MTU set explicitly on the interface. */
   readonly mtu?: number | undefined;
 }
@@ -47,8 +47,8 @@ function plain(index: number): string {
   return `eth${index}`;
 }
 
-function wantedCards(r: Resolver, node: string, raw: RawNode): readonly Wanted[] {
-  const wanted: Wanted[] = [];
+function wantedCards(r: Resolver, node: string, raw: RawNode): readonly InterfaceSpec[] {
+  const wanted: InterfaceSpec[] = [];
   for (const segment of r.segments.keys()) {
     if (NODE_KEYS.includes(segment) || raw[segment] === undefined) continue;
     const name = raw.interface_names?.[segment];
@@ -82,7 +82,7 @@ function wantedCards(r: Resolver, node: string, raw: RawNode): readonly Wanted[]
 }
 
 /** Reports interface names that are reserved, duplicated, or equal to the name of another of the node's segments. */
-function reportNames(r: Resolver, node: string, wanted: readonly Wanted[], called: typeof plain): void {
+function reportNames(r: Resolver, node: string, wanted: readonly InterfaceSpec[], called: typeof plain): void {
   for (const [i, { segment, named }] of wanted.entries()) {
     if (!named) continue;
     const { name, path } = named;

@@ -6,7 +6,7 @@ import { onDevice, reportUnusable } from './resolve-address.ts';
 import { mtuOfDevice } from './resolve-mtu.ts';
 import type { Resolver } from './resolver.ts';
 import type { RawLab } from './schema.ts';
-import type { Path } from './source.ts';
+import type { YamlPath } from './source.ts';
 
 type RawNode = RawLab['nodes'][string];
 type RawDevice = NonNullable<RawNode['devices']>[string];
@@ -48,7 +48,7 @@ export function resolveDevices(r: Resolver, node: string, raw: RawNode, interfac
 }
 
 /** A device as declared in the lab file, with its lower links resolved. */
-interface NamedDevice {
+interface DeviceSpec {
   readonly name: string;
   readonly raw: RawDevice;
   readonly below: readonly Link[];
@@ -56,7 +56,7 @@ interface NamedDevice {
 }
 
 /** Returns the device, or an error message. */
-function deviceOf(r: Resolver, node: string, { name, raw, below, addresses }: NamedDevice): Device | string {
+function deviceOf(r: Resolver, node: string, { name, raw, below, addresses }: DeviceSpec): Device | string {
   const base = { name, addresses };
   const own = () => r.macs.give(addresses, `${node}/${name}`);
   const over = below.map((l) => l.name);
@@ -80,7 +80,7 @@ function deviceOf(r: Resolver, node: string, { name, raw, below, addresses }: Na
 }
 
 /** Checks that the tunnel endpoints are two different, assignable IPv4 addresses. */
-function reportEnds(r: Resolver, ends: { readonly local: string; readonly remote: string }, path: Path): void {
+function reportEnds(r: Resolver, ends: { readonly local: string; readonly remote: string }, path: YamlPath): void {
   for (const end of ['local', 'remote'] as const) {
     const address = parseAddress(ends[end]);
     if (address?.family === 6) r.wrong([...path, end], 'GRE and IP-in-IP tunnels need IPv4 addresses at both ends');
@@ -91,7 +91,13 @@ function reportEnds(r: Resolver, ends: { readonly local: string; readonly remote
 }
 
 /** Reports combinations of devices that the kernel rejects, or that would not work. */
-function reportStack(r: Resolver, device: Device, below: readonly Link[], made: readonly Device[], path: Path): void {
+function reportStack(
+  r: Resolver,
+  device: Device,
+  below: readonly Link[],
+  made: readonly Device[],
+  path: YamlPath,
+): void {
   const over = [...path, 'over'];
   const { name } = device;
   if (device.kind === 'gre' || device.kind === 'ipip') {

@@ -6,7 +6,7 @@ import { didYouMean } from '../nearest.ts';
 import { ms } from '../net/duration.ts';
 import type { Resolver } from './resolver.ts';
 import type { RawLab } from './schema.ts';
-import type { Path } from './source.ts';
+import type { YamlPath } from './source.ts';
 
 /** An OSPF or BGP domain as written in the lab file. */
 type RawDomain = NonNullable<RawLab['ospf']>[string] | NonNullable<RawLab['bgp']>[string];
@@ -18,7 +18,7 @@ export function familyOfDomain(raw: RawDomain, services: readonly Service[]): 4 
 }
 
 /** Reports unknown segments and services, and VIPs of mixed address families. */
-export function reportNames(r: Resolver, raw: RawDomain, services: readonly Service[], path: Path): void {
+export function reportNames(r: Resolver, raw: RawDomain, services: readonly Service[], path: YamlPath): void {
   for (const [i, segment] of raw.on.entries()) {
     if (!r.segments.has(segment) && !r.isDropped(`segments.${segment}`))
       r.wrong([...path, 'on', i], `there is no segment "${segment}"${didYouMean(segment, r.segments.keys())}`);
@@ -65,7 +65,12 @@ export function isSix(r: Resolver, { addresses: [first = ''] }: RawDomain): bool
 }
 
 /** Reports segments that already belong to an earlier domain of the same address family. */
-export function reportShared(r: Resolver, raw: RawDomain, others: readonly [string, RawDomain][], path: Path): void {
+export function reportShared(
+  r: Resolver,
+  raw: RawDomain,
+  others: readonly [string, RawDomain][],
+  path: YamlPath,
+): void {
   for (const [i, segment] of raw.on.entries()) {
     const other = others.find(([, o]) => o.on.includes(segment) && isSix(r, o) === isSix(r, raw));
     if (other) r.wrong([...path, 'on', i], `segment "${segment}" already belongs to domain "${other[0]}"`);
@@ -77,7 +82,7 @@ export function endsOf(
   r: Resolver,
   raw: RawDomain,
   nodes: readonly LabNode[],
-  path: Path,
+  path: YamlPath,
 ): { readonly members: readonly string[]; readonly routers: readonly string[] } {
   const on = (kind: LabNode['kind']) =>
     nodes.filter((n) => n.kind === kind && n.interfaces.some((i) => raw.on.includes(i.segment))).map((n) => n.name);

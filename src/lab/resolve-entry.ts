@@ -1,20 +1,25 @@
 import { appOf } from '../apps/index.ts';
 import { marked } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
-import type { Entry, Real, Service } from '../model/service.ts';
+import type { MultiPortEntry, RealServer, Service } from '../model/service.ts';
 import { modes, modesThat } from '../modes/index.ts';
 import { parseAddress } from '../net/cidr.ts';
-import type { RawReal, RawService } from './raw-service.ts';
+import type { RawRealServer, RawService } from './raw-service.ts';
 import { isAmong, partsOf } from './real-key.ts';
 import type { Resolver } from './resolver.ts';
-import type { Path } from './source.ts';
+import type { YamlPath } from './source.ts';
 
 /** Number of ports to test on a wildcard-port service whose real servers list none. */
 const ASKED = 2;
 const USUAL = [80, 8080, 8000, 8008, 8081, 8888, 9000, 9090];
 
 /** Resolves the table entry of a wildcard-port or firewall-mark service. Returns undefined for a normal service. */
-export function entryOf(r: Resolver, name: string, raw: RawService, nodes: readonly LabNode[]): Entry | undefined {
+export function entryOf(
+  r: Resolver,
+  name: string,
+  raw: RawService,
+  nodes: readonly LabNode[],
+): MultiPortEntry | undefined {
   const path = ['services', name];
   if (raw.port !== 0) return raw.mark === undefined ? undefined : { kind: 'mark', mark: raw.mark };
   if (raw.mark !== undefined)
@@ -77,20 +82,20 @@ function portsAsked(r: Resolver, name: string, raw: RawService, nodes: readonly 
   return [...free, ...USUAL.filter((p) => !beside.includes(p))].slice(0, ASKED);
 }
 
-function portOf(real: RawReal): number | undefined {
+function portOf(real: RawRealServer): number | undefined {
   return typeof real === 'number' ? undefined : real.port;
 }
 
 /** Returns the port to list for a real server in a multi-port table entry. */
 export function listedPort(
   r: Resolver,
-  path: Path,
+  path: YamlPath,
   {
     raw,
     entry,
     port,
-  }: { readonly raw: RawService; readonly entry: Entry | undefined; readonly port: number | undefined },
-): Pick<Real, 'listed'> {
+  }: { readonly raw: RawService; readonly entry: MultiPortEntry | undefined; readonly port: number | undefined },
+): Pick<RealServer, 'listed'> {
   if (entry === undefined) return {};
   if (entry.kind === 'ports' || port === undefined) return { listed: 0 };
   if (port !== raw.port && raw.persistence !== undefined)

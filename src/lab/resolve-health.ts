@@ -1,8 +1,8 @@
-import type { HealthCheck, HealthProbe, Page, Quorum, Supervision } from '../model/health.ts';
+import type { HealthCheck, HealthCheckPage, HealthMonitoring, HealthProbe, Quorum } from '../model/health.ts';
 import { ms } from '../net/duration.ts';
 import type { Resolver } from './resolver.ts';
 import type { RawLab } from './schema.ts';
-import type { Path } from './source.ts';
+import type { YamlPath } from './source.ts';
 
 type RawService = NonNullable<RawLab['services']>[string];
 type RawHealth = NonNullable<RawService['health']>;
@@ -10,7 +10,7 @@ type RawPage = Exclude<NonNullable<RawHealth['http']>, readonly unknown[]>;
 type RawRule = NonNullable<RawLab['snat']>[string];
 
 /** Resolves the health check and quorum settings of a service or SNAT rule. */
-export function supervisionOf({ health, quorum, alpha, omega }: RawService | RawRule): Supervision {
+export function supervisionOf({ health, quorum, alpha, omega }: RawService | RawRule): HealthMonitoring {
   return {
     ...(health ? { health: healthOf(health) } : {}),
     ...(quorum ? { quorum: quorumOf(quorum) } : {}),
@@ -20,13 +20,18 @@ export function supervisionOf({ health, quorum, alpha, omega }: RawService | Raw
 }
 
 /** The targets of a health check. `totalWeight` is undefined if the check sets weights dynamically. */
-interface Checked {
+interface MonitoredTargets {
   readonly what: string;
   readonly whole: number | undefined;
 }
 
 /** Reports health options that have no effect on their own, and a quorum that cannot be reached. */
-export function reportIdle(r: Resolver, raw: RawService | RawRule, path: Path, { what, whole }: Checked): void {
+export function reportIdle(
+  r: Resolver,
+  raw: RawService | RawRule,
+  path: YamlPath,
+  { what, whole }: MonitoredTargets,
+): void {
   if (raw.quorum && whole !== undefined && raw.quorum.weight > whole)
     r.wrong(
       [...path, 'quorum', 'weight'],
@@ -83,7 +88,7 @@ function probeOf({ http, ssl, misc, dns, udp, ping, custom: own }: RawHealth): H
   return { kind: udp === undefined ? 'tcp' : 'udp' };
 }
 
-function pageOf(raw: RawPage): Page {
+function pageOf(raw: RawPage): HealthCheckPage {
   const { path, host, status, digest } = typeof raw === 'string' ? { path: raw } : raw;
   return {
     path,

@@ -2,10 +2,10 @@ import { familyOf, type Link } from '../model/lookup.ts';
 import { LEAST_MTU_6, WIRE_MTU } from '../model/mtu.ts';
 import type { Device, HostAddress } from '../model/node.ts';
 import type { Resolver } from './resolver.ts';
-import type { Path } from './source.ts';
+import type { YamlPath } from './source.ts';
 
 /** Reports an MTU that is too small for the IPv6 addresses on its link. */
-function reportSmall(r: Resolver, mtu: number, addresses: readonly HostAddress[], path: Path): void {
+function reportSmall(r: Resolver, mtu: number, addresses: readonly HostAddress[], path: YamlPath): void {
   const six = addresses.find((a) => familyOf(a.address) === 6);
   if (six && mtu < LEAST_MTU_6)
     r.wrong(path, `MTU ${mtu} is too small for ${six.address}: IPv6 needs at least ${LEAST_MTU_6} (RFC 8200)`);
@@ -20,7 +20,7 @@ export function reportSegmentMtus(r: Resolver): void {
 }
 
 /** An interface as declared in the lab file. */
-interface RawCard {
+interface RawInterface {
   readonly segment: string;
   readonly addresses: readonly HostAddress[];
   readonly mtu: number | undefined;
@@ -30,7 +30,7 @@ interface RawCard {
  * Returns an interface's explicit MTU, or else its segment's. Reports an MTU above the segment's. `path` points to the
  * interface's address.
  */
-export function mtuOfCard(r: Resolver, { segment, addresses, mtu }: RawCard, path: Path): number | undefined {
+export function mtuOfCard(r: Resolver, { segment, addresses, mtu }: RawInterface, path: YamlPath): number | undefined {
   const wire = r.mtus.get(segment);
   if (mtu === undefined) return wire;
   const at = [...path.slice(0, -1), 'mtu'];
@@ -47,7 +47,7 @@ interface RawMtu {
 }
 
 /** Returns a device's explicit MTU, or else the smallest of its lower links. Reports an MTU that exceeds theirs. */
-export function mtuOfDevice(r: Resolver, device: Device, { raw, below }: RawMtu, path: Path): number | undefined {
+export function mtuOfDevice(r: Resolver, device: Device, { raw, below }: RawMtu, path: YamlPath): number | undefined {
   const lowest = below.length === 0 ? undefined : Math.min(...below.map((l) => l.mtu ?? WIRE_MTU));
   if (raw === undefined) return below.some((l) => l.mtu !== undefined) ? lowest : undefined;
   if (lowest !== undefined && raw > lowest)

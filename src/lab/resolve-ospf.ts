@@ -14,7 +14,7 @@ import {
 } from './resolve-domain.ts';
 import type { Resolver } from './resolver.ts';
 import type { RawLab } from './schema.ts';
-import type { Path } from './source.ts';
+import type { YamlPath } from './source.ts';
 
 type RawOspf = NonNullable<RawLab['ospf']>[string];
 
@@ -53,7 +53,7 @@ export function resolveOspf(
 }
 
 /** Reports conflicts with earlier domains: a shared segment or a different throttle. */
-function reportTwins(r: Resolver, name: string, raw: RawOspf, path: Path): void {
+function reportTwins(r: Resolver, name: string, raw: RawOspf, path: YamlPath): void {
   const others = before(r.raw.ospf, name);
   reportShared(r, raw, others, path);
   const first = others.find(([, o]) => isSix(r, o) === isSix(r, raw));

@@ -1,25 +1,25 @@
-import type { Bound, PortWord } from '../apps/app.ts';
+import type { PortKind, PortLimit } from '../apps/app.ts';
 import { appOf, serverOf, servers } from '../apps/index.ts';
 import { realName, servedPorts } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { Service } from '../model/service.ts';
 import type { Protocol } from '../model/words.ts';
 import type { Resolver } from './resolver.ts';
-import type { Path } from './source.ts';
+import type { YamlPath } from './source.ts';
 
 /** A listening port on a node, and where the lab file declares it. */
-interface Claim {
+interface PortClaim {
   readonly port: number;
-  readonly word: PortWord;
+  readonly word: PortKind;
   readonly on: readonly Protocol[];
-  readonly path: Path;
+  readonly path: YamlPath;
 }
 
 /** Reports ports of a node on which two servers would listen, duplicates, and more ports than a server supports. */
 export function reportPorts(r: Resolver, node: LabNode, services: readonly Service[]): void {
   const path = ['nodes', node.name, 'serve'];
   const listed = node.serve.map(
-    ({ port, protocol }, i): Claim => ({
+    ({ port, protocol }, i): PortClaim => ({
       port,
       word: protocol,
       on: serverOf[protocol].transports,
@@ -36,7 +36,7 @@ export function reportPorts(r: Resolver, node: LabNode, services: readonly Servi
       .filter((real) => real.node === node.name && app.program !== undefined)
       .flatMap((real) =>
         servedPorts(s, real).map(
-          (port): Claim => ({
+          (port): PortClaim => ({
             port,
             word: app.word,
             on: [s.protocol],
@@ -50,7 +50,7 @@ export function reportPorts(r: Resolver, node: LabNode, services: readonly Servi
   for (const bound of servers.flatMap((server) => server.bounds)) reportBound(r, node.name, claims, bound);
 }
 
-function reportBound(r: Resolver, node: string, claims: readonly Claim[], bound: Bound): void {
+function reportBound(r: Resolver, node: string, claims: readonly PortClaim[], bound: PortLimit): void {
   if ('alone' in bound) {
     reportSecond(r, node, claims, bound.alone, bound.called);
     return;
@@ -64,7 +64,7 @@ function reportBound(r: Resolver, node: string, claims: readonly Claim[], bound:
     );
 }
 
-function reportClashes(r: Resolver, node: string, claims: readonly Claim[]): void {
+function reportClashes(r: Resolver, node: string, claims: readonly PortClaim[]): void {
   for (const [i, claim] of claims.entries()) {
     const other = claims
       .slice(0, i)
@@ -78,7 +78,7 @@ function reportClashes(r: Resolver, node: string, claims: readonly Claim[]): voi
 }
 
 /** Reports a second port for a server that supports only one per node. */
-function reportSecond(r: Resolver, node: string, claims: readonly Claim[], word: PortWord, what: string): void {
+function reportSecond(r: Resolver, node: string, claims: readonly PortClaim[], word: PortKind, what: string): void {
   const [first, ...more] = claims.filter((c) => c.word === word);
   const second = more.find((c) => c.port !== first?.port);
   if (first && second)

@@ -14,7 +14,7 @@ import {
 } from '../net/cidr.ts';
 import type { Resolver } from './resolver.ts';
 import type { RawLab } from './schema.ts';
-import type { Path } from './source.ts';
+import type { YamlPath } from './source.ts';
 
 /** Resolves a node's gateway, device and blackhole routes. Each destination must be unique. */
 export function resolveRoutes(r: Resolver, node: LabNode, raw: RawLab['nodes'][string]): Route[] {
@@ -56,7 +56,7 @@ function linkToGateway(node: LabNode, gateway: Address): Link | undefined {
 }
 
 /** Returns whether the kernel accepts a route to that network; reports it if not. */
-function reportTarget(r: Resolver, node: LabNode, to: string, target: Subnet, path: Path): boolean {
+function reportTarget(r: Resolver, node: LabNode, to: string, target: Subnet, path: YamlPath): boolean {
   const network = networkOf(target);
   const own = linksOf(node).find((l) =>
     l.addresses.some((a) => {
@@ -81,7 +81,7 @@ function reportTarget(r: Resolver, node: LabNode, to: string, target: Subnet, pa
  * Returns whether a gateway can forward packets: it has the route's family, is on a link of the node, and belongs to
  * another node; reports it if not.
  */
-function reportGateway(r: Resolver, node: LabNode, gateway: Address, target: Subnet, path: Path): boolean {
+function reportGateway(r: Resolver, node: LabNode, gateway: Address, target: Subnet, path: YamlPath): boolean {
   const kind = notAHost(gateway);
   const link = linkToGateway(node, gateway);
   const reserved = link?.addresses

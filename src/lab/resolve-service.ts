@@ -2,12 +2,12 @@ import { carriers } from '../drivers/index.ts';
 import { hidesClients } from '../layout/kernel-needs.ts';
 import { addressesOf, directors, familyOf, hasAddress, linksOf, linkTo, realName, routeTo } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
-import type { Entry, Persistence, Real, Service } from '../model/service.ts';
+import type { MultiPortEntry, Persistence, RealServer, Service } from '../model/service.ts';
 import type { Protocol, ServedProtocol } from '../model/words.ts';
 import { modes, modesThat } from '../modes/index.ts';
 import { type Address, endpoint, isLinkLocal, parseAddress } from '../net/cidr.ts';
 import { ms } from '../net/duration.ts';
-import type { RawReal, RawService } from './raw-service.ts';
+import type { RawRealServer, RawService } from './raw-service.ts';
 import { partsOf } from './real-key.ts';
 import { reportUnusable } from './resolve-address.ts';
 import { appFor, reportApp, servedAs } from './resolve-app.ts';
@@ -15,7 +15,7 @@ import { entryOf, listedPort, reportOps } from './resolve-entry.ts';
 import { reportIdle, supervisionOf } from './resolve-health.ts';
 import type { Resolver } from './resolver.ts';
 import { SELF } from './schema-words.ts';
-import type { Path } from './source.ts';
+import type { YamlPath } from './source.ts';
 
 /** Resolves one entry of the `services` section. Returns undefined if its VIP is invalid. */
 export function resolveService(r: Resolver, name: string, nodes: readonly LabNode[]): Service | undefined {
@@ -107,7 +107,7 @@ export function resolveService(r: Resolver, name: string, nodes: readonly LabNod
  * Reports a VIP that is already assigned to a node. A single director may use its own address as the VIP, unless the
  * real servers also have the VIP: they would ignore ARP requests that come from it.
  */
-function reportTaken(r: Resolver, raw: RawService, vip: Address, path: Path, nodes: readonly LabNode[]): void {
+function reportTaken(r: Resolver, raw: RawService, vip: Address, path: YamlPath, nodes: readonly LabNode[]): void {
   const [director, ...others] = directors({ nodes });
   if (!director || others.length > 0 || !hasAddress(director, vip.text)) {
     r.mustBeFree(vip, path);
@@ -142,21 +142,21 @@ function masquerades(r: Resolver, name: string, raw: RawService, nodes: readonly
 }
 
 /** A real server as declared in the lab file. */
-interface NamedReal {
+interface RealServerSpec {
   readonly service: string;
   readonly raw: RawService;
-  readonly entry: Entry | undefined;
+  readonly entry: MultiPortEntry | undefined;
   /** The service port, or the first tested port of a wildcard-port service. */
   readonly port: number;
   readonly key: string;
-  readonly value: RawReal;
+  readonly value: RawRealServer;
 }
 
 function resolveReal(
   r: Resolver,
-  { service, raw, entry, port: asked, key, value }: NamedReal,
+  { service, raw, entry, port: asked, key, value }: RealServerSpec,
   nodes: readonly LabNode[],
-): Real | undefined {
+): RealServer | undefined {
   const path = ['services', service, 'reals', key];
   const { node, port: named } = partsOf(key);
   const balances = nodes.some((n) => n.name === node && n.kind === 'director');
@@ -168,7 +168,7 @@ function resolveReal(
     address,
     mode,
     limit,
-  }: Exclude<RawReal, number> = typeof value === 'number' ? { weight: value } : value;
+  }: Exclude<RawRealServer, number> = typeof value === 'number' ? { weight: value } : value;
   if (named !== undefined && said !== undefined)
     r.wrong([...path, 'port'], `the name "${key}" already includes a port; specify it only once`, 'key');
   const port = named ?? said;
@@ -296,7 +296,7 @@ function tunnelOf(r: Resolver, name: string, { tunnel, mode, reals }: RawService
 }
 
 /** The lab's nodes, and the `serve` protocol that a sorry server must provide. */
-interface Serving {
+interface SorryContext {
   readonly nodes: readonly LabNode[];
   readonly spoken: ServedProtocol;
 }
@@ -306,8 +306,8 @@ function selfSorry(
   r: Resolver,
   raw: RawService,
   address: string,
-  path: Path,
-  { nodes, spoken }: Serving,
+  path: YamlPath,
+  { nodes, spoken }: SorryContext,
 ): Service['sorry'] {
   const mute = directors({ nodes }).find((d) => !d.serve.some((p) => p.protocol === spoken && p.port === raw.port));
   if (familyOf(address) !== familyOf(raw.vip)) r.wrong(path, `${address} does not match the VIP's address family`);
@@ -329,7 +329,7 @@ function ownPort({ reals, port }: RawService, node: string): number | undefined 
 }
 
 /** Resolves the sorry server, using its address in the VIP's family. */
-function sorryOf(r: Resolver, name: string, raw: RawService, { nodes, spoken }: Serving): Service['sorry'] {
+function sorryOf(r: Resolver, name: string, raw: RawService, { nodes, spoken }: SorryContext): Service['sorry'] {
   if (raw.sorry === undefined) return undefined;
   const path = ['services', name, 'sorry'];
   if (SELF.includes(raw.sorry)) return selfSorry(r, raw, raw.sorry, path, { nodes, spoken });

@@ -1,13 +1,13 @@
 import { addressesOf, hasAddress, type Link, linksOf } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
-import { SNAT_WEIGHT, type SnatCarrier, type SnatRule } from '../model/snat.ts';
+import { SNAT_WEIGHT, type SnatGateway, type SnatRule } from '../model/snat.ts';
 import type { VrrpInstance } from '../model/vrrp.ts';
 import { SNAT_PROTOCOLS } from '../model/words.ts';
 import { type Address, contains, parseAddress, parseSubnet, type Subnet } from '../net/cidr.ts';
 import { reportIdle, supervisionOf } from './resolve-health.ts';
 import type { Resolver } from './resolver.ts';
 import type { RawLab } from './schema.ts';
-import type { Path } from './source.ts';
+import type { YamlPath } from './source.ts';
 
 type RawRule = NonNullable<RawLab['snat']>[string];
 
@@ -99,7 +99,7 @@ function holdersOf(address: string, nodes: readonly LabNode[], vrrp: readonly Vr
 }
 
 /** Resolves a rule's incoming and outgoing devices on a director, and reports missing ones. */
-function carrierOf(r: Resolver, raw: RawRule, director: LabNode, path: Path): SnatCarrier | undefined {
+function carrierOf(r: Resolver, raw: RawRule, director: LabNode, path: YamlPath): SnatGateway | undefined {
   const out = linkNamed(director, raw.out);
   if (!out && !r.incomplete('segments'))
     r.wrong([...path, 'out'], `director "${director.name}" has no segment or device "${raw.out}"`);
@@ -120,7 +120,7 @@ function linkNamed(director: LabNode, name: string): Link | undefined {
 }
 
 /** Resolves the destination filter. Reports host bits and a mismatched address family. */
-function destinationOf(r: Resolver, { destination }: RawRule, path: Path, to: Address): Subnet | undefined {
+function destinationOf(r: Resolver, { destination }: RawRule, path: YamlPath, to: Address): Subnet | undefined {
   const subnet = destination === undefined ? undefined : parseSubnet(destination);
   if (destination === undefined || !subnet) return undefined;
   const network = r.network(destination, subnet, [...path, 'destination']);

@@ -9,7 +9,7 @@ import { reportUnusable } from './resolve-address.ts';
 import { resolveIpvlan } from './resolve-ipvlan.ts';
 import type { Resolver } from './resolver.ts';
 import type { RawLab } from './schema.ts';
-import type { Path } from './source.ts';
+import type { YamlPath } from './source.ts';
 
 type RawVrrp = NonNullable<RawLab['vrrp']>[string];
 
@@ -103,7 +103,7 @@ function advertFamily({ addresses, version }: RawVrrp, services: readonly Servic
 /** Track weights cannot raise a priority above this (vrrp_set_effective_priority in keepalived's vrrp_scheduler.c). */
 const HIGHEST = 254;
 
-function resolveMembers(r: Resolver, raw: RawVrrp, nodes: readonly LabNode[], path: Path): VrrpMember[] {
+function resolveMembers(r: Resolver, raw: RawVrrp, nodes: readonly LabNode[], path: YamlPath): VrrpMember[] {
   const more = (raw.track ?? []).reduce((sum, { weight = 0 }) => sum + Math.max(0, weight), 0);
   const members = Object.entries(raw.priorities).flatMap(([node, priority]): VrrpMember[] => {
     const director = r.lookup(nodes, node, 'director', [...path, 'priorities', node], 'key');
@@ -124,7 +124,7 @@ function resolveMembers(r: Resolver, raw: RawVrrp, nodes: readonly LabNode[], pa
 }
 
 /** Reports a second address owner, and options that have no effect on an owner (RFC 5798 §5.2.4). */
-function reportOwner(r: Resolver, raw: RawVrrp, members: readonly VrrpMember[], path: Path): void {
+function reportOwner(r: Resolver, raw: RawVrrp, members: readonly VrrpMember[], path: YamlPath): void {
   const [owner, second] = members.filter((m) => m.priority === OWNER);
   if (!owner) return;
   if (second)
@@ -196,7 +196,7 @@ function resolveAddresses(
   name: string,
   raw: RawVrrp,
   services: readonly Service[],
-  path: Path,
+  path: YamlPath,
 ): { addresses: readonly HostAddress[]; moved: readonly string[] } {
   const vips = new Map<string, HostAddress>();
   const moved: string[] = [];
@@ -235,7 +235,7 @@ function resolveAddresses(
 }
 
 /** Reports a VIP that an earlier instance also manages, which could put it on two directors at the same time. */
-function reportMover(r: Resolver, name: string, vip: string, services: readonly Service[], at: Path): void {
+function reportMover(r: Resolver, name: string, vip: string, services: readonly Service[], at: YamlPath): void {
   const all = Object.entries(r.raw.vrrp ?? {});
   const before = all.slice(
     0,
@@ -252,7 +252,7 @@ function whole(address: string): number {
 }
 
 /** Reports a second pair of sync daemons: the kernel has one pair, on one device. */
-function reportDaemon(r: Resolver, name: string, raw: RawVrrp, path: Path): void {
+function reportDaemon(r: Resolver, name: string, raw: RawVrrp, path: YamlPath): void {
   const other = Object.entries(r.raw.vrrp ?? {}).find(([n, v]) => n < name && v.syncdaemon && v.on !== raw.on);
   if (other)
     r.wrong(
@@ -270,7 +270,7 @@ function reportFamilies(
   member: VrrpMember,
   { family, addresses }: { readonly family: 4 | 6; readonly addresses: readonly HostAddress[] },
   nodes: readonly LabNode[],
-  path: Path,
+  path: YamlPath,
 ): void {
   const { node: name, device } = member;
   const node = nodes.find((n) => n.name === name);
@@ -289,7 +289,7 @@ function reportFamilies(
       );
 }
 
-function reportGroup(r: Resolver, name: string, raw: RawVrrp, path: Path): void {
+function reportGroup(r: Resolver, name: string, raw: RawVrrp, path: YamlPath): void {
   const group = parseAddress(raw.group ?? '');
   if (raw.unicast === true)
     r.wrong([...path, 'group'], 'unicast adverts do not use a multicast group; remove unicast or group', 'key');
@@ -311,7 +311,7 @@ function resolveTrack(
   earlier: NonNullable<RawVrrp['track']>,
   members: readonly VrrpMember[],
   nodes: readonly LabNode[],
-  path: Path,
+  path: YamlPath,
 ): VrrpTrack | undefined {
   const weight = raw.weight ?? 0;
   for (const word of ['interval', 'rise', 'fall'] as const)

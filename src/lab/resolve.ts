@@ -2,14 +2,14 @@ import { entryName, entryWords, parseEntry } from '../drivers/entry.ts';
 import { missesProgram } from '../faults/every.ts';
 import type { Lab } from '../model/lab.ts';
 import type { Service } from '../model/service.ts';
-import type { DriverName, Ports } from '../model/words.ts';
+import type { DriverName, PortBackend } from '../model/words.ts';
 import { ms } from '../net/duration.ts';
 import { fail, ok, type Result } from '../result.ts';
 import { crossCheck, reportUnused } from './cross-check.ts';
-import { type Diagnostic, Mistakes } from './diagnostic.ts';
+import { type Diagnostic, DiagnosticCollector } from './diagnostic.ts';
 import { checkShape } from './load.ts';
 import { resolveBgp } from './resolve-bgp.ts';
-import { type FindBuild, resolveBuilds } from './resolve-builds.ts';
+import { type BuildLocator, resolveBuilds } from './resolve-builds.ts';
 import { withSharedCheck } from './resolve-entry.ts';
 import { reportSegmentMtus } from './resolve-mtu.ts';
 import { resolveNode } from './resolve-node.ts';
@@ -19,20 +19,20 @@ import { resolveService } from './resolve-service.ts';
 import { resolveSnat } from './resolve-snat.ts';
 import { resolveSteps } from './resolve-step.ts';
 import { resolveVrrp, withRivals } from './resolve-vrrp.ts';
-import { type ReadBeside, Resolver } from './resolver.ts';
+import { type ReferencedFileReader, Resolver } from './resolver.ts';
 import type { RawLab } from './schema.ts';
-import type { Source } from './source.ts';
+import type { LabSource } from './source.ts';
 
 /** Options that the caller gives in addition to the lab file. */
-export interface Override {
+export interface LabOverrides {
   /** The name of the running instance. Defaults to the lab name. */
   readonly name?: string | undefined;
   /** The driver for directors that do not specify one. */
   readonly driver?: DriverName | undefined;
   /** The DPVS port backend for directors that do not specify one. */
-  readonly dpvsPorts?: Ports | undefined;
+  readonly dpvsPorts?: PortBackend | undefined;
   /** Locates custom builds. By default their paths are used as written. */
-  readonly findBuild?: FindBuild | undefined;
+  readonly findBuild?: BuildLocator | undefined;
 }
 
 /**
@@ -40,11 +40,11 @@ export interface Override {
  * together.
  */
 export function checkLab(
-  source: Source,
-  readBeside: ReadBeside,
-  { name, driver, dpvsPorts, findBuild }: Override = {},
+  source: LabSource,
+  readBeside: ReferencedFileReader,
+  { name, driver, dpvsPorts, findBuild }: LabOverrides = {},
 ): Result<Lab, readonly Diagnostic[]> {
-  const mistakes = new Mistakes(source.file);
+  const mistakes = new DiagnosticCollector(source.file);
   mistakes.take(source.mistakes);
   for (const mistake of inEarlier(source, readBeside, { name, driver, dpvsPorts, findBuild }))
     mistakes.add(() => mistake);
@@ -93,7 +93,11 @@ export function checkLab(
 }
 
 /** Returns the errors in values that a duplicate key overrides. */
-function inEarlier({ earlier }: Source, readBeside: ReadBeside, override: Override): readonly Diagnostic[] {
+function inEarlier(
+  { earlier }: LabSource,
+  readBeside: ReferencedFileReader,
+  override: LabOverrides,
+): readonly Diagnostic[] {
   const lab = earlier && checkLab(earlier.source, readBeside, override);
   return lab && !lab.ok ? lab.error.filter(earlier.has) : [];
 }

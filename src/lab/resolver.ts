@@ -1,38 +1,38 @@
 import { takenName } from '../kernels/device-names.ts';
 import type { LabNode, UserFile } from '../model/node.ts';
-import type { DriverName, Ports } from '../model/words.ts';
+import type { DriverName, PortBackend } from '../model/words.ts';
 import { didYouMean } from '../nearest.ts';
 import { type Address, contains, networkOf, notAHost, overlaps, parseSubnet, type Subnet } from '../net/cidr.ts';
 import type { Result } from '../result.ts';
-import type { Mistakes } from './diagnostic.ts';
-import { Macs } from './mac.ts';
+import type { DiagnosticCollector } from './diagnostic.ts';
+import { MacAllocator } from './mac.ts';
 import type { RawLab } from './schema.ts';
-import type { Path, Source } from './source.ts';
+import type { LabSource, YamlPath } from './source.ts';
 import type { StepResolver } from './steps/step-resolver.ts';
-import type { Taken } from './take.ts';
+import type { FileContent } from './take.ts';
 
 /**
  * Reads a file referenced by the lab file. An error is a phrase to append to the file name, such as "does not exist".
  */
-export type ReadBeside = (path: string) => Result<Taken, string>;
+export type ReferencedFileReader = (path: string) => Result<FileContent, string>;
 
 /** Shared state for resolving a lab file: its content, segments, address assignments and the errors found so far. */
 export class Resolver implements StepResolver {
   readonly segments = new Map<string, readonly Subnet[]>();
   /** Explicit MTUs, by segment. */
   readonly mtus = new Map<string, number>();
-  readonly macs = new Macs();
+  readonly macs = new MacAllocator();
   readonly raw: RawLab;
   /** The default driver from the command line. */
   readonly driver: DriverName | undefined;
   /** The default port backend from the command line. */
-  readonly ports: Ports | undefined;
-  readonly #taken = new Map<string, { path: Path; what: string }>();
-  readonly #source: Source;
-  readonly #readBeside: ReadBeside;
+  readonly ports: PortBackend | undefined;
+  readonly #taken = new Map<string, { path: YamlPath; what: string }>();
+  readonly #source: LabSource;
+  readonly #readBeside: ReferencedFileReader;
   readonly #dropped: ReadonlySet<string>;
   readonly #incomplete: ReadonlySet<string>;
-  readonly #mistakes: Mistakes;
+  readonly #mistakes: DiagnosticCollector;
 
   /**
    * `dropped` lists the entries that were removed as invalid, such as `nodes.rs1`, or `nodes.` if any node may be
@@ -40,10 +40,13 @@ export class Resolver implements StepResolver {
    */
   constructor(
     raw: RawLab,
-    source: Source,
-    readBeside: ReadBeside,
-    { dropped, mistakes }: { readonly dropped: ReadonlySet<string>; readonly mistakes: Mistakes },
-    { driver, dpvsPorts }: { readonly driver?: DriverName | undefined; readonly dpvsPorts?: Ports | undefined } = {},
+    source: LabSource,
+    readBeside: ReferencedFileReader,
+    { dropped, mistakes }: { readonly dropped: ReadonlySet<string>; readonly mistakes: DiagnosticCollector },
+    {
+      driver,
+      dpvsPorts,
+    }: { readonly driver?: DriverName | undefined; readonly dpvsPorts?: PortBackend | undefined } = {},
   ) {
     this.driver = driver;
     this.ports = dpvsPorts;
@@ -66,28 +69,28 @@ export class Resolver implements StepResolver {
   }
 
   wrong(
-    path: Path,
+    path: YamlPath,
     message: string,
     where: 'key' | 'value' = 'value',
-    related?: { message: string; path: Path },
+    related?: { message: string; path: YamlPath },
   ): void {
     this.#mistakes.add(() => this.#source.at(path, message, where, related));
   }
 
   /** Records an address as used, or reports a conflict. */
-  claim(address: Address, path: Path, what: string): void {
+  claim(address: Address, path: YamlPath, what: string): void {
     const other = this.#taken.get(address.text);
     if (other) this.#reportTaken(address, path, other);
     else this.#taken.set(address.text, { path, what });
   }
 
   /** Reports an address that already has an owner, without recording it. */
-  mustBeFree(address: Address, path: Path): void {
+  mustBeFree(address: Address, path: YamlPath): void {
     const other = this.#taken.get(address.text);
     if (other) this.#reportTaken(address, path, other);
   }
 
-  #reportTaken(address: Address, path: Path, other: { path: Path; what: string }): void {
+  #reportTaken(address: Address, path: YamlPath, other: { path: YamlPath; what: string }): void {
     this.wrong(path, `${address.text} is already in use`, 'value', {
       message: `it is ${other.what}`,
       path: other.path,
@@ -126,7 +129,7 @@ export class Resolver implements StepResolver {
     }
   }
 
-  #network(text: string, path: Path): Subnet | undefined {
+  #network(text: string, path: YamlPath): Subnet | undefined {
     const subnet = parseSubnet(text);
     if (!subnet) return undefined;
     const network = networkOf(subnet);
@@ -139,7 +142,7 @@ export class Resolver implements StepResolver {
   }
 
   /** Clears the host bits of a subnet, and reports an error if any were set. */
-  network(text: string, subnet: Subnet, path: Path, at: 'key' | 'value' = 'value'): Subnet {
+  network(text: string, subnet: Subnet, path: YamlPath, at: 'key' | 'value' = 'value'): Subnet {
     const network = networkOf(subnet);
     if (network.address.text !== subnet.address.text)
       this.wrong(path, `${text} has host bits set; the network is ${network.address.text}/${network.prefix}`, at);
@@ -156,7 +159,7 @@ export class Resolver implements StepResolver {
   }
 
   /** Reads a referenced file, or reports an error at `path`. */
-  file(name: string, path: Path): UserFile | undefined {
+  file(name: string, path: YamlPath): UserFile | undefined {
     const taken = this.#readBeside(name);
     if (!taken.ok) {
       this.wrong(path, `the file "${name}" ${taken.error}`);
@@ -171,7 +174,7 @@ export class Resolver implements StepResolver {
     nodes: readonly LabNode[],
     name: string,
     kind: LabNode['kind'] | undefined,
-    path: Path,
+    path: YamlPath,
     where: 'key' | 'value' = 'value',
   ): LabNode | undefined {
     if (this.isDropped(`nodes.${name}`)) return undefined;

@@ -1,15 +1,15 @@
 import * as z from 'zod';
-import { STEPS, type StepWord } from '../model/words.ts';
+import { STEPS, type StepKeyword } from '../model/words.ts';
 import { freeName, mapping, oneOrMore } from './schema-words.ts';
 import { stepWords } from './steps/index.ts';
 
-type Shapes = { readonly [K in StepWord]: z.ZodOptional<(typeof stepWords)[K]['shape']> };
+type StepSchemas = { readonly [K in StepKeyword]: z.ZodOptional<(typeof stepWords)[K]['shape']> };
 
 /** A scenario step: exactly one step keyword, plus optional `covers` labels. */
 export const step = z
   .strictObject(
     {
-      ...(Object.fromEntries(STEPS.map((word) => [word, stepWords[word].shape.optional()])) as unknown as Shapes),
+      ...(Object.fromEntries(STEPS.map((word) => [word, stepWords[word].shape.optional()])) as unknown as StepSchemas),
       covers: oneOrMore(
         freeName('An item'),
         'a name',

@@ -17,24 +17,24 @@ import {
 import { describeAliasConflict, describeDeprecation, getOldNames, upgradeLabFile } from '../deprecations.ts';
 import { fail, ok, type Result } from '../result.ts';
 import { Redactor } from '../secrets.ts';
-import { type Diagnostic, Mistakes, type Place, redactDiagnostic } from './diagnostic.ts';
-import { type Excess, excess, excessOf, LIMITS } from './limits.ts';
+import { type Diagnostic, DiagnosticCollector, redactDiagnostic, type SourceLocation } from './diagnostic.ts';
+import { excess, excessOf, LIMITS, type LimitViolation } from './limits.ts';
 import { findSourceSecrets, type SourceSecrets } from './source-secrets.ts';
 import { syntaxMistakes } from './syntax.ts';
 import { megabytes } from './take.ts';
 
 /** The keys and indexes from the document root to a value. */
-export type Path = readonly (string | number)[];
+export type YamlPath = readonly (string | number)[];
 
 /** A parsed YAML file, possibly partial, with the source location of every value. */
-export interface Source {
+export interface LabSource {
   readonly file: string;
   readonly value: unknown;
   readonly lines: readonly string[];
   /** Uses of deprecated keys and values. `value` contains only current names. */
   readonly deprecations: readonly Diagnostic[];
   /** Syntax errors and duplicate keys. */
-  readonly mistakes: Mistakes;
+  readonly mistakes: DiagnosticCollector;
   /**
    * Entries that a syntax error made unreliable, such as `nodes.rs1`: the entry with the error and the rest of its
    * section. `nodes.` means that further entries may be missing.
@@ -43,26 +43,31 @@ export interface Source {
   /** Keys of the first unparsed entry that precede its syntax error, such as `nodes.rs1.kind`. */
   readonly read: ReadonlySet<string>;
   /** Present only if the file has duplicate keys. */
-  readonly earlier?: Earlier | undefined;
+  readonly earlier?: ShadowedValues | undefined;
   /** Creates a diagnostic at the key or value of `path`, or at the nearest ancestor that exists. */
-  at(path: Path, message: string, where?: 'key' | 'value', related?: { message: string; path: Path }): Diagnostic;
+  at(
+    path: YamlPath,
+    message: string,
+    where?: 'key' | 'value',
+    related?: { message: string; path: YamlPath },
+  ): Diagnostic;
 }
 
 /** The file parsed with the first value of each duplicate key, so that errors in those values are reported too. */
-export interface Earlier {
-  readonly source: Source;
+export interface ShadowedValues {
+  readonly source: LabSource;
   /** Returns whether a diagnostic lies in a shadowed value. The main pass finds all others. */
   has(mistake: Diagnostic): boolean;
 }
 
-class YamlSource implements Source {
+class YamlSource implements LabSource {
   readonly file: string;
   value: unknown = undefined;
   readonly deprecations: Diagnostic[] = [];
-  readonly mistakes: Mistakes;
+  readonly mistakes: DiagnosticCollector;
   readonly unread = new Set<string>();
   readonly read = new Set<string>();
-  earlier: Earlier | undefined;
+  earlier: ShadowedValues | undefined;
   readonly lines: readonly string[];
   readonly #counter: LineCounter;
   readonly #document: Document;
@@ -73,7 +78,7 @@ class YamlSource implements Source {
 
   constructor(file: string, text: string, counter: LineCounter, document: Document) {
     this.file = file;
-    this.mistakes = new Mistakes(file);
+    this.mistakes = new DiagnosticCollector(file);
     this.lines = text.split(/\r?\n/);
     this.#counter = counter;
     this.#document = document;
@@ -81,10 +86,10 @@ class YamlSource implements Source {
   }
 
   at(
-    path: Path,
+    path: YamlPath,
     message: string,
     where: 'key' | 'value' = 'value',
-    related?: { message: string; path: Path },
+    related?: { message: string; path: YamlPath },
   ): Diagnostic {
     const range = this.#range(path, where);
     const other = related && this.#counter.linePos(this.#range(related.path, 'key')[0]).line;
@@ -115,12 +120,12 @@ class YamlSource implements Source {
     this.#secrets ??= findSourceSecrets(this.#text, this.#document);
     const source = this.#secrets.maskedLines[line - 1] ?? '';
     const length = to.line === from.line ? to.col - from.col : source.length - column + 1;
-    const place: Place = { line, column, length: Math.max(1, length) };
+    const place: SourceLocation = { line, column, length: Math.max(1, length) };
     const diagnostic = { file: this.file, message, place, source, ...(related ? { related } : {}) };
     return redactDiagnostic(diagnostic, this.#secrets.redactor);
   }
 
-  #range(path: Path, where: 'key' | 'value'): readonly [number, number] {
+  #range(path: YamlPath, where: 'key' | 'value'): readonly [number, number] {
     let node: unknown = this.#document.contents;
     let range: readonly [number, number] =
       isNode(node) && node.range ? [node.range[0], Math.min(node.range[1], node.range[0] + 1)] : [0, 0];
@@ -194,8 +199,8 @@ function spanOf(node: Node, isValue: boolean): readonly [number, number] {
  * Walks a document once, in text order. Reports undefined or circular aliases and non-scalar keys, and counts the
  * values that aliases expand to.
  */
-class Walk {
-  readonly mistakes: Mistakes;
+class DocumentValidator {
+  readonly mistakes: DiagnosticCollector;
   readonly #source: YamlSource;
   readonly #anchors = new Map<string, Node>();
   readonly #open = new Set<Node>();
@@ -204,7 +209,7 @@ class Walk {
 
   constructor(source: YamlSource) {
     this.#source = source;
-    this.mistakes = new Mistakes(source.file);
+    this.mistakes = new DiagnosticCollector(source.file);
   }
 
   /** Validates a node and returns the number of values it contains. */
@@ -269,7 +274,7 @@ function parse(text: string, counter: LineCounter): Document {
 }
 
 /** Parses the file again, keeping the first value of each duplicate key. Returns undefined if that fails. */
-function earlierOf({ file, unread, read }: Source, text: string): Earlier | undefined {
+function earlierOf({ file, unread, read }: LabSource, text: string): ShadowedValues | undefined {
   const counter = new LineCounter();
   const document = parse(text, counter);
   const ranges: (readonly [number, number])[] = [];
@@ -288,7 +293,7 @@ function earlierOf({ file, unread, read }: Source, text: string): Earlier | unde
   const source = new YamlSource(file, text, counter, document);
   for (const part of unread) source.unread.add(part);
   for (const part of read) source.read.add(part);
-  const walk = new Walk(source);
+  const walk = new DocumentValidator(source);
   // Removing a later anchor with the same name can make an alias expand to more values.
   if (walk.values(document.contents) > LIMITS.values || walk.mistakes.count > 0) return undefined;
   try {
@@ -311,7 +316,7 @@ const READABLE: readonly string[] = ['DUPLICATE_KEY', 'MULTIPLE_DOCS'];
  * `diagnostics`, and the rest remains usable. Fails only if nothing is usable: binary, oversized or empty input, or
  * invalid aliases.
  */
-export function readSource(file: string, bytes: Buffer): Result<Source, readonly Diagnostic[]> {
+export function readSource(file: string, bytes: Buffer): Result<LabSource, readonly Diagnostic[]> {
   if (bytes.length > LIMITS.bytes)
     return fail([
       {
@@ -348,7 +353,7 @@ export function readSource(file: string, bytes: Buffer): Result<Source, readonly
     if (mistakes.count > 0) return fail(mistakes.all());
     return fail([{ file, message: 'the file is empty; run `lab schema --reference` to list the available keys' }]);
   }
-  const walk = new Walk(source);
+  const walk = new DocumentValidator(source);
   const values = walk.values(contents);
   // An alias may refer to something in an unreadable part.
   if (broken.length === 0) mistakes.take(walk.mistakes);
@@ -366,7 +371,7 @@ export function readSource(file: string, bytes: Buffer): Result<Source, readonly
 }
 
 /** Creates a diagnostic at an offset in unparsed text. */
-function placed(file: string, text: string, { at, message }: Excess): Diagnostic {
+function placed(file: string, text: string, { at, message }: LimitViolation): Diagnostic {
   const before = text.slice(0, at).split('\n');
   const column = (before.at(-1) ?? '').length + 1;
   const source = text.slice(at - column + 1).split('\n', 1)[0] ?? '';
@@ -379,7 +384,7 @@ function lowerFirst(text: string): string {
 }
 
 /** Finds a key in the mapping at `path`, where the file may spell it with a deprecated alias. */
-function findPair(pairs: readonly Pair[], key: string, path: Path): Pair | undefined {
+function findPair(pairs: readonly Pair[], key: string, path: YamlPath): Pair | undefined {
   for (const name of [key, ...getOldNames('labKey', key, path), ...getOldNames('lintRule', key, path)]) {
     const pair = pairs.findLast((p) => isPair(p) && isScalar(p.key) && String(p.key.value) === name);
     if (pair) return pair;

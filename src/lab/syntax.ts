@@ -1,7 +1,7 @@
 import { type Document, isScalar, visit, type YAMLError } from 'yaml';
 
 /** A YAML syntax error, with a message that avoids YAML jargon. */
-export interface SyntaxMistake {
+export interface YamlSyntaxError {
   readonly start: number;
   readonly end: number;
   readonly message: string;
@@ -45,7 +45,7 @@ function openedAt(document: Document, text: string, { message, pos }: YAMLError)
   return quote || closing ? opened : undefined;
 }
 
-function told(document: Document, text: string, error: YAMLError): SyntaxMistake {
+function told(document: Document, text: string, error: YAMLError): YamlSyntaxError {
   const opened = openedAt(document, text, error);
   if (opened !== undefined)
     return { start: opened, end: opened + 1, message: `invalid YAML: this ${text[opened]} is not closed` };
@@ -60,7 +60,7 @@ function told(document: Document, text: string, error: YAMLError): SyntaxMistake
  * Returns a document's syntax errors, without the follow-on errors that the parser reports on the same line or after an
  * unmatched closing bracket.
  */
-export function syntaxMistakes(document: Document, text: string): readonly SyntaxMistake[] {
+export function syntaxMistakes(document: Document, text: string): readonly YamlSyntaxError[] {
   // The parser only warns about unknown tags and directives, then ignores them.
   const all: readonly YAMLError[] = [...document.errors, ...document.warnings];
   const surplus = all.find((e) => e.code === 'UNEXPECTED_TOKEN');

@@ -15,14 +15,14 @@ import { isAbsolute, join, relative, sep } from 'node:path';
 import { fail, ok, type Result } from '../result.ts';
 
 /** The content and permissions of a local file. */
-export interface Taken {
+export interface FileContent {
   readonly bytes: Buffer;
   /** Permission bits (chmod(2)). */
   readonly mode: number;
 }
 
 /** Limits for reading a file. */
-export interface Bounds {
+export interface ReadLimits {
   /**
    * The real path of the folder that must contain the file once symlinks are resolved. Undefined allows any location.
    */
@@ -40,7 +40,7 @@ const CHUNK = 64 * 1024;
  * Opens only regular files, because opening a device can have side effects. Never blocks (some files in /proc would),
  * and enforces the limit regardless of the reported size. Fails if the path is swapped between the check and the read.
  */
-export function takeFile(path: string, bounds: Bounds): Result<Taken, string> {
+export function takeFile(path: string, bounds: ReadLimits): Result<FileContent, string> {
   try {
     return take(path, bounds);
   } catch (error) {
@@ -116,7 +116,7 @@ export function megabytes(bytes: number): string {
   return `${Number((bytes / 1024 / 1024).toFixed(1))} MB`;
 }
 
-function take(path: string, { within, most }: Bounds): Result<Taken, string> {
+function take(path: string, { within, most }: ReadLimits): Result<FileContent, string> {
   const real = realpathSync(path);
   if (within !== undefined && !lies(real, within)) return fail(outside(real));
   const before = lstatSync(real);

@@ -1,6 +1,6 @@
 import { MODES } from '../model/words.ts';
 import { modes, modesThat, routesBack } from '../modes/index.ts';
-import type { Mode } from '../modes/mode.ts';
+import type { ModeDefinition } from '../modes/mode.ts';
 
 /** The modes that `lab init` offers. */
 export const TEMPLATE_MODES = [...MODES, 'snat'] as const;
@@ -10,7 +10,7 @@ export const TEMPLATE_PROTOCOLS = ['tcp', 'udp', 'both'] as const;
 export const TEMPLATE_HA = ['none', 'vrrp'] as const;
 
 /** The options of `lab init`. */
-export interface Template {
+export interface LabTemplate {
   readonly name: string;
   readonly mode: (typeof TEMPLATE_MODES)[number];
   /** `one`: clients and real servers share a segment. `two`: the director sits between two segments. */
@@ -21,14 +21,14 @@ export interface Template {
 }
 
 /** The client-side and server-side subnets of an address family, and how to write host addresses in them. */
-interface Plan {
+interface AddressPlan {
   readonly wan: string;
   readonly lan: string;
   readonly default: string;
   readonly at: (side: 'wan' | 'lan', host: number) => string;
 }
 
-const PLANS: Readonly<Record<Template['family'], Plan>> = {
+const PLANS: Readonly<Record<LabTemplate['family'], AddressPlan>> = {
   '4': {
     wan: '10.0.0.0/24',
     lan: '192.168.100.0/24',
@@ -57,12 +57,12 @@ const HOST = {
 } as const;
 
 /** Returns the template's forwarding mode, or undefined for SNAT, which has no service. */
-function modeOf({ mode }: Template): Mode | undefined {
+function modeOf({ mode }: LabTemplate): ModeDefinition | undefined {
   return mode === 'snat' ? undefined : modes[mode];
 }
 
 /** Returns an error message if the combination of options is unsupported. */
-export function refusal(t: Template): string | undefined {
+export function refusal(t: LabTemplate): string | undefined {
   if (t.ha === 'none') return undefined;
   const mode = modeOf(t);
   if (!mode) return `${t.mode} has no VIP for VRRP to move`;
@@ -73,7 +73,7 @@ export function refusal(t: Template): string | undefined {
 }
 
 /** Generates a working lab file from options that passed `validateTemplate`. */
-export function fromTemplate(t: Template): string {
+export function fromTemplate(t: LabTemplate): string {
   const plan = PLANS[t.family];
   const mode = modeOf(t);
   const lines = mode ? balancedLab(t, mode, plan) : snatLab(t, plan);
@@ -84,14 +84,14 @@ export function fromTemplate(t: Template): string {
  * Renders the segments. In a one-arm lab, modes that route between client and real server need both subnets on the one
  * segment.
  */
-function segments(t: Template, plan: Plan): string[] {
+function segments(t: LabTemplate, plan: AddressPlan): string[] {
   const mode = modeOf(t);
   const routed = !mode || routesBack(mode.wire);
   if (t.arm === 'two') return ['segments:', `  wan: ${plan.wan}`, `  lan: ${plan.lan}`];
   return ['segments:', `  lan: ${routed ? `[${plan.wan}, ${plan.lan}]` : plan.lan}`];
 }
 
-function balancedLab(t: Template, mode: Mode, plan: Plan): string[] {
+function balancedLab(t: LabTemplate, mode: ModeDefinition, plan: AddressPlan): string[] {
   const { at } = plan;
   const routed = routesBack(mode.wire);
   const clients = t.arm === 'two' || routed ? 'wan' : 'lan';
@@ -146,7 +146,7 @@ function balancedLab(t: Template, mode: Mode, plan: Plan): string[] {
   ];
 }
 
-function snatLab(t: Template, plan: Plan): string[] {
+function snatLab(t: LabTemplate, plan: AddressPlan): string[] {
   const { at } = plan;
   const own =
     t.arm === 'two'

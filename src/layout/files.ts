@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import type { Stack } from '../drivers/driver.ts';
+import type { KernelNetworkScope } from '../drivers/driver.ts';
 import { driverOf, hugeMbOf } from '../drivers/index.ts';
 import type { Kernel } from '../kernels/kernel.ts';
 import type { Lab } from '../model/lab.ts';
@@ -92,7 +92,7 @@ export function nodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonly<Rec
 /** Returns the link setup files, applied either at boot or after a program has created the links. */
 function ofLinks(
   files: Readonly<Record<keyof typeof LATE, string>>,
-  { cards }: Stack,
+  { cards }: KernelNetworkScope,
 ): Readonly<Record<string, string>> {
   const now = { '/lab/ip.batch': files.ip, '/lab/sysctl-links.conf': files.sysctls };
   return cards
@@ -119,7 +119,7 @@ export function needsModules(lab: Lab, node: LabNode): boolean {
 }
 
 /** Returns which parts of a node's network the kernel manages: all of them, unless its driver takes some over. */
-export function stackOf(lab: Lab, node: LabNode): Stack {
+export function stackOf(lab: Lab, node: LabNode): KernelNetworkScope {
   return node.driver ? driverOf(node).stack(lab, node) : { cards: true, addresses: true, devices: true };
 }
 

@@ -1,11 +1,11 @@
 import type { Lab } from '../model/lab.ts';
 import type { LabNode } from '../model/node.ts';
-import { NEEDS, type Need } from '../model/words.ts';
+import { NEEDS, type OptionalKernelFeature } from '../model/words.ts';
 import { needsModules } from './files.ts';
 
 /** A kernel feature that a node needs in addition to its modules, and the reason. */
-export interface KernelNeed {
-  readonly need: Need;
+export interface KernelRequirement {
+  readonly need: OptionalKernelFeature;
   readonly why: string;
 }
 
@@ -21,8 +21,8 @@ export function needsKernel(lab: Lab, node: LabNode): boolean {
  * Collects a node's kernel requirements from its services, its `needs` list, its keepalived configuration and its setup
  * script.
  */
-export function kernelNeeds(lab: Lab, node: LabNode): readonly KernelNeed[] {
-  const all: readonly KernelNeed[] = [
+export function kernelNeeds(lab: Lab, node: LabNode): readonly KernelRequirement[] {
+  const all: readonly KernelRequirement[] = [
     ...byService(lab, node),
     ...node.needs.map((need) => ({ need, why: 'the lab file requires it' })),
     ...byKeepalived(node),
@@ -44,7 +44,7 @@ export function lackingHint(words: string, { own }: { readonly own: boolean }): 
 }
 
 /** An SCTP service requires SCTP on its clients, directors and real servers. */
-function byService(lab: Lab, node: LabNode): readonly KernelNeed[] {
+function byService(lab: Lab, node: LabNode): readonly KernelRequirement[] {
   const over = lab.services.find((s) => s.protocol === 'sctp');
   const speaks = node.kind === 'client' || node.kind === 'director' || over?.reals.some((r) => r.node === node.name);
   const serves = node.serve.some(({ protocol }) => protocol === 'sctp');
@@ -56,13 +56,13 @@ function byService(lab: Lab, node: LabNode): readonly KernelNeed[] {
  * keepalived.conf(5) keywords that have no effect without a kernel feature: netfilter to drop packets to the VIPs, or
  * process events to track processes.
  */
-const OF_KEEPALIVED: Readonly<Partial<Record<Need, RegExp>>> = {
+const OF_KEEPALIVED: Readonly<Partial<Record<OptionalKernelFeature, RegExp>>> = {
   netfilter: /^[ \t]*(vrrp_strict|no_accept|strict_mode[ \t]+(?:on|yes|true))\b/m,
   processes: /^[ \t]*(vrrp_track_process)\b/m,
 };
 
 /** Returns the requirements of a custom keepalived configuration. */
-function byKeepalived({ keepalived, files }: LabNode): readonly KernelNeed[] {
+function byKeepalived({ keepalived, files }: LabNode): readonly KernelRequirement[] {
   if (!keepalived) return [];
   const parts = Object.entries(files).flatMap(([path, file]) => (path.startsWith('/etc/keepalived/') ? [file] : []));
   const texts = [keepalived, ...parts].map(({ base64 }) => Buffer.from(base64, 'base64').toString('utf8'));
@@ -72,7 +72,7 @@ function byKeepalived({ keepalived, files }: LabNode): readonly KernelNeed[] {
   });
 }
 
-function byScript(node: LabNode): readonly KernelNeed[] {
+function byScript(node: LabNode): readonly KernelRequirement[] {
   const [command] = commandsOf(node).flatMap((line) => NETFILTER.exec(line)?.[1] ?? []);
   return command === undefined ? [] : [{ need: 'netfilter', why: `${node.setup?.path} calls ${command}` }];
 }

@@ -1,26 +1,26 @@
-import type { Server, ServerPort } from '../apps/app.ts';
+import type { ServerDefinition, ServerPort } from '../apps/app.ts';
 import { appOf, serverBehind, serverOf, servers } from '../apps/index.ts';
 import { type Image, withBelow } from '../engine/images.ts';
 import type { Lab } from '../model/lab.ts';
 import { modeOf, servedPorts } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
-import type { Real, Service } from '../model/service.ts';
+import type { RealServer, Service } from '../model/service.ts';
 import { modes } from '../modes/index.ts';
-import { join, type NodePart } from '../nodes/part.ts';
+import { join, type NodeConfig } from '../nodes/part.ts';
 
 /** Returns the address at which packets for a service reach a real server. */
-function askedAt(service: Service, real: Real): string {
+function askedAt(service: Service, real: RealServer): string {
   return modes[modeOf(service, real)].wire.target === 'vip' ? service.vip : real.address;
 }
 
 /** A port and the server that listens on it. */
-interface Served {
-  readonly server: Server;
+interface Listener {
+  readonly server: ServerDefinition;
   readonly port: ServerPort;
 }
 
 /** Returns a node's listeners. `balanced` are those behind a service, and `all` adds the node's `serve` list. */
-function portsOf(lab: Lab, node: LabNode): Readonly<Record<'balanced' | 'all', readonly Served[]>> {
+function portsOf(lab: Lab, node: LabNode): Readonly<Record<'balanced' | 'all', readonly Listener[]>> {
   const balanced = (node.container === undefined ? lab.services : []).flatMap((s) => {
     const app = appOf(s);
     return s.reals
@@ -43,10 +43,10 @@ export function withServers(on: Image, lab: Lab, node: LabNode): Image {
 }
 
 /** Configures the servers for a node's services and its `serve` list. */
-export function serversOf(lab: Lab, node: LabNode): NodePart {
+export function serversOf(lab: Lab, node: LabNode): NodeConfig {
   const { balanced, all } = portsOf(lab, node);
-  const isOfService = (server: Server) => balanced.some((p) => p.server === server);
-  const part = (server: Server) => {
+  const isOfService = (server: ServerDefinition) => balanced.some((p) => p.server === server);
+  const part = (server: ServerDefinition) => {
     const own = merged(all.filter((p) => p.server === server).map((p) => p.port));
     return own.length > 0 ? [server.part(node, own)] : [];
   };
@@ -58,7 +58,7 @@ export function serversOf(lab: Lab, node: LabNode): NodePart {
  * Delays programs until the service's servers are ready, so that a health check on a separate port cannot pass before
  * the real server can respond.
  */
-function later(part: NodePart, after: readonly string[]): NodePart {
+function later(part: NodeConfig, after: readonly string[]): NodeConfig {
   const programs = Object.entries(part.programs).map(([name, program]) => [name, { ...program, after }] as const);
   return { ...part, programs: Object.fromEntries(programs) };
 }

@@ -6,7 +6,7 @@ import type { RunningLab } from '../plan/lab-state.ts';
 import { mustHaveNode } from '../plan/observe.ts';
 
 /** Where to capture: the container, the device in it, and whether the device is in its guest kernel. */
-interface Ear {
+interface CapturePoint {
   readonly container: string;
   readonly device: string;
   readonly inGuest: boolean;
@@ -36,7 +36,7 @@ export async function captureCommand(
   return { container: ear.container, argv: ear.inGuest ? ['nodectl', 'exec', '--', ...tcpdump] : tcpdump };
 }
 
-async function find(running: RunningLab, where: string): Promise<Ear> {
+async function find(running: RunningLab, where: string): Promise<CapturePoint> {
   const { lab, fabric } = running;
   const [name = '', device] = where.split(':');
   if (device === undefined && lab.segments.some((s) => s.name === name))

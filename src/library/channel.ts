@@ -1,5 +1,5 @@
 /** Broadcasts values to all current listeners. Each listener has its own queue. */
-export class Channel<T> {
+export class EventChannel<T> {
   readonly #listeners = new Set<(value: T | undefined) => void>();
   #ended = false;
 

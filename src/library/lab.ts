@@ -17,7 +17,7 @@ import { withContainers } from '../lab/containers.ts';
 import type { Lab as LabModel } from '../model/lab.ts';
 import { warnDeprecated } from '../output/deprecation-warnings.ts';
 import { upCommand } from '../plan/broken.ts';
-import { Hand } from '../plan/hand.ts';
+import { LabExecutor } from '../plan/hand.ts';
 import type { RunningLab } from '../plan/lab-state.ts';
 import { takeDown } from '../plan/lifecycle.ts';
 import { mustHaveNode, mustRun } from '../plan/observe.ts';
@@ -26,7 +26,7 @@ import { outagesIn } from '../scenario/measured.ts';
 import { testLab } from '../scenario/test-lab.ts';
 import { capturing } from './capture.ts';
 import { captureCommand } from './capture-command.ts';
-import { Channel } from './channel.ts';
+import { EventChannel } from './channel.ts';
 import { loadLab, useBuild } from './load-lab.ts';
 import { mustBeMeasurable, stepOf } from './measurement.ts';
 import {
@@ -50,14 +50,14 @@ export class Lab implements AsyncDisposable {
   /** The name of the running instance. */
   readonly name: string;
   readonly #engine: Engine;
-  readonly #events: Channel<Event>;
+  readonly #events: EventChannel<Event>;
   readonly #signal: AbortSignal;
   readonly #start: number;
   /** Set only if this object created the lab. */
   readonly #mine: string | undefined;
   #disposed = false;
 
-  private constructor(name: string, parts: Parts, mine: string | undefined) {
+  private constructor(name: string, parts: LabContext, mine: string | undefined) {
     this.name = name;
     this.#engine = parts.engine;
     this.#events = parts.events;
@@ -96,7 +96,7 @@ export class Lab implements AsyncDisposable {
   }
 
   /** Attaches to a running lab. Disposing of the returned object leaves the lab running. */
-  static async running(name: string, options: Own = {}): Promise<Lab> {
+  static async running(name: string, options: HandleOptions = {}): Promise<Lab> {
     const parts = await open(options);
     try {
       await mustRun(parts.engine, name);
@@ -204,8 +204,8 @@ export class Lab implements AsyncDisposable {
     return mustRun(this.#engine, this.name);
   }
 
-  async #hand(): Promise<Hand> {
-    return new Hand(this.#engine, await this.#running(), this.#signal);
+  async #hand(): Promise<LabExecutor> {
+    return new LabExecutor(this.#engine, await this.#running(), this.#signal);
   }
 
   async #tested(lab: Parameters<typeof testLab>[1]['lab'], { report, bail }: TestOptions): Promise<Report> {
@@ -220,11 +220,11 @@ export class Lab implements AsyncDisposable {
 }
 
 /** Options that configure the `Lab` object rather than the deployment. */
-type Own = Pick<UpOptions, 'signal' | 'startTimeoutMs' | 'start' | 'onEvent'>;
+type HandleOptions = Pick<UpOptions, 'signal' | 'startTimeoutMs' | 'start' | 'onEvent'>;
 
-interface Parts {
+interface LabContext {
   readonly engine: Engine;
-  readonly events: Channel<Event>;
+  readonly events: EventChannel<Event>;
   readonly signal: AbortSignal;
   readonly start: number;
 }
@@ -242,7 +242,7 @@ function interruptible(): { readonly signal: AbortSignal; readonly abort: () => 
   return { signal: controller.signal, abort: () => controller.abort(new Failure('interrupted', {})) };
 }
 
-async function open({ signal, startTimeoutMs, start, onEvent }: Own): Promise<Parts> {
+async function open({ signal, startTimeoutMs, start, onEvent }: HandleOptions): Promise<LabContext> {
   if (start !== undefined) {
     if (startTimeoutMs !== undefined) throw new TypeError(describeAliasConflict('start', 'startTimeoutMs'));
     warnDeprecated('start', 'startTimeoutMs');
@@ -252,5 +252,5 @@ async function open({ signal, startTimeoutMs, start, onEvent }: Own): Promise<Pa
   if (signal?.aborted) abort();
   signal?.addEventListener('abort', abort, { once: true });
   for (const driver of Object.values(drivers)) await driver.look?.(engine);
-  return { engine, events: new Channel(onEvent), signal: own, start: startTimeoutMs ?? start ?? START_MS };
+  return { engine, events: new EventChannel(onEvent), signal: own, start: startTimeoutMs ?? start ?? START_MS };
 }

@@ -9,7 +9,7 @@ import { labNames } from '../lab/names.ts';
 import { findLabFile, readLabFile } from '../lab/read.ts';
 import { needsKernel } from '../layout/kernel-needs.ts';
 import type { Lab } from '../model/lab.ts';
-import type { DriverName, KernelChoice, Ports } from '../model/words.ts';
+import type { DriverName, KernelChoice, PortBackend } from '../model/words.ts';
 import { adviceBrief } from '../output/advice.ts';
 import { warnDeprecatedInFile } from '../output/deprecation-warnings.ts';
 import { complain } from '../output/print.ts';
@@ -20,7 +20,7 @@ export interface LabOptions {
   readonly kernel?: KernelChoice;
   readonly driver?: DriverName;
   /** How DPVS attaches to its interfaces. */
-  readonly dpvsPorts?: Ports;
+  readonly dpvsPorts?: PortBackend;
   /** Folder or image with a custom DPVS build. */
   readonly dpvs?: string;
   /** Custom keepalived binary for kernel LVS directors. */

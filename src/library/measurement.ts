@@ -4,7 +4,7 @@ import type { Lab } from '../model/lab.ts';
 import { clientOf, serviceOf } from '../model/lookup.ts';
 import { type FaultStep, MOST_FLOWS } from '../model/step.ts';
 
-export interface Measuring {
+export interface MeasurementSpec {
   readonly fault: string;
   readonly runs: number;
   /** Number of connections to keep open. */
@@ -16,13 +16,13 @@ export interface Measuring {
 }
 
 /** @throws Failure if `runs` or `flows` is out of range. */
-export function mustBeMeasurable({ runs, flows }: Measuring): void {
+export function mustBeMeasurable({ runs, flows }: MeasurementSpec): void {
   if (runs < 1 || !Number.isInteger(runs)) throw new Failure('too-few-runs', {});
   if (flows < 1 || flows > MOST_FLOWS) throw new Failure('flows-out-of-range', { flows, most: MOST_FLOWS });
 }
 
 /** @throws Failure if the service or a client does not exist. */
-export function stepOf(lab: Lab, options: Measuring): FaultStep {
+export function stepOf(lab: Lab, options: MeasurementSpec): FaultStep {
   const service = options.service ?? lab.services[0]?.name;
   if (service === undefined || !lab.services.some((s) => s.name === service))
     throw new Failure('no-service', { lab: lab.name, service });

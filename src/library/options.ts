@@ -1,6 +1,6 @@
 import type { Readable } from 'node:stream';
 import type { Event } from '../events.ts';
-import type { DriverName, KernelChoice, Ports } from '../model/words.ts';
+import type { DriverName, KernelChoice, PortBackend } from '../model/words.ts';
 import type { Distribution } from '../report/distribution.ts';
 import type { Report } from '../report/report-types.ts';
 import type { LabOptions } from './load-lab.ts';
@@ -14,7 +14,7 @@ export interface UpOptions {
   /** Load balancer for directors that do not specify one. */
   readonly driver?: DriverName;
   /** Port type for DPVS directors that do not specify one. */
-  readonly dpvsPorts?: Ports;
+  readonly dpvsPorts?: PortBackend;
   /** Folder or image with a custom DPVS build. */
   readonly dpvs?: string;
   /** Custom keepalived binary for kernel LVS directors. */

@@ -18,10 +18,10 @@ const SESSION = 'org.testcontainers.session-id';
 /** Short, because the container's own wait strategy has already passed. */
 const LISTENS_S = '5';
 
-type Kind = 'realserver' | 'client';
+type NodeRole = 'realserver' | 'client';
 
-interface Guest {
-  readonly kind: Kind;
+interface Attachment {
+  readonly kind: NodeRole;
   readonly container: StartedContainer;
   readonly node: string | undefined;
 }
@@ -37,7 +37,7 @@ interface Guest {
 export class TestLab {
   readonly #lab: string;
   readonly #options: UpOptions;
-  readonly #guests: Guest[] = [];
+  readonly #guests: Attachment[] = [];
 
   /** `lab` is the name of a folder in labs/ or the path to a lab file. Nodes that are not replaced run as usual. */
   constructor(lab: string, options: UpOptions = {}) {
@@ -78,7 +78,7 @@ export class TestLab {
 }
 
 /** Maps nodes to containers. A container with no explicit node gets the next free node of its kind. */
-function placesOf(lab: LabModel, guests: readonly Guest[]): ReadonlyMap<string, StartedContainer> {
+function placesOf(lab: LabModel, guests: readonly Attachment[]): ReadonlyMap<string, StartedContainer> {
   const places = new Map(guests.flatMap(({ node, container }) => (node === undefined ? [] : [[node, container]])));
   for (const { kind, container, node } of guests) {
     if (node !== undefined) continue;

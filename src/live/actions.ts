@@ -2,7 +2,7 @@ import { firstAnswers } from '../checks/answer.ts';
 import { driverOf } from '../drivers/index.ts';
 import type { Engine } from '../engine/engine.ts';
 import { eachLine } from '../engine/line-reader.ts';
-import type { Emit, Event } from '../events.ts';
+import type { Event, EventSink } from '../events.ts';
 import { faultIn } from '../faults/every.ts';
 import { healAll } from '../faults/heal.ts';
 import { faults } from '../faults/index.ts';
@@ -13,17 +13,17 @@ import type { Lab } from '../model/lab.ts';
 import { collectLabSecrets } from '../model/lab-secrets.ts';
 import { directors, realName } from '../model/lookup.ts';
 import { byCommand } from '../plan/changes.ts';
-import { Hand } from '../plan/hand.ts';
+import { LabExecutor } from '../plan/hand.ts';
 import { takeDown } from '../plan/lifecycle.ts';
 import { mustHaveNode, mustRun } from '../plan/observe.ts';
-import type { Asked } from './asked.ts';
+import type { UiRequest } from './asked.ts';
 import type { LogEntry, PageMessage } from './data.ts';
 import type { LabFiles } from './lab-files.ts';
 
 const START_MS = 60_000;
 const LOG_LINES = 300;
 
-export interface Means {
+export interface ActionContext {
   readonly engine: Engine;
   readonly signal: AbortSignal;
   /** The labs that the UI may start and edit. */
@@ -43,14 +43,17 @@ export interface Means {
 }
 
 /** One handler per request type. Each returns a status message, or throws a Failure or an observation error. */
-type Does = {
-  readonly [K in Exclude<Asked['type'], 'watch' | 'test' | 'stop-test' | 'capture' | 'stop-capture'>]: Action<K>;
+type ActionHandlers = {
+  readonly [K in Exclude<UiRequest['type'], 'watch' | 'test' | 'stop-test' | 'capture' | 'stop-capture'>]: Action<K>;
 };
-type Action<K extends Asked['type']> = (asked: Extract<Asked, { type: K }>, means: Means) => Promise<string>;
+type Action<K extends UiRequest['type']> = (
+  asked: Extract<UiRequest, { type: K }>,
+  means: ActionContext,
+) => Promise<string>;
 
-export const actions: Does = {
+export const actions: ActionHandlers = {
   fault: async ({ lab, fault: text }, { engine, signal, mark }) => {
-    const hand = new Hand(engine, await mustRun(engine, lab), signal);
+    const hand = new LabExecutor(engine, await mustRun(engine, lab), signal);
     const wanted = faultIn(hand.lab, text);
     const at = await injectToStay(hand, wanted);
     mark(lab, 'fault', text, at);
@@ -58,7 +61,7 @@ export const actions: Does = {
   },
 
   heal: async ({ lab, fault: text }, { engine, signal, mark }) => {
-    const hand = new Hand(engine, await mustRun(engine, lab), signal);
+    const hand = new LabExecutor(engine, await mustRun(engine, lab), signal);
     const parsed = text === undefined ? undefined : parseFault(text, hand.lab);
     const done: string[] = [];
     // Other changes, such as a weight, cannot be healed individually, so they heal everything.
@@ -70,7 +73,7 @@ export const actions: Does = {
   },
 
   weight: async ({ lab, service: name, real: node, weight }, { engine, signal }) => {
-    const hand = new Hand(engine, await mustRun(engine, lab), signal);
+    const hand = new LabExecutor(engine, await mustRun(engine, lab), signal);
     const service = hand.lab.services.find((s) => s.name === name);
     const real = service?.reals.find((r) => realName(r) === node);
     if (!service || !real) throw new Error(`${node} is not a real server of service ${name}`);
@@ -139,7 +142,7 @@ export const actions: Does = {
 };
 
 /** Returns an emitter that writes startup and shutdown events to the lab's event log. */
-function telling(lab: string, { note }: Means): Emit {
+function telling(lab: string, { note }: ActionContext): EventSink {
   return (event: Event) => {
     if (event.type === 'node' && (event.state === 'ready' || event.state === 'failed'))
       note(lab, 'node', `${event.node} is ${event.state}${event.detail === undefined ? '' : `: ${event.detail}`}`);

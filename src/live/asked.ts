@@ -45,15 +45,15 @@ const SHELL_ASKED = z.discriminatedUnion('type', [
 ]);
 
 /** A shell operation. The page assigns the shell IDs; the server replies only with shell output. */
-export type ShellAsked = z.infer<typeof SHELL_ASKED>;
+export type ShellRequest = z.infer<typeof SHELL_ASKED>;
 
 /** A request from the page. The response carries the same `id`. */
-export type Asked = z.infer<typeof ASKED>;
+export type UiRequest = z.infer<typeof ASKED>;
 
 const EITHER = z.discriminatedUnion('type', [ASKED, SHELL_ASKED]);
 
 /** Parses and validates a WebSocket message. */
-export function readAsked(text: string): Result<Asked | ShellAsked, string> {
+export function readAsked(text: string): Result<UiRequest | ShellRequest, string> {
   let value: unknown;
   try {
     value = JSON.parse(text);

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Engine } from '../engine/engine.ts';
-import { openWire, type Wire } from '../fabric/capture.ts';
+import { openWire, type PacketCapture } from '../fabric/capture.ts';
 import { collectLabSecrets } from '../model/lab-secrets.ts';
 import { createRedactingSink } from '../net/pcap.ts';
 import type { FramePage } from '../page/data.ts';
@@ -21,8 +21,8 @@ export class LiveCapture {
   readonly done: Promise<void>;
 
   private constructor(
-    { id, wire, bytes }: { readonly id: string; readonly wire: Wire; readonly bytes: readonly Buffer[] },
-    work: (wire: Wire, signal: AbortSignal) => Promise<void>,
+    { id, wire, bytes }: { readonly id: string; readonly wire: PacketCapture; readonly bytes: readonly Buffer[] },
+    work: (wire: PacketCapture, signal: AbortSignal) => Promise<void>,
   ) {
     this.id = id;
     this.#bytes = bytes;

@@ -1,5 +1,5 @@
 import type { Graph } from '../graph/graph.ts';
-import type { CheckPage, FramePage, Picture, Timeline } from '../page/data.ts';
+import type { CheckPage, Diagram, FramePage, Timeline } from '../page/data.ts';
 
 /** An entry in the list of deployed labs. */
 export interface LabRow {
@@ -9,10 +9,10 @@ export interface LabRow {
 }
 
 /** Information that does not change while a lab is running. */
-export interface LabFacts {
+export interface StaticLabInfo {
   readonly name: string;
   readonly source: string;
-  readonly picture: Picture;
+  readonly picture: Diagram;
   /** The topology for terminal output. */
   readonly graph: Graph;
   /** All faults that can be injected, such as `kill:lb1`. */
@@ -29,7 +29,7 @@ export interface LiveNode {
 }
 
 /** A real server in the table of a director. */
-export interface LiveReal {
+export interface LiveRealServer {
   /** The node name, or the address if it belongs to no node. */
   readonly node: string;
   readonly address: string;
@@ -46,7 +46,7 @@ export interface LiveService {
   readonly name: string;
   readonly entry: string;
   readonly scheduler: string;
-  readonly reals: readonly LiveReal[];
+  readonly reals: readonly LiveRealServer[];
 }
 
 export interface LiveTable {
@@ -95,7 +95,7 @@ export interface TestView {
 }
 
 /** An error or lint warning in a lab file. Lines and columns are 1-based. */
-export interface Remark {
+export interface EditorDiagnostic {
   readonly kind: 'mistake' | 'advice';
   readonly line: number;
   readonly column: number;
@@ -108,7 +108,7 @@ export interface FileView {
   readonly path: string;
   readonly text: string;
   readonly version: string;
-  readonly remarks: readonly Remark[];
+  readonly remarks: readonly EditorDiagnostic[];
 }
 
 /** A message from the server to the page. */
@@ -119,7 +119,7 @@ export type PageMessage =
       readonly known: readonly string[];
       readonly trouble?: string;
     }
-  | { readonly type: 'facts'; readonly lab: string; readonly facts: LabFacts }
+  | { readonly type: 'facts'; readonly lab: string; readonly facts: StaticLabInfo }
   | { readonly type: 'state'; readonly lab: string; readonly state: LiveState }
   | { readonly type: 'strip'; readonly lab: string; readonly timeline: Timeline }
   | { readonly type: 'log'; readonly lab: string; readonly entries: readonly LogEntry[] }
@@ -135,7 +135,12 @@ export type PageMessage =
     }
   | { readonly type: 'file'; readonly lab: string; readonly file: FileView }
   /** Diagnostics for the editor text sent in request `requestId`. */
-  | { readonly type: 'remarks'; readonly lab: string; readonly text: number; readonly remarks: readonly Remark[] }
+  | {
+      readonly type: 'remarks';
+      readonly lab: string;
+      readonly text: number;
+      readonly remarks: readonly EditorDiagnostic[];
+    }
   /** Navigate to another lab, because the started lab's file gives it a different name. */
   | { readonly type: 'go'; readonly lab: string }
   /** Shell output, or the reason the shell exited or failed to start. */

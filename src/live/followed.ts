@@ -1,13 +1,13 @@
-import type { Followed } from '../drivers/driver.ts';
+import type { TableWatchCommand } from '../drivers/driver.ts';
 import type { ServiceTable } from '../drivers/service-table.ts';
 import type { ExecStream } from '../engine/engine.ts';
 import { eachLine } from '../engine/line-reader.ts';
-import { CannotObserve, type Hand } from '../plan/hand.ts';
+import { type LabExecutor, ObservationError } from '../plan/hand.ts';
 
 /** Directors print their table every second; after this long without one, the director is unresponsive. */
 const SILENT_MS = 3000;
 
-interface Following {
+interface TableStream {
   readonly run: ExecStream | undefined;
   /** Resolves when the first table arrives, or on timeout or exit. */
   readonly first: Promise<void>;
@@ -15,8 +15,8 @@ interface Following {
 }
 
 /** Streams service tables from one long-running process per director, instead of starting a process for every poll. */
-export class FollowedTables {
-  readonly #each = new Map<string, Following>();
+export class ServiceTableStreams {
+  readonly #each = new Map<string, TableStream>();
   /** Called with each table, or with undefined when a director stops responding. */
   readonly #onTable: (node: string, table: ServiceTable | undefined) => void;
   #closed = false;
@@ -29,20 +29,20 @@ export class FollowedTables {
    * Returns a running director's latest table, waiting for the first if needed. Returns undefined if it is
    * unresponsive.
    */
-  async table(hand: Hand, node: string, followed: Followed): Promise<ServiceTable | undefined> {
+  async table(hand: LabExecutor, node: string, followed: TableWatchCommand): Promise<ServiceTable | undefined> {
     const following = this.#each.get(node) ?? (await this.#follow(hand, node, followed));
     await following.first;
     return following.table;
   }
 
-  async #follow(hand: Hand, node: string, { command, read }: Followed): Promise<Following> {
+  async #follow(hand: LabExecutor, node: string, { command, read }: TableWatchCommand): Promise<TableStream> {
     const run = await hand.spawn(node, command).catch(() => undefined); // the node has just exited; the next poll will notice
     if (this.#closed) run?.stdin.end(); // closed while spawning
     let began = () => {};
     const first = new Promise<void>((resolve) => {
       began = resolve;
     });
-    const following: Following = { run, first, table: undefined };
+    const following: TableStream = { run, first, table: undefined };
     this.#each.set(node, following);
     const take = (table: ServiceTable | undefined) => {
       const news = table !== undefined || following.table !== undefined;
@@ -85,11 +85,11 @@ export class FollowedTables {
 }
 
 /** Returns undefined if the output is not a service table. */
-function readable(read: Followed['read'], director: string, text: string): ServiceTable | undefined {
+function readable(read: TableWatchCommand['read'], director: string, text: string): ServiceTable | undefined {
   try {
     return { ...read(text), director };
   } catch (error) {
-    if (error instanceof CannotObserve) return undefined;
+    if (error instanceof ObservationError) return undefined;
     throw error;
   }
 }

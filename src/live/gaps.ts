@@ -1,5 +1,5 @@
 import { formatMs } from '../net/duration.ts';
-import type { Sample } from '../scenario/outage.ts';
+import type { ProbeSample } from '../scenario/outage.ts';
 
 /** The consecutive failures that start a gap, and the consecutive successes that end it. */
 const LOST = 2;
@@ -9,7 +9,7 @@ const ANSWERED = 3;
  * Detects service gaps in a client's probe samples. A gap lasts from the start of the first failed connection to the
  * start of the next successful one.
  */
-export class Gaps {
+export class GapDetector {
   readonly #client: string;
   #lost = 0;
   #answered = 0;
@@ -22,7 +22,7 @@ export class Gaps {
   }
 
   /** Processes a new-connection sample. Returns a log message if a gap started or ended. */
-  next({ at, ok }: Pick<Sample, 'at' | 'ok'>): { readonly at: number; readonly text: string } | undefined {
+  next({ at, ok }: Pick<ProbeSample, 'at' | 'ok'>): { readonly at: number; readonly text: string } | undefined {
     if (!ok) {
       this.#answered = 0;
       this.#since ??= at;

@@ -10,14 +10,14 @@ export const PROTOCOL = 'lvslab';
 export const FILES = '/file/';
 
 /** The parts of a request that access control uses. */
-export interface Guarded {
+export interface GuardedRequest {
   readonly method: string;
   readonly path: string;
   readonly headers: IncomingHttpHeaders;
   readonly socket: boolean;
 }
 
-export interface Refused {
+export interface RequestRejection {
   readonly status: 401 | 403 | 404 | 405;
   readonly why: string;
 }
@@ -27,7 +27,11 @@ export interface Refused {
  * rebinding) and Origin must match it. Everything except the page itself requires the token: the page contains no lab
  * data, and browsers never send the URL fragment that holds the token.
  */
-export function refused({ method, path, headers, socket }: Guarded, port: number, token: string): Refused | undefined {
+export function refused(
+  { method, path, headers, socket }: GuardedRequest,
+  port: number,
+  token: string,
+): RequestRejection | undefined {
   const hosts = [`127.0.0.1:${port}`, `localhost:${port}`];
   const host = headers.host ?? '';
   if (!hosts.includes(host)) return { status: 403, why: `the Host header must be ${hosts[0]}` };

@@ -9,17 +9,17 @@ import { LABEL } from '../model/docker-labels.ts';
 import type { Lab } from '../model/lab.ts';
 import { PAGE_FILE } from '../page/write.ts';
 import { observeAll, stateOf } from '../plan/observe.ts';
-import { actions, type Means } from './actions.ts';
+import { type ActionContext, actions } from './actions.ts';
 import { archive } from './archive.ts';
-import { type Asked, readAsked } from './asked.ts';
+import { readAsked, type UiRequest } from './asked.ts';
 import { LiveCapture } from './capture.ts';
 import type { LogEntry, PageMessage } from './data.ts';
 import { FILES } from './guard.ts';
 import type { LabFiles } from './lab-files.ts';
-import { Nudge } from './nudge.ts';
-import { Shells } from './shells.ts';
+import { WakeableTimer } from './nudge.ts';
+import { ShellSessions } from './shells.ts';
 import { LabTest } from './tests.ts';
-import { LabWatch } from './watch.ts';
+import { LabWatcher } from './watch.ts';
 
 /**
  * Polling intervals for the list of labs: with engine events, without them, and the minimum during a burst of changes.
@@ -31,14 +31,14 @@ const LEAST_MS = 250;
 const LINGER_MS = 20_000;
 
 /** Requests whose result goes only to the sender, not to the shared event log. */
-const QUIET: readonly Asked['type'][] = ['watch', 'logs', 'capture', 'stop-capture', 'edit', 'check'];
+const QUIET: readonly UiRequest['type'][] = ['watch', 'logs', 'capture', 'stop-capture', 'edit', 'check'];
 
 /** A connected browser page. */
 export interface Viewer {
   readonly tell: (message: PageMessage) => void;
 }
 
-export interface HubOptions {
+export interface UiHubOptions {
   readonly engine: Engine;
   readonly signal: AbortSignal;
   readonly probe: boolean;
@@ -47,23 +47,23 @@ export interface HubOptions {
 }
 
 /** State shared by all connected pages: one watcher per viewed lab, and the running tests. */
-export class Hub {
-  readonly #options: HubOptions;
+export class UiHub {
+  readonly #options: UiHubOptions;
   /** Each open page, and the lab that it watches. */
   readonly #viewers = new Map<Viewer, string | undefined>();
-  readonly #watches = new Map<string, LabWatch>();
+  readonly #watches = new Map<string, LabWatcher>();
   readonly #captures = new Map<Viewer, LiveCapture>();
-  readonly #shells = new Map<Viewer, Shells>();
+  readonly #shells = new Map<Viewer, ShellSessions>();
   readonly #tests = new Map<string, LabTest>();
   readonly #away = new Set<string>();
   readonly #under = new Set<Promise<unknown>>();
   #labs: Extract<PageMessage, { type: 'labs' }> | undefined;
   readonly #stop = new AbortController();
   readonly #looking: Promise<void>;
-  readonly #next = new Nudge();
+  readonly #next = new WakeableTimer();
   #follows = false;
 
-  constructor(options: HubOptions) {
+  constructor(options: UiHubOptions) {
     this.#options = options;
     setMaxListeners(0, this.#stop.signal);
     this.#looking = this.#look();
@@ -72,7 +72,7 @@ export class Hub {
   /** Registers a page and sends it the list of labs, followed by updates. */
   join(viewer: Viewer): void {
     this.#viewers.set(viewer, undefined);
-    this.#shells.set(viewer, new Shells(this.#options.engine, viewer.tell));
+    this.#shells.set(viewer, new ShellSessions(this.#options.engine, viewer.tell));
     if (this.#labs) viewer.tell(this.#labs);
     this.#next.nudge();
   }
@@ -111,7 +111,7 @@ export class Hub {
     this.#under.delete(doing);
   }
 
-  async #answer(viewer: Viewer, asked: Asked): Promise<void> {
+  async #answer(viewer: Viewer, asked: UiRequest): Promise<void> {
     const { id, lab, type } = asked;
     if (!QUIET.includes(type)) this.#watches.get(lab)?.stir();
     const done = await this.#do(viewer, asked).then(
@@ -125,7 +125,7 @@ export class Hub {
     this.#next.nudge();
   }
 
-  async #do(viewer: Viewer, asked: Asked): Promise<string> {
+  async #do(viewer: Viewer, asked: UiRequest): Promise<string> {
     switch (asked.type) {
       case 'watch':
         return this.#watch(viewer, asked.lab);
@@ -140,13 +140,13 @@ export class Hub {
         this.#tests.get(asked.lab)?.stop();
         return 'stopping the test';
       default: {
-        const action = actions[asked.type] as (asked: Asked, means: Means) => Promise<string>;
+        const action = actions[asked.type] as (asked: UiRequest, means: ActionContext) => Promise<string>;
         return action(asked, this.#means(viewer));
       }
     }
   }
 
-  #means(viewer: Viewer): Means {
+  #means(viewer: Viewer): ActionContext {
     const { engine, signal, files, load } = this.#options;
     return {
       ...{ engine, signal, files, load, tell: viewer.tell },
@@ -171,9 +171,9 @@ export class Hub {
     return '';
   }
 
-  #newWatch(lab: string): LabWatch {
+  #newWatch(lab: string): LabWatcher {
     const { engine, probe } = this.#options;
-    const watch = new LabWatch(engine, lab, {
+    const watch = new LabWatcher(engine, lab, {
       probe,
       tell: (message) => this.#tellOf(lab, message),
       away: () => this.#away.has(lab),
@@ -210,7 +210,7 @@ export class Hub {
   }
 
   /** Starts a capture for a page, replacing its previous one. */
-  async #capture(viewer: Viewer, asked: Extract<Asked, { type: 'capture' }>): Promise<string> {
+  async #capture(viewer: Viewer, asked: Extract<UiRequest, { type: 'capture' }>): Promise<string> {
     const { lab, segment } = asked;
     await this.#captures.get(viewer)?.stop();
     const capture = await LiveCapture.open(this.#options.engine, lab, asked, ({ id, ...captured }) =>

@@ -7,7 +7,7 @@ import { LIMITS } from '../lab/limits.ts';
 import { labNames } from '../lab/names.ts';
 import { findLabFile, readLabFile } from '../lab/read.ts';
 import { takeFile } from '../lab/take.ts';
-import type { FileView, Remark } from './data.ts';
+import type { EditorDiagnostic, FileView } from './data.ts';
 
 /**
  * The lab files that the UI may read, write and start: those that `lab` finds by name and those given on the command
@@ -47,7 +47,7 @@ export class LabFiles {
   }
 
   /** Returns the errors or lint warnings for `text`, as if it were the content of the lab file. */
-  check(name: string, text: string): readonly Remark[] {
+  check(name: string, text: string): readonly EditorDiagnostic[] {
     const read = readLabFile(findLabFile(this.argumentOf(name)), { bytes: Buffer.from(text) });
     if (!read.ok) return read.error.map((mistake) => remark('mistake', mistake, mistake.message));
     return adviceOn(read.value).map((advice) =>
@@ -93,7 +93,7 @@ function ownName(path: string): string {
   return read.ok ? read.value.lab.name : basename(dirname(resolve(path)));
 }
 
-function remark(kind: Remark['kind'], { place, related }: Diagnostic, message: string): Remark {
+function remark(kind: EditorDiagnostic['kind'], { place, related }: Diagnostic, message: string): EditorDiagnostic {
   const { line, column, length } = place ?? { line: 1, column: 1, length: 0 };
   const more = related ? ` (${related.message}, line ${related.line})` : '';
   return { kind, line, column, length, message: `${message}${more}` };

@@ -3,7 +3,7 @@ import { type Engine, LOOK } from '../engine/engine.ts';
 import { eachLine } from '../engine/line-reader.ts';
 import { changeIn, FOLLOW_JOURNAL, wordsOf } from '../plan/journal.ts';
 
-export interface Told {
+export interface ChangeCallbacks {
   readonly change: () => void;
   /**
    * Called with the description of each journal entry. When a change is undone, the remaining entries are reported
@@ -13,13 +13,13 @@ export interface Told {
 }
 
 /** Detects changes that produce no engine events: table updates by keepalived, and journal entries. */
-export class Listener {
+export class ChangeListener {
   readonly #engine: Engine;
-  readonly #told: Told;
+  readonly #told: ChangeCallbacks;
   readonly #signal: AbortSignal;
   readonly #heard = new Set<string>();
 
-  constructor(engine: Engine, told: Told, signal: AbortSignal) {
+  constructor(engine: Engine, told: ChangeCallbacks, signal: AbortSignal) {
     this.#engine = engine;
     this.#told = told;
     this.#signal = signal;

@@ -1,28 +1,28 @@
 import { entriesFor, entryWords } from '../drivers/entry.ts';
 import { driverOf } from '../drivers/index.ts';
-import type { ServiceTable, TableReal } from '../drivers/service-table.ts';
-import { LOOK, Overrun } from '../engine/engine.ts';
-import { Refusal } from '../engine/refusal.ts';
+import type { ServiceTable, TableRealServer } from '../drivers/service-table.ts';
+import { CommandLimitError, LOOK } from '../engine/engine.ts';
+import { EngineError } from '../engine/refusal.ts';
 import type { Lab } from '../model/lab.ts';
 import { directors, nodeAt, realName } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { Service } from '../model/service.ts';
 import { endpoint } from '../net/cidr.ts';
 import { brokenOf } from '../plan/broken.ts';
-import { CannotObserve, type Hand } from '../plan/hand.ts';
+import { type LabExecutor, ObservationError } from '../plan/hand.ts';
 import { noted, wordsOf } from '../plan/journal.ts';
-import type { Running } from '../plan/lab-state.ts';
+import type { LabDeployment } from '../plan/lab-state.ts';
 import type { LiveNode, LiveService, LiveState, LiveTable } from './data.ts';
-import type { FollowedTables } from './followed.ts';
+import type { ServiceTableStreams } from './followed.ts';
 
 /** Keeps a frozen director from delaying the whole poll. */
 const LOOK_MS = 3000;
 
 /** The parts of a lab's state that come from polling, rather than from captures or the probe. */
-export type Looked = Pick<LiveState, 'nodes' | 'tables' | 'active' | 'trouble'>;
+export type LabSnapshot = Pick<LiveState, 'nodes' | 'tables' | 'active' | 'trouble'>;
 
 /** Reads a running lab's node states, service tables, active changes and first problem. */
-export async function lookAt(hand: Hand, followed: FollowedTables): Promise<Looked> {
+export async function lookAt(hand: LabExecutor, followed: ServiceTableStreams): Promise<LabSnapshot> {
   const { running, lab } = hand;
   const [answers, changes] = await Promise.all([
     Promise.all(directors(lab).map((node) => tableOf(hand, node, followed))),
@@ -38,7 +38,7 @@ export async function lookAt(hand: Hand, followed: FollowedTables): Promise<Look
   };
 }
 
-function nodeNow(running: Running, { name, kind }: LabNode, silent: readonly string[]): LiveNode {
+function nodeNow(running: LabDeployment, { name, kind }: LabNode, silent: readonly string[]): LiveNode {
   const container = running.nodes.get(name);
   if (!container) return { name, kind, state: 'gone' };
   const state = container.running && silent.includes(name) ? 'not responding' : container.state;
@@ -47,9 +47,9 @@ function nodeNow(running: Running, { name, kind }: LabNode, silent: readonly str
 
 /** Returns a director's table, or marks the director unresponsive if it times out or has exited. */
 async function tableOf(
-  hand: Hand,
+  hand: LabExecutor,
   node: LabNode,
-  tables: FollowedTables,
+  tables: ServiceTableStreams,
 ): Promise<LiveTable | { readonly silent: string }> {
   const { engine, running, lab, signal } = hand;
   const container = running.nodes.get(node.name);
@@ -68,14 +68,14 @@ async function tableOf(
     const table = (followed && (await tables.table(hand, node.name, followed))) ?? (await control(run, node).table());
     return { node: node.name, services: servicesOf(lab, table) };
   } catch (error) {
-    if (error instanceof CannotObserve || error instanceof Overrun || error instanceof Refusal)
+    if (error instanceof ObservationError || error instanceof CommandLimitError || error instanceof EngineError)
       return { silent: node.name };
     throw error;
   }
 }
 
 /** Matches a table entry to a real server by address, using the port to break ties. */
-function nameIn(service: Service | undefined, { address, port }: TableReal): string | undefined {
+function nameIn(service: Service | undefined, { address, port }: TableRealServer): string | undefined {
   const here = service?.reals.filter((r) => r.address === address) ?? [];
   const real = here.find((r) => r.port === port) ?? here[0];
   return real && realName(real);

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
 /** A wait that can be cut short. */
-export class Nudge {
+export class WakeableTimer {
   #nudged = new AbortController();
 
   /** Ends the current wait. If there is none, the next wait returns immediately. */

@@ -4,8 +4,8 @@ import { capturesAll } from '../fabric/capture.ts';
 import { clientsOf } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { Service } from '../model/service.ts';
-import type { Hand } from '../plan/hand.ts';
-import { parseSample, type Sample } from '../scenario/outage.ts';
+import type { LabExecutor } from '../plan/hand.ts';
+import { type ProbeSample, parseSample } from '../scenario/outage.ts';
 import { commandsFor } from '../scenario/probe.ts';
 
 /**
@@ -17,8 +17,8 @@ const OFTEN_MS = 200;
 /** A connection with no response after this long is late. */
 const LATE_MS = 300;
 
-interface Asking {
-  readonly hand: Hand;
+interface RunningProbe {
+  readonly hand: LabExecutor;
   readonly client: string;
   readonly service: Service;
   readonly end: AbortController;
@@ -26,9 +26,9 @@ interface Asking {
   often?: AbortController;
 }
 
-export interface ProbeHearer {
+export interface ProbeCallbacks {
   /** Called when each connection completes. */
-  readonly sample: (sample: Sample) => void;
+  readonly sample: (sample: ProbeSample) => void;
   readonly late: () => void;
 }
 
@@ -37,10 +37,10 @@ export interface ProbeHearer {
  * long-lived connection.
  */
 export class LiveProbe {
-  readonly #hearer: ProbeHearer;
-  #asking: Asking | { readonly why: string } = { why: 'probing has not started' };
+  readonly #hearer: ProbeCallbacks;
+  #asking: RunningProbe | { readonly why: string } = { why: 'probing has not started' };
 
-  constructor(hearer: ProbeHearer) {
+  constructor(hearer: ProbeCallbacks) {
     this.#hearer = hearer;
   }
 
@@ -59,7 +59,7 @@ export class LiveProbe {
    * Starts or restarts the probe as needed; call it on every poll. Stops the probe if `disabledReason` is set or a test
    * is counting packets.
    */
-  async keep(hand: Hand, off: string | undefined): Promise<void> {
+  async keep(hand: LabExecutor, off: string | undefined): Promise<void> {
     const why = off ?? (await hindrance(hand));
     if (why !== undefined) {
       this.stop(why);
@@ -69,7 +69,7 @@ export class LiveProbe {
     const [service] = hand.lab.services;
     const client = service && runningClient(hand, service);
     if (!client) return;
-    const asking: Asking = { hand, client: client.name, service, end: new AbortController() };
+    const asking: RunningProbe = { hand, client: client.name, service, end: new AbortController() };
     this.#asking = asking;
     let heard = 0;
     const late = setTimeout(() => {
@@ -110,7 +110,7 @@ export class LiveProbe {
   }
 
   /** Runs a probe process until it exits or `signal` is aborted. Calls `onNew` after each new connection. */
-  async #run({ hand, client }: Asking, command: readonly string[], signal: AbortSignal, onNew?: () => void) {
+  async #run({ hand, client }: RunningProbe, command: readonly string[], signal: AbortSignal, onNew?: () => void) {
     const run = await hand.spawn(client, command).catch(() => undefined); // the client has just exited; the next poll will notice
     if (!run) return;
     const end = () => run.stdin.end();
@@ -127,12 +127,12 @@ export class LiveProbe {
   }
 }
 
-function runningClient({ lab, running }: Hand, service: Service): LabNode | undefined {
+function runningClient({ lab, running }: LabExecutor, service: Service): LabNode | undefined {
   return clientsOf(lab, service).find((n) => running.nodes.get(n.name)?.running);
 }
 
 /** Returns why the lab's first service cannot be probed now, or undefined if it can. */
-async function hindrance(hand: Hand): Promise<string | undefined> {
+async function hindrance(hand: LabExecutor): Promise<string | undefined> {
   const { engine, running, lab } = hand;
   const [service] = lab.services;
   if (!service) return 'the lab has no service';

@@ -7,7 +7,7 @@ import { WebSocketServer } from 'ws';
 import { Failure } from '../failure.ts';
 import { LIMITS } from '../lab/limits.ts';
 import { PROTOCOL, refused } from './guard.ts';
-import type { Hub } from './hub.ts';
+import type { UiHub } from './hub.ts';
 
 /** Large enough for a lab file as JSON, even if every character is an escaped quote. */
 const MOST_BYTES = 2 * LIMITS.bytes + 1024;
@@ -23,7 +23,7 @@ const HEADERS = {
   'Cross-Origin-Resource-Policy': 'same-origin',
 };
 
-export interface Served {
+export interface UiServer {
   /** Includes the access token as the fragment. */
   readonly address: string;
   readonly port: number;
@@ -31,7 +31,7 @@ export interface Served {
 }
 
 /** Serves the UI and its WebSocket on the loopback address, protected by a token. Port 0 selects a free port. */
-export async function servePage(hub: Hub, html: string, port: number): Promise<Served> {
+export async function servePage(hub: UiHub, html: string, port: number): Promise<UiServer> {
   const token = randomBytes(24).toString('base64url');
   let bound = port;
   const check = (request: IncomingMessage, socket: boolean) =>

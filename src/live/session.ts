@@ -1,16 +1,16 @@
 import { SCHEDULING_MARGIN_MS } from '../checks/adverts.ts';
 import { senders } from '../checks/sender.ts';
-import { openWire, type Wire } from '../fabric/capture.ts';
+import { openWire, type PacketCapture } from '../fabric/capture.ts';
 import type { Lab } from '../model/lab.ts';
 import type { VrrpInstance } from '../model/vrrp.ts';
 import type { Packet } from '../net/packet.ts';
-import type { Lane, Mark, Timeline } from '../page/data.ts';
+import type { LaneData, Timeline, TimelineMarker } from '../page/data.ts';
 import { packed } from '../page/samples.ts';
 import { lanesOf } from '../page/timeline.ts';
-import type { Hand } from '../plan/hand.ts';
-import type { Sample } from '../scenario/outage.ts';
+import type { LabExecutor } from '../plan/hand.ts';
+import type { ProbeSample } from '../scenario/outage.ts';
 import type { LiveMasters } from './data.ts';
-import { LiveProbe, type ProbeHearer } from './probe.ts';
+import { LiveProbe, type ProbeCallbacks } from './probe.ts';
 
 /** The span of the timeline. Older samples and adverts are discarded. */
 const STRIP_MS = 30_000;
@@ -23,17 +23,22 @@ const FILTER = [`${ANNOUNCING} or (vlan and (${ANNOUNCING}))`];
 /** The packet capture and probe for one deployment of a lab. */
 export class LiveSession {
   readonly #lab: Lab;
-  readonly #wire: Wire | undefined;
+  readonly #wire: PacketCapture | undefined;
   /** How far the engine's wall clock is ahead of the local clock. */
   readonly #ahead: number;
   readonly probe: LiveProbe;
-  #samples: Sample[] = [];
+  #samples: ProbeSample[] = [];
 
-  private constructor(lab: Lab, wire: Wire | undefined, ahead: number, { sample: tell, late }: ProbeHearer) {
+  private constructor(
+    lab: Lab,
+    wire: PacketCapture | undefined,
+    ahead: number,
+    { sample: tell, late }: ProbeCallbacks,
+  ) {
     this.#lab = lab;
     this.#wire = wire;
     this.#ahead = ahead;
-    const sample = (each: Sample) => {
+    const sample = (each: ProbeSample) => {
       this.#samples.push(each);
       tell(each);
     };
@@ -41,7 +46,7 @@ export class LiveSession {
   }
 
   /** Starts capturing on the VRRP segments. `callbacks` receive the probe's results. */
-  static async open(hand: Hand, hearer: ProbeHearer, heard: () => void): Promise<LiveSession> {
+  static async open(hand: LabExecutor, hearer: ProbeCallbacks, heard: () => void): Promise<LiveSession> {
     const { engine, running, lab, signal } = hand;
     const segments = [...new Set(lab.vrrp.map((v) => v.segment))];
     const ahead = (await hand.now()) - Date.now() * 1000;
@@ -74,14 +79,14 @@ export class LiveSession {
   }
 
   /** Returns the last 30 seconds, with times relative to now. The times in `marks` are in microseconds. */
-  strip(marks: readonly Mark[]): Timeline {
+  strip(marks: readonly TimelineMarker[]): Timeline {
     const { now } = this;
     const from = now - STRIP_MS * 1000;
     this.#samples = this.#samples.filter((s) => s.end >= from);
     this.#wire?.forget(from);
     const after = (at: number) => Math.round((at - now) / 100) / 10;
     const inView = this.#samples.filter((s) => s.at >= from);
-    const of = (...kinds: readonly Sample['kind'][]) =>
+    const of = (...kinds: readonly ProbeSample['kind'][]) =>
       packed(
         inView.filter((s) => kinds.includes(s.kind)),
         now,
@@ -102,7 +107,7 @@ export class LiveSession {
   }
 
   /** Extends the current master's interval from its last advert to the present. */
-  #upToNow(lane: Lane): Lane {
+  #upToNow(lane: LaneData): LaneData {
     const is = this.masters().some((m) => m.instance === lane.instance && m.nodes.includes(lane.node));
     const last = lane.reigns.at(-1);
     return is && last ? { ...lane, reigns: [...lane.reigns.slice(0, -1), { ...last, to: 0 }] } : lane;

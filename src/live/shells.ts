@@ -1,9 +1,9 @@
 import { StringDecoder } from 'node:string_decoder';
 import type { Engine } from '../engine/engine.ts';
-import { type Signalled, startSignalled } from '../engine/signalled.ts';
+import { type SignalableExec, startSignalled } from '../engine/signalled.ts';
 import { eventually } from '../eventually.ts';
 import { mustHaveNode, mustRun } from '../plan/observe.ts';
-import type { ShellAsked } from './asked.ts';
+import type { ShellRequest } from './asked.ts';
 import type { PageMessage } from './data.ts';
 
 /** Output is paused when the page falls this far behind, so that Ctrl-C stays responsive. */
@@ -13,12 +13,12 @@ const TERMINAL_MS = 5000;
 
 /** `run` is a promise so that keys typed during startup are queued in order. */
 interface Shell {
-  readonly run: Promise<Signalled>;
+  readonly run: Promise<SignalableExec>;
   undrawn: number;
 }
 
 /** The shells of one page, keyed by the IDs that the page assigns. */
-export class Shells {
+export class ShellSessions {
   readonly #engine: Engine;
   readonly #tell: (message: PageMessage) => void;
   readonly #shells = new Map<number, Shell>();
@@ -29,7 +29,7 @@ export class Shells {
   }
 
   /** Requests for a shell that has exited are ignored. */
-  async hear(asked: ShellAsked): Promise<void> {
+  async hear(asked: ShellRequest): Promise<void> {
     const { shell: number } = asked;
     if (asked.type === 'shell') {
       if (!this.#shells.has(number)) await this.#open(asked);
@@ -54,7 +54,7 @@ export class Shells {
     }
   }
 
-  async #open(asked: Extract<ShellAsked, { type: 'shell' }>): Promise<void> {
+  async #open(asked: Extract<ShellRequest, { type: 'shell' }>): Promise<void> {
     const { shell: number } = asked;
     const shell: Shell = { run: this.#start(asked), undrawn: 0 };
     this.#shells.set(number, shell);
@@ -77,7 +77,7 @@ export class Shells {
     this.#tell({ type: 'shell-ended', shell: number, text: ended });
   }
 
-  async #start({ lab, node }: Extract<ShellAsked, { type: 'shell' }>): Promise<Signalled> {
+  async #start({ lab, node }: Extract<ShellRequest, { type: 'shell' }>): Promise<SignalableExec> {
     const container = await mustHaveNode(await mustRun(this.#engine, lab), node);
     const bash = ['nodectl', 'exec', '--', 'bash', '-i'];
     const run = await startSignalled(this.#engine, container.id, bash, { tty: true, term: 'xterm-256color' });
@@ -92,7 +92,7 @@ export class Shells {
 }
 
 /** Retries, because the engine rejects a resize until the command has started. */
-async function resize(run: Signalled, { rows, columns }: { rows: number; columns: number }): Promise<void> {
+async function resize(run: SignalableExec, { rows, columns }: { rows: number; columns: number }): Promise<void> {
   const set = () =>
     run.resize(rows, columns).then(
       () => true,
@@ -102,7 +102,7 @@ async function resize(run: Signalled, { rows, columns }: { rows: number; columns
 }
 
 /** The engine does not signal a command when its terminal closes, so send SIGHUP explicitly. */
-async function hangUp(run: Signalled): Promise<void> {
+async function hangUp(run: SignalableExec): Promise<void> {
   run.stdout.resume();
   await run.signal('SIGHUP');
 }

@@ -1,12 +1,12 @@
-import type { Sign } from '../page/data.ts';
-import type { LiveReal, LiveState, LiveTable } from './data.ts';
+import type { NodeBadge } from '../page/data.ts';
+import type { LiveRealServer, LiveState, LiveTable } from './data.ts';
 
 /**
  * Returns a status badge for each node: master or backup, a real server's weights (or "out" if it is in no table), or
  * the state of a node that is not running. Includes connection statistics.
  */
-export function signsOf({ nodes, masters, tables }: LiveState): Readonly<Record<string, Sign>> {
-  const signs = nodes.flatMap(({ name, kind, state }): readonly (readonly [string, Sign])[] => {
+export function signsOf({ nodes, masters, tables }: LiveState): Readonly<Record<string, NodeBadge>> {
+  const signs = nodes.flatMap(({ name, kind, state }): readonly (readonly [string, NodeBadge])[] => {
     const own = masters.filter((m) => m.nodes.includes(name)).length;
     if (own === 0 && state !== 'running')
       return [[name, { tone: 'bad', text: state === 'not responding' ? 'silent' : state }]];
@@ -41,7 +41,7 @@ export function flowsOf(tables: readonly LiveTable[]): Readonly<Record<string, r
   return flows;
 }
 
-function figuresOf(reals: readonly LiveReal[]): string {
-  const sum = (of: (real: LiveReal) => number) => reals.reduce((total, real) => total + of(real), 0);
+function figuresOf(reals: readonly LiveRealServer[]): string {
+  const sum = (of: (real: LiveRealServer) => number) => reals.reduce((total, real) => total + of(real), 0);
   return `${sum((r) => r.active)} open, ${Math.round(sum((r) => r.rate ?? 0))}/s`;
 }

@@ -1,4 +1,4 @@
-import type { Samples, Timeline } from '../page/data.ts';
+import type { PackedSamples, Timeline } from '../page/data.ts';
 
 /** In characters. */
 const WIDTH = 60;
@@ -31,7 +31,7 @@ export function stripText({ from, to, probes, lanes }: Timeline): readonly strin
   ];
 }
 
-function starts({ at, lost }: Samples): readonly { readonly at: number; readonly ok: boolean }[] {
+function starts({ at, lost }: PackedSamples): readonly { readonly at: number; readonly ok: boolean }[] {
   const failed = new Set(lost);
   let now = 0;
   return at.map((step, i) => {

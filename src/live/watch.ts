@@ -7,20 +7,20 @@ import { graphOf } from '../graph/graph.ts';
 import { LABEL } from '../model/docker-labels.ts';
 import type { Lab } from '../model/lab.ts';
 import { directors } from '../model/lookup.ts';
-import type { Mark } from '../page/data.ts';
+import type { TimelineMarker } from '../page/data.ts';
 import { pictureOf } from '../page/picture.ts';
 import { brokenOf } from '../plan/broken.ts';
-import { Hand } from '../plan/hand.ts';
-import type { Running, RunningLab } from '../plan/lab-state.ts';
+import { LabExecutor } from '../plan/hand.ts';
+import type { LabDeployment, RunningLab } from '../plan/lab-state.ts';
 import { observe } from '../plan/observe.ts';
-import type { Sample } from '../scenario/outage.ts';
+import type { ProbeSample } from '../scenario/outage.ts';
 import { changesBetween } from './changes.ts';
-import type { LabFacts, LiveNode, LiveState, LiveTable, LogEntry, PageMessage } from './data.ts';
-import { FollowedTables } from './followed.ts';
-import { Gaps } from './gaps.ts';
-import { Listener } from './listen.ts';
+import type { LiveNode, LiveState, LiveTable, LogEntry, PageMessage, StaticLabInfo } from './data.ts';
+import { ServiceTableStreams } from './followed.ts';
+import { GapDetector } from './gaps.ts';
+import { ChangeListener } from './listen.ts';
 import { lookAt, servicesOf } from './look.ts';
-import { Nudge } from './nudge.ts';
+import { WakeableTimer } from './nudge.ts';
 import { LiveSession } from './session.ts';
 
 /** Polling intervals. The longer one applies when every change also arrives as a notification. */
@@ -35,7 +35,7 @@ const MOST_LOG = 300;
 /** Identical markers within this window are one event, reported by both an action and a poll. */
 const SAME_MARK_MS = 5000;
 
-export interface WatchOptions {
+export interface LabWatcherOptions {
   /** Whether to probe a service continuously. */
   readonly probe: boolean;
   readonly tell: (message: PageMessage) => void;
@@ -47,21 +47,21 @@ export interface WatchOptions {
  * Watches a lab and sends state changes and events. Keeps working while the engine is unreachable, and when the lab is
  * removed and recreated.
  */
-export class LabWatch {
+export class LabWatcher {
   readonly name: string;
   readonly #engine: Engine;
-  readonly #options: WatchOptions;
+  readonly #options: LabWatcherOptions;
   readonly #stop = new AbortController();
   readonly #log: LogEntry[] = [];
-  #marks: readonly Mark[] = [];
+  #marks: readonly TimelineMarker[] = [];
   #state: LiveState;
   #seen: LiveState | undefined;
   /** Each director's last known table, so that changes made while it was unresponsive are logged once it responds. */
   #tables: readonly LiveTable[] = [];
-  #facts: LabFacts | undefined;
-  #open: { readonly fabric: string; readonly session: LiveSession; readonly tables: FollowedTables } | undefined;
-  readonly #next = new Nudge();
-  readonly #listener: Listener;
+  #facts: StaticLabInfo | undefined;
+  #open: { readonly fabric: string; readonly session: LiveSession; readonly tables: ServiceTableStreams } | undefined;
+  readonly #next = new WakeableTimer();
+  readonly #listener: ChangeListener;
   /** Node containers by ID, with the time at which the engine reported their exit. */
   readonly #containers = new Map<string, { readonly node: string; ended?: number }>();
   /** When each change was read from the journal. */
@@ -74,7 +74,7 @@ export class LabWatch {
   #testing = false;
   readonly #done: Promise<unknown>;
 
-  constructor(engine: Engine, name: string, options: WatchOptions) {
+  constructor(engine: Engine, name: string, options: LabWatcherOptions) {
     this.name = name;
     this.#engine = engine;
     this.#options = options;
@@ -83,7 +83,7 @@ export class LabWatch {
       this.stir();
       this.nudge();
     };
-    this.#listener = new Listener(engine, { change, noted: (text) => this.#note(text) }, this.#stop.signal);
+    this.#listener = new ChangeListener(engine, { change, noted: (text) => this.#note(text) }, this.#stop.signal);
     this.#done = Promise.all([this.#looking(), this.#strips()]);
   }
 
@@ -131,7 +131,8 @@ export class LabWatch {
   /** Marks a fault or heal on the timeline. A marker with an exact time replaces one detected by polling. */
   mark(kind: 'fault' | 'heal', text: string, at?: number): void {
     const time = at ?? this.#now();
-    const same = (m: Mark) => m.kind === kind && m.text === text && Math.abs(m.at - time) < SAME_MARK_MS * 1000;
+    const same = (m: TimelineMarker) =>
+      m.kind === kind && m.text === text && Math.abs(m.at - time) < SAME_MARK_MS * 1000;
     if (at === undefined && this.#marks.some(same)) return;
     this.#marks = [...this.#marks.filter((m) => !same(m)), { kind, text, at: time }].slice(-50);
   }
@@ -156,7 +157,7 @@ export class LabWatch {
         if (!this.#options.away?.()) {
           void this.#follow();
           const running = await observe(this.#engine, this.name);
-          if (isWhole(running)) await this.#look(new Hand(this.#engine, running, signal), began);
+          if (isWhole(running)) await this.#look(new LabExecutor(this.#engine, running, signal), began);
           else await this.#absent(running);
         }
         failed = 0;
@@ -207,22 +208,22 @@ export class LabWatch {
     return [...this.#noted].filter(([, at]) => at > began).map(([text]) => text);
   }
 
-  async #look(hand: Hand, began: number): Promise<void> {
+  async #look(hand: LabExecutor, began: number): Promise<void> {
     const fabric = hand.running.fabric.id;
     if (this.#open?.fabric !== fabric || this.#open.session.deaf) {
       await this.#close({ gone: true });
-      const gaps = new Map<string, Gaps>();
-      const hear = (sample: Sample) => {
+      const gaps = new Map<string, GapDetector>();
+      const hear = (sample: ProbeSample) => {
         if (!sample.ok) this.stir();
         if (sample.kind !== 'new') return;
         const name = this.#open?.session.probe.client ?? 'client';
-        const own = gaps.get(name) ?? new Gaps(name);
+        const own = gaps.get(name) ?? new GapDetector(name);
         gaps.set(name, own);
         const gap = own.next(sample);
         if (gap) this.note('gap', gap.text, gap.at);
       };
       const session = await LiveSession.open(hand, { sample: hear, late: () => this.stir() }, () => this.#seeMasters());
-      const tables = new FollowedTables((node, table) => this.#seeTable(hand.lab, node, table));
+      const tables = new ServiceTableStreams((node, table) => this.#seeTable(hand.lab, node, table));
       this.#open = { fabric, session, tables };
       this.#facts = {
         name: this.name,
@@ -260,7 +261,7 @@ export class LabWatch {
     this.#become(this.#withNewest(state)); // a newer table may have arrived during the poll
   }
 
-  async #absent(running: Running): Promise<void> {
+  async #absent(running: LabDeployment): Promise<void> {
     await this.#close({ gone: true });
     const gone = running.containers.length === 0;
     const [worst] = gone ? [] : brokenOf(running);
@@ -358,6 +359,6 @@ export class LabWatch {
   }
 }
 
-function isWhole(running: Running): running is RunningLab {
+function isWhole(running: LabDeployment): running is RunningLab {
   return running.lab !== undefined && running.fabric?.running === true;
 }

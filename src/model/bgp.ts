@@ -19,8 +19,8 @@ export interface BgpDomain {
 }
 
 /** Directors that announce the same VIPs by a routing protocol. */
-export type Domain = OspfDomain | BgpDomain;
+export type RoutingDomain = OspfDomain | BgpDomain;
 
-export function isBgp(domain: Domain): domain is BgpDomain {
+export function isBgp(domain: RoutingDomain): domain is BgpDomain {
   return 'as' in domain;
 }

@@ -1,7 +1,7 @@
 import type { CheckResult } from '../events.ts';
 
 /** The fields of a result that are known before the check runs. */
-export type Promised = Pick<CheckResult, 'id' | 'subject' | 'expected'>;
+export type CheckExpectation = Pick<CheckResult, 'id' | 'subject' | 'expected'>;
 
 /** A time limit and a description of how it was calculated. */
 export interface Budget {

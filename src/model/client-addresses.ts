@@ -8,10 +8,10 @@ import type { Service } from './service.ts';
 export const SOURCES = 32;
 
 /** The parts of a lab that allocate addresses. */
-type Addressed = Pick<Lab, 'nodes' | 'services' | 'vrrp'>;
+type LabAddresses = Pick<Lab, 'nodes' | 'services' | 'vrrp'>;
 
 /** Returns the address from which the client reaches a service, if there is one of the service's family. */
-export function ownAddress({ nodes }: Addressed, service: Service): HostAddress | undefined {
+export function ownAddress({ nodes }: LabAddresses, service: Service): HostAddress | undefined {
   const client = clientOf({ nodes }, service);
   return linkOut(client, service.vip).addresses.find((a) => familyOf(a.address) === familyOf(service.vip));
 }
@@ -20,13 +20,13 @@ export function ownAddress({ nodes }: Addressed, service: Service): HostAddress 
  * Returns how many extra addresses the client can get, up to `wanted`. Undefined if it has no address in the service's
  * family.
  */
-export function moreClients(lab: Addressed, service: Service, wanted: number): number | undefined {
+export function moreClients(lab: LabAddresses, service: Service, wanted: number): number | undefined {
   const own = ownAddress(lab, service);
   return own && freeAddresses(lab, own, wanted).length;
 }
 
 /** Returns up to `count` unused addresses that follow `clientAddress` in its subnet. */
-export function freeAddresses(lab: Addressed, own: HostAddress, n: number): readonly string[] {
+export function freeAddresses(lab: LabAddresses, own: HostAddress, n: number): readonly string[] {
   const subnet = parseSubnet(`${own.address}/${own.prefix}`);
   if (!subnet) return [];
   const { family, value } = subnet.address;

@@ -1,5 +1,5 @@
 /** The privileges, devices and resource limits of a container. */
-export interface ContainerNeeds {
+export interface ContainerRequirements {
   /** Linux capabilities to keep. All others are dropped. */
   readonly capabilities: readonly string[];
   readonly devices: readonly string[];

@@ -1,7 +1,7 @@
 import type { DnsType, HealthProbeKind } from './words.ts';
 
 /** A page that a health check requests. */
-export interface Page {
+export interface HealthCheckPage {
   readonly path: string;
   /** The virtual host to request. Defaults to the real server's address. */
   readonly host?: string;
@@ -12,11 +12,11 @@ export interface Page {
 
 interface WebProbe {
   /** Requested in sequence, one page per interval. */
-  readonly pages: readonly Page[];
+  readonly pages: readonly HealthCheckPage[];
 }
 
 /** The properties of each kind of probe. */
-interface ProbeOf {
+interface ProbePropertiesByKind {
   readonly tcp: unknown;
   readonly http: WebProbe;
   readonly ssl: WebProbe;
@@ -39,10 +39,10 @@ interface ProbeOf {
 }
 
 /** What a health check probes. */
-export type HealthProbe = { [K in HealthProbeKind]: { readonly kind: K } & ProbeOf[K] }[HealthProbeKind];
+export type HealthProbe = { [K in HealthProbeKind]: { readonly kind: K } & ProbePropertiesByKind[K] }[HealthProbeKind];
 
 /** The timers and retry count of a health check. */
-export interface HealthTimes {
+export interface HealthTimers {
   /** Timeout of one attempt. */
   readonly timeout: number;
   readonly every: number;
@@ -51,7 +51,7 @@ export interface HealthTimes {
   readonly pause: number;
 }
 
-export interface HealthCheck extends HealthTimes {
+export interface HealthCheck extends HealthTimers {
   readonly probe: HealthProbe;
   /** The port to check. Defaults to the real server's port. */
   readonly port?: number;
@@ -71,7 +71,7 @@ export interface Quorum {
 }
 
 /** How keepalived monitors the real servers of a service, or the address of an SNAT rule. */
-export interface Supervision {
+export interface HealthMonitoring {
   readonly health?: HealthCheck;
   readonly quorum?: Quorum;
   /** If true, a server starts as down until a check passes. Otherwise it starts as up until a check fails. */

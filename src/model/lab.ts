@@ -1,11 +1,11 @@
 import type { BgpDomain } from './bgp.ts';
 import type { LabNode } from './node.ts';
 import type { OspfDomain } from './ospf.ts';
-import type { Service, Timeouts } from './service.ts';
+import type { IpvsTimeouts, Service } from './service.ts';
 import type { SnatRule } from './snat.ts';
 import type { Step } from './step.ts';
 import type { VrrpInstance } from './vrrp.ts';
-import type { AdviceId } from './words.ts';
+import type { LintRuleId } from './words.ts';
 
 /**
  * A resolved lab: plain data with all defaults filled in, and the input of all later stages. It is stored as JSON with
@@ -28,22 +28,22 @@ export interface Lab {
   /** Absent if the lab does not use BGP. */
   readonly bgp?: readonly BgpDomain[];
   /** IPVS connection timeouts on the directors. The kernel defaults apply if absent. */
-  readonly timeouts?: Timeouts;
+  readonly timeouts?: IpvsTimeouts;
   /**
    * Additional virtual services that the directors have but the lab does not test, in the notation of the IPVS table.
    */
   readonly untested?: readonly string[];
   readonly scenario: readonly Step[];
   /** Custom kernel and programs that replace those in the images. */
-  readonly builds?: Builds;
+  readonly builds?: CustomBuilds;
   /** Extra container labels that let other tools find and remove the lab's containers. */
   readonly labels?: Readonly<Record<string, string>>;
   /** Suppressed lint rules, each with the reason. */
-  readonly advice?: Readonly<Partial<Record<AdviceId, string>>>;
+  readonly advice?: Readonly<Partial<Record<LintRuleId, string>>>;
 }
 
 /** Replacements for the kernel and programs in the images. Paths are absolute. */
-export interface Builds {
+export interface CustomBuilds {
   /** The kernel for QEMU nodes: a version shipped by Debian, or a folder. */
   readonly qemu?: string;
   /** The keepalived build for IPVS directors. */

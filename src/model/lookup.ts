@@ -1,9 +1,9 @@
 import { contains, linkLocalOf, parseAddress, parseDestination, parseSubnet } from '../net/cidr.ts';
-import type { Domain } from './bgp.ts';
+import type { RoutingDomain } from './bgp.ts';
 import type { HealthCheck } from './health.ts';
 import type { Lab } from './lab.ts';
 import type { Device, Interface, LabNode, Lip, Route } from './node.ts';
-import type { Real, Service } from './service.ts';
+import type { RealServer, Service } from './service.ts';
 import type { VrrpInstance, VrrpMember } from './vrrp.ts';
 import type { Mode } from './words.ts';
 
@@ -151,17 +151,17 @@ export function askedPorts({ port, entry }: Service): readonly number[] {
  * Returns the name of a real server: its node name, or a name like `rs1:8002` if the node appears in the service more
  * than once.
  */
-export function realName({ node, name }: Real): string {
+export function realName({ node, name }: RealServer): string {
   return name ?? node;
 }
 
 /** Returns the ports that a real server listens on for a service. */
-export function servedPorts({ entry }: Service, { port }: Real): readonly number[] {
+export function servedPorts({ entry }: Service, { port }: RealServer): readonly number[] {
   return entry?.kind === 'ports' ? entry.asked : [port];
 }
 
 /** Returns the mode in which a director forwards to a real server. */
-export function modeOf(service: Pick<Service, 'mode'>, real: Real): Mode {
+export function modeOf(service: Pick<Service, 'mode'>, real: RealServer): Mode {
   return real.mode ?? service.mode;
 }
 
@@ -242,12 +242,12 @@ export function instancesOf(lab: Pick<Lab, 'vrrp'>, node: LabNode): readonly Vrr
 }
 
 /** Returns all OSPF and BGP domains. */
-export function domainsIn({ ospf, bgp = [] }: Pick<Lab, 'ospf' | 'bgp'>): readonly Domain[] {
+export function domainsIn({ ospf, bgp = [] }: Pick<Lab, 'ospf' | 'bgp'>): readonly RoutingDomain[] {
   return [...ospf, ...bgp];
 }
 
 /** Returns the domain whose routing protocol announces a service's VIP, if any. */
-export function domainOf(lab: Pick<Lab, 'ospf' | 'bgp'>, service: string): Domain | undefined {
+export function domainOf(lab: Pick<Lab, 'ospf' | 'bgp'>, service: string): RoutingDomain | undefined {
   return domainsIn(lab).find((o) => o.services.includes(service));
 }
 
@@ -328,6 +328,6 @@ export function found<T>(value: T | undefined, what: string): T {
 }
 
 /** Returns the port of a real server that its health check probes. */
-export function checkedPort(health: HealthCheck, real: Real): number {
+export function checkedPort(health: HealthCheck, real: RealServer): number {
   return health.port ?? real.port;
 }

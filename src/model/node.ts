@@ -1,17 +1,26 @@
-import type { BondMode, DeviceKind, DriverName, KernelChoice, Need, NodeKind, Ports, ServedProtocol } from './words.ts';
+import type {
+  BondMode,
+  DeviceKind,
+  DriverName,
+  KernelChoice,
+  NodeKind,
+  OptionalKernelFeature,
+  PortBackend,
+  ServedProtocol,
+} from './words.ts';
 
 export interface LabNode {
   readonly name: string;
   readonly kind: NodeKind;
   readonly kernel: KernelChoice;
   /** The kernel features that the lab file explicitly requires. */
-  readonly needs: readonly Need[];
+  readonly needs: readonly OptionalKernelFeature[];
   /** The load balancer; on directors only. */
   readonly driver?: DriverName;
   /** Number of packet-forwarding threads, for drivers that have them. Defaults to 1. */
   readonly workers?: number;
   /** How the driver accesses the NICs, for drivers that offer a choice. Defaults to the first option. */
-  readonly ports?: Ports;
+  readonly ports?: PortBackend;
   /** Interfaces in segment order, followed by those declared on the node. */
   readonly interfaces: readonly Interface[];
   /**
@@ -68,22 +77,22 @@ interface DeviceBase {
   readonly mtu?: number;
 }
 
-interface Tunnel {
+interface TunnelEndpoints {
   readonly local: string;
   readonly remote: string;
 }
 
 /** The properties of each kind of device; `over` names interfaces and devices of the same node. */
-interface DeviceOf {
+interface DevicePropertiesByKind {
   readonly bond: { readonly mode: BondMode; readonly over: readonly string[] };
   readonly vlan: { readonly id: number; readonly over: readonly string[] };
   readonly bridge: { readonly over: readonly string[] };
-  readonly gre: Tunnel;
-  readonly ipip: Tunnel;
+  readonly gre: TunnelEndpoints;
+  readonly ipip: TunnelEndpoints;
 }
 
 /** A virtual device. */
-export type Device = { [K in DeviceKind]: DeviceBase & { readonly kind: K } & DeviceOf[K] }[DeviceKind];
+export type Device = { [K in DeviceKind]: DeviceBase & { readonly kind: K } & DevicePropertiesByKind[K] }[DeviceKind];
 
 /** An extra port that a node listens on, in addition to the service ports. */
 export interface ServedPort {

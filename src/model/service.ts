@@ -1,8 +1,8 @@
 import type { TunnelKind } from '../net/packet.ts';
-import type { Supervision } from './health.ts';
+import type { HealthMonitoring } from './health.ts';
 import type { App, Mode, Protocol, Scheduler } from './words.ts';
 
-export interface Service extends Supervision {
+export interface Service extends HealthMonitoring {
   readonly name: string;
   readonly vip: string;
   /** The port that clients connect to. For a wildcard-port `entry`, the first of the tested ports. */
@@ -15,12 +15,12 @@ export interface Service extends Supervision {
   /** For sh and mh: whether clients of an unavailable real server fall back to another one. */
   readonly fallsBack?: true;
   /** The encapsulation in tunnel mode. Defaults to plain IP-in-IP. */
-  readonly tunnel?: Tunnel;
+  readonly tunnel?: TunnelOptions;
   /** Enables one-packet scheduling: each datagram is scheduled separately, with no connection entry. */
   readonly ops?: boolean;
   /** How the IPVS table identifies the service, if not by VIP and port. */
-  readonly entry?: Entry;
-  readonly reals: readonly Real[];
+  readonly entry?: MultiPortEntry;
+  readonly reals: readonly RealServer[];
   /** The subset of the directors' LIPs to use in Full-NAT. For the default, see `getServiceLips`. */
   readonly lips?: readonly string[];
   /**
@@ -48,11 +48,11 @@ export interface Service extends Supervision {
  * A virtual service that matches more than one port. `ports` matches every port of the VIP that no other entry matches,
  * and clients test a sample. `mark` matches all packets with a firewall mark, which services can share.
  */
-export type Entry =
+export type MultiPortEntry =
   | { readonly kind: 'ports'; readonly asked: readonly number[] }
   | { readonly kind: 'mark'; readonly mark: number };
 
-export interface Real {
+export interface RealServer {
   readonly node: string;
   /** Set only if it differs from the node name. See `getRealServerName`. */
   readonly name?: string;
@@ -60,7 +60,7 @@ export interface Real {
   readonly port: number;
   readonly weight: number;
   /** Connection thresholds. Unlimited if absent. */
-  readonly limit?: Limit;
+  readonly limit?: ConnectionLimit;
   /** Overrides the forwarding mode of the service. */
   readonly mode?: Mode;
   /** The port in the IPVS table, if it differs from `port`. 0 leaves the destination port unchanged. */
@@ -68,14 +68,14 @@ export interface Real {
 }
 
 /** After a real server reaches `upper` connections, it gets no new ones until it drops below `lower`. */
-export interface Limit {
+export interface ConnectionLimit {
   readonly upper: number;
   /** Defaults to three quarters of `upper`. */
   readonly lower?: number;
 }
 
 /** The encapsulation type, and whether it adds a payload checksum. */
-export interface Tunnel {
+export interface TunnelOptions {
   readonly kind: TunnelKind;
   readonly checksum: boolean;
 }
@@ -88,7 +88,7 @@ export interface Persistence {
 }
 
 /** IPVS connection timeouts for established TCP, TCP after a FIN, and UDP. */
-export interface Timeouts {
+export interface IpvsTimeouts {
   readonly tcp: number;
   readonly fin: number;
   readonly udp: number;

@@ -1,8 +1,8 @@
-import type { Supervision } from './health.ts';
+import type { HealthMonitoring } from './health.ts';
 import type { SnatProtocol } from './words.ts';
 
 /** A director that applies an SNAT rule, and the devices it uses. */
-export interface SnatCarrier {
+export interface SnatGateway {
   readonly director: string;
   /** The outgoing interface or device. */
   readonly out: string;
@@ -14,14 +14,14 @@ export interface SnatCarrier {
  * Translates outbound traffic from a network to a director's address. If VRRP manages the address, `director` is the
  * preferred master.
  */
-export interface SnatRule extends Supervision, SnatCarrier {
+export interface SnatRule extends HealthMonitoring, SnatGateway {
   readonly name: string;
   /** Network in CIDR form. */
   readonly from: string;
   /** The source address that the outside sees. */
   readonly to: string;
   /** The directors that take over the rule when VRRP moves the address to them. */
-  readonly successors?: readonly SnatCarrier[];
+  readonly successors?: readonly SnatGateway[];
   /** Restricts the rule to this destination network (CIDR). */
   readonly destination?: string;
   readonly protocols: readonly SnatProtocol[];

@@ -1,6 +1,6 @@
 import type { Fault } from './fault.ts';
 import type { Service } from './service.ts';
-import type { ExpectationKind, FlowFate } from './words.ts';
+import type { ExpectationKind, FlowOutcome } from './words.ts';
 
 /** A scenario step. `covers` holds the author's labels for what the step demonstrates. */
 export type Step = { readonly covers?: readonly string[] } & (
@@ -37,11 +37,11 @@ export interface FaultStep {
   readonly held?: Service;
   /** The clients that probe it. */
   readonly clients: readonly string[];
-  readonly outage: Allowed;
+  readonly outage: AllowedOutage;
   /** Number of connections that each client holds open. */
   readonly flows: number;
   /** Whether all established connections are expected to survive the fault. */
-  readonly flow?: FlowFate;
+  readonly flow?: FlowOutcome;
   /** Whether clients must still reach the same real servers while the fault is active. */
   readonly sticks: boolean;
   readonly during: readonly Expectation[];
@@ -53,7 +53,7 @@ export interface FaultStep {
  * The outage that clients may see: a budget derived from the fault and the lab's timers, an outage that lasts until the
  * fault is healed, or a maximum in milliseconds.
  */
-export type Allowed = 'budget' | 'lasts' | number;
+export type AllowedOutage = 'budget' | 'lasts' | number;
 
 /** Maximum number of connections that a client holds open (images/node/src/probe/probe.c). */
 export const MOST_FLOWS = 256;
@@ -62,16 +62,16 @@ export const MOST_FLOWS = 256;
  * Where requests come from: a number of client addresses, or one fixed source port for all datagrams. By default, one
  * client uses a new port for each request.
  */
-export type Askers = number | 'one-port';
+export type RequestSources = number | 'one-port';
 
 /** The properties of each kind of expectation. */
-interface ExpectationOf {
+interface ExpectationPropertiesByKind {
   readonly master: { readonly nodes: readonly string[]; readonly instance?: string };
-  readonly responds: { readonly service: string; readonly by: readonly string[]; readonly from?: Askers };
+  readonly responds: { readonly service: string; readonly by: readonly string[]; readonly from?: RequestSources };
   readonly unreachable: { readonly service: string };
   readonly weight: { readonly service: string; readonly node: string; readonly weight: number | 'none' };
   readonly run: { readonly run: RunCommand };
-  readonly output: { readonly shown: ShownOutput };
+  readonly output: { readonly shown: DocumentedOutput };
 }
 
 /** A condition that must become true within `timeoutMs` and stay true for `durationMs`. */
@@ -81,7 +81,7 @@ export type Expectation = {
     readonly within: number;
     readonly every: number;
     readonly lasts: number;
-  } & ExpectationOf[K];
+  } & ExpectationPropertiesByKind[K];
 }[ExpectationKind];
 
 /** A command in a node, and its expected result. */
@@ -95,7 +95,7 @@ export interface RunCommand {
 }
 
 /** A read-only command to run in a node, and the output that a document shows for it. */
-export interface ShownOutput {
+export interface DocumentedOutput {
   readonly node: string;
   readonly command: string;
   /** The file that contains the documented output, as written in the lab file. */

@@ -1,8 +1,8 @@
 import { realName } from './lookup.ts';
-import type { Real, Service } from './service.ts';
+import type { RealServer, Service } from './service.ts';
 
 /** Returns the real servers that a scheduler may choose. */
-export function takers(service: Service): readonly Real[] {
+export function takers(service: Service): readonly RealServer[] {
   return service.reals.filter((r) => r.weight > 0);
 }
 

@@ -1,5 +1,5 @@
 import type { HostAddress } from './node.ts';
-import type { Vmac } from './words.ts';
+import type { VmacMode } from './words.ts';
 
 /** The priority of a director that owns the addresses: it is master whenever it runs (RFC 5798 §5.2.4). */
 export const OWNER = 255;
@@ -34,7 +34,7 @@ export interface VrrpInstance {
   /** Interval at which the master repeats its gratuitous ARPs. 0 disables this. */
   readonly refresh: number;
   /** How the virtual MAC address is used. Unused if absent. */
-  readonly vmac?: Vmac;
+  readonly vmac?: VmacMode;
   /** Whether an interface keeps its secondary addresses when the primary address is removed. */
   readonly promote?: true;
   /** The sync group. Instances in the same group change state together. */

@@ -24,7 +24,7 @@ export const PROGRAM_VERSION = /^\d+(\.\d+)+$/;
  * Optional kernel features that a node can require, such as netfilter (iptables, nftables and their modules) and SCTP.
  */
 export const NEEDS = ['netfilter', 'sctp', 'processes'] as const;
-export type Need = (typeof NEEDS)[number];
+export type OptionalKernelFeature = (typeof NEEDS)[number];
 
 /** The load balancers that a director can run; the first is the default. */
 export const DRIVERS = ['ipvs', 'dpvs'] as const;
@@ -38,7 +38,7 @@ export type DriverChoice = (typeof DRIVER_CHOICES)[number];
  * exclusively as virtio devices of a virtual machine.
  */
 export const PORTS = ['af_packet', 'virtio'] as const;
-export type Ports = (typeof PORTS)[number];
+export type PortBackend = (typeof PORTS)[number];
 
 export const DEVICES = ['bond', 'vlan', 'bridge', 'gre', 'ipip'] as const;
 export type DeviceKind = (typeof DEVICES)[number];
@@ -146,7 +146,7 @@ export const ADVICE = [
   'not-served',
   'ftp-address',
 ] as const;
-export type AdviceId = (typeof ADVICE)[number];
+export type LintRuleId = (typeof ADVICE)[number];
 
 /** Reversible faults. */
 export const FAULTS = [
@@ -179,14 +179,14 @@ export type FaultKind = (typeof FAULTS)[number];
  * sent from the base interface (`xmit_base`).
  */
 export const VMACS = ['whole', 'xmit_base'] as const;
-export type Vmac = (typeof VMACS)[number];
+export type VmacMode = (typeof VMACS)[number];
 
 /** Steps of a scenario, by their keys in a lab file. */
 export const STEPS = ['contract', 'health', 'failover', 'fault', 'check', 'persistence', 'run', 'arp', 'cut'] as const;
-export type StepWord = (typeof STEPS)[number];
+export type StepKeyword = (typeof STEPS)[number];
 /** The kinds of expectations in a scenario. */
 export const EXPECTATIONS = ['master', 'responds', 'unreachable', 'weight', 'run', 'output'] as const;
 export type ExpectationKind = (typeof EXPECTATIONS)[number];
 /** What happens to established connections during a fault. */
 export const FLOW_FATES = ['survives', 'breaks'] as const;
-export type FlowFate = (typeof FLOW_FATES)[number];
+export type FlowOutcome = (typeof FLOW_FATES)[number];

@@ -1,7 +1,7 @@
 import type { TunnelKind } from '../net/packet.ts';
 
 /** How the packets of a load-balanced connection appear in a capture. */
-export interface Wire {
+export interface ForwardingPath {
   /**
    * The source address that a real server sees: the client's, a LIP of the active director, or a director interface
    * address.
@@ -21,8 +21,8 @@ export interface Wire {
  * A forwarding mode, described as data: its expected packet path and its requirements. The mode checks and the real
  * server setup are derived from it, and the director's driver implements it.
  */
-export interface Mode {
-  readonly wire: Wire;
+export interface ModeDefinition {
+  readonly wire: ForwardingPath;
   /** Whether every director needs a LIP of the service's family. */
   readonly needsLips: boolean;
   /** Whether every director needs a common segment with each real server. */

@@ -1,11 +1,11 @@
-import type { Mode } from './mode.ts';
+import type { ModeDefinition } from './mode.ts';
 
 /**
  * Tunnelling: the director encapsulates the unchanged packet and sends it to the real server, which may be several hops
  * away. The real server decapsulates it on a device that has the VIP but does not answer ARP, and replies directly to
  * the client.
  */
-export const tun: Mode = {
+export const tun: ModeDefinition = {
   wire: { source: 'client', target: 'vip', outer: 'ipip', back: 'client', reply: 'others' },
   needsLips: false,
   needsSegment: false,

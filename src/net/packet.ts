@@ -1,5 +1,5 @@
 /** Fields common to all captured frames. */
-export interface Common {
+export interface PacketBase {
   /** Wall-clock time in microseconds. */
   readonly at: number;
   /** The segment on which it was captured. */
@@ -17,7 +17,7 @@ export type TunnelKind = (typeof TUNNELS)[number];
 export const GUE_PORT = 6080;
 
 /** The outer header of a tunnelled packet. */
-export interface Outer {
+export interface OuterHeader {
   readonly kind: TunnelKind;
   /** Whether the tunnel header has a payload checksum. */
   readonly checksum?: true;
@@ -29,16 +29,16 @@ export interface Outer {
 }
 
 /** An IP packet; inside a tunnel, the inner header. */
-export interface IpPacket extends Common {
+export interface IpPacket extends PacketBase {
   readonly src: string;
   readonly dst: string;
   readonly ttl: number;
   /** Length in bytes, including the IP header. */
   readonly length: number;
-  readonly outer?: Outer;
+  readonly outer?: OuterHeader;
 }
 
-export interface ArpPacket extends Common {
+export interface ArpPacket extends PacketBase {
   readonly kind: 'arp';
   readonly op: 'request' | 'reply';
   readonly senderMac: string;
@@ -47,7 +47,7 @@ export interface ArpPacket extends Common {
 }
 
 /** An IPv6 neighbour solicitation or advertisement for `target` (RFC 4861). */
-export interface NeighbourPacket extends Common {
+export interface NeighbourPacket extends PacketBase {
   readonly kind: 'neighbour';
   readonly op: 'solicitation' | 'advertisement';
   readonly target: string;
@@ -101,11 +101,11 @@ export interface IcmpPacket extends IpPacket {
   /** The next-hop MTU in a "fragmentation needed" or "packet too big" message. */
   readonly mtu?: number;
   /** For an ICMP error, the packet that caused it (RFC 792, RFC 4443). */
-  readonly about?: Quoted;
+  readonly about?: QuotedPacket;
 }
 
 /** The headers of the packet quoted in an ICMP error. */
-export interface Quoted {
+export interface QuotedPacket {
   readonly src: string;
   readonly dst: string;
   readonly srcPort: number;
@@ -127,19 +127,19 @@ export interface VrrpPacket extends IpPacket {
 }
 
 /** A marker frame that lvslab injects to detect when a capture has caught up. */
-export interface MarkPacket extends Common {
+export interface MarkPacket extends PacketBase {
   readonly kind: 'mark';
   readonly number: number;
 }
 
 /** A frame by which a server of the lab confirms a datagram that it does not answer (images/node/src/udp-server/udp-server.c, -w). */
-export interface ReceiptPacket extends Common {
+export interface ReceiptPacket extends PacketBase {
   readonly kind: 'receipt';
   /** The payload of the datagram. */
   readonly payload: Buffer;
 }
 
-export interface OtherPacket extends Common {
+export interface OtherPacket extends PacketBase {
   readonly kind: 'other';
 }
 

@@ -1,12 +1,12 @@
 import { formatAddress } from './cidr.ts';
 import {
   type ClientAddress,
-  type Common,
   GUE_PORT,
   type IpPacket,
-  type Outer,
+  type OuterHeader,
   type Packet,
-  type Quoted,
+  type PacketBase,
+  type QuotedPacket,
   type SctpPacket,
   type TcpPacket,
 } from './packet.ts';
@@ -76,7 +76,7 @@ function ipv6(bytes: Buffer, at: number): string {
 /** Parses a frame as far as the checks need it; a truncated or unknown frame becomes `other`. */
 export function parsePacket(frame: Frame, segment: string): Packet {
   const { bytes } = frame;
-  const common: Common = {
+  const common: PacketBase = {
     at: frame.at,
     segment,
     srcMac: bytes.length < 12 ? '' : mac(bytes, 6),
@@ -91,7 +91,7 @@ export function parsePacket(frame: Frame, segment: string): Packet {
   }
 }
 
-function parseEthernet(bytes: Buffer, at: number, common: Common): Packet | undefined {
+function parseEthernet(bytes: Buffer, at: number, common: PacketBase): Packet | undefined {
   const type = bytes.readUInt16BE(at);
   if (type === ETHER_VLAN)
     return parseEthernet(bytes, at + 4, { ...common, vlan: bytes.readUInt16BE(at + 2) & 0x0fff });
@@ -104,7 +104,7 @@ function parseEthernet(bytes: Buffer, at: number, common: Common): Packet | unde
   return undefined;
 }
 
-function parseArp(data: Buffer, common: Common): Packet | undefined {
+function parseArp(data: Buffer, common: PacketBase): Packet | undefined {
   const op = data.readUInt16BE(6);
   if (op !== 1 && op !== 2) return undefined;
   return {
@@ -117,7 +117,7 @@ function parseArp(data: Buffer, common: Common): Packet | undefined {
   };
 }
 
-type Ip = Common & Pick<IpPacket, 'src' | 'dst' | 'ttl' | 'length' | 'outer'>;
+type IpHeader = PacketBase & Pick<IpPacket, 'src' | 'dst' | 'ttl' | 'length' | 'outer'>;
 
 /**
  * Lets hot paths list fields explicitly and assign optional ones afterwards. In V8, `{ ...ip, more }` is eight times
@@ -125,12 +125,12 @@ type Ip = Common & Pick<IpPacket, 'src' | 'dst' | 'ttl' | 'length' | 'outer'>;
  */
 type Writable<T> = { -readonly [K in keyof T]: T[K] };
 
-function parseIpv4(data: Buffer, common: Common, outer?: Outer): Packet | undefined {
+function parseIpv4(data: Buffer, common: PacketBase, outer?: OuterHeader): Packet | undefined {
   const header = (data.readUInt8(0) & 15) << 2;
   if (data.readUInt8(0) >> 4 !== 4 || header < 20) return undefined;
   const length = data.readUInt16BE(2);
   if ((data.readUInt16BE(6) & 0x1fff) !== 0) return undefined; // Only the first fragment has ports.
-  const ip: Writable<Ip> = {
+  const ip: Writable<IpHeader> = {
     at: common.at,
     segment: common.segment,
     srcMac: common.srcMac,
@@ -145,10 +145,10 @@ function parseIpv4(data: Buffer, common: Common, outer?: Outer): Packet | undefi
   return parseTransport(data.readUInt8(9), data.subarray(header, length), ip, 4, data.subarray(20, header));
 }
 
-function parseIpv6(data: Buffer, common: Common, outer?: Outer): Packet | undefined {
+function parseIpv6(data: Buffer, common: PacketBase, outer?: OuterHeader): Packet | undefined {
   if (data.readUInt8(0) >> 4 !== 6) return undefined;
   const length = 40 + data.readUInt16BE(4);
-  const ip: Ip = {
+  const ip: IpHeader = {
     ...common,
     src: ipv6(data, 8),
     dst: ipv6(data, 24),
@@ -170,7 +170,7 @@ function parseIpv6(data: Buffer, common: Common, outer?: Outer): Packet | undefi
 function parseTransport(
   protocol: number,
   data: Buffer,
-  ip: Ip,
+  ip: IpHeader,
   family: 4 | 6,
   options: Buffer = Buffer.of(),
 ): Packet | undefined {
@@ -199,16 +199,16 @@ function parseTransport(
 function parseInner(
   protocol: number,
   data: Buffer,
-  { outer: _, src, dst, ttl, length, ...common }: Ip,
-  how: Pick<Outer, 'kind' | 'checksum'>,
+  { outer: _, src, dst, ttl, length, ...common }: IpHeader,
+  how: Pick<OuterHeader, 'kind' | 'checksum'>,
 ): Packet | undefined {
-  const outer: Outer = { ...how, src, dst, ttl, length };
+  const outer: OuterHeader = { ...how, src, dst, ttl, length };
   if (protocol === PROTO_IPIP) return parseIpv4(data, common, outer);
   return protocol === PROTO_IPV6 ? parseIpv6(data, common, outer) : undefined;
 }
 
 /** Parses a version 0 GUE data message (draft-ietf-intarea-gue), skipping its options. */
-function parseGue(data: Buffer, ip: Ip): Packet | undefined {
+function parseGue(data: Buffer, ip: IpHeader): Packet | undefined {
   if (data.readUInt16BE(2) !== GUE_PORT || data.length < 12) return undefined;
   const first = data.readUInt8(8);
   if (first >> 5 !== 0) return undefined;
@@ -216,7 +216,7 @@ function parseGue(data: Buffer, ip: Ip): Packet | undefined {
   return parseInner(data.readUInt8(9), data.subarray(12 + (first & 31) * 4), ip, { kind: 'gue', ...checksum });
 }
 
-function parseTunnel(protocol: number, data: Buffer, ip: Ip): Packet | undefined {
+function parseTunnel(protocol: number, data: Buffer, ip: IpHeader): Packet | undefined {
   if (protocol !== PROTO_GRE) return parseInner(protocol, data, ip, { kind: 'ipip' });
   // Checksum, key and sequence number (RFC 2890) take four bytes each if their flag is set.
   const flags = data.readUInt16BE(0);
@@ -248,7 +248,7 @@ function clientOption(options: Buffer, wanted: number): ClientAddress | undefine
   return undefined;
 }
 
-function parseUdp(data: Buffer, ip: Ip, options: Buffer): Packet {
+function parseUdp(data: Buffer, ip: IpHeader, options: Buffer): Packet {
   const uoa = clientOption(options, OPTION_UOA);
   return {
     ...ip,
@@ -260,7 +260,7 @@ function parseUdp(data: Buffer, ip: Ip, options: Buffer): Packet {
   };
 }
 
-function parseSctp(data: Buffer, ip: Ip): Packet {
+function parseSctp(data: Buffer, ip: IpHeader): Packet {
   return {
     ...ip,
     kind: 'sctp',
@@ -271,7 +271,7 @@ function parseSctp(data: Buffer, ip: Ip): Packet {
   };
 }
 
-function parseTcp(data: Buffer, ip: Ip): Packet {
+function parseTcp(data: Buffer, ip: IpHeader): Packet {
   const flags = data.readUInt8(13);
   const header = (data.readUInt8(12) >> 4) << 2;
   const toa = clientOption(data.subarray(20, header), OPTION_TOA);
@@ -300,7 +300,7 @@ function parseTcp(data: Buffer, ip: Ip): Packet {
   return tcp;
 }
 
-function parseIcmp(data: Buffer, ip: Ip, family: 4 | 6): Packet {
+function parseIcmp(data: Buffer, ip: IpHeader, family: 4 | 6): Packet {
   const type = data.readUInt8(0);
   const code = data.readUInt8(1);
   if (family === 6 && (type === 135 || type === 136)) {
@@ -340,7 +340,7 @@ function isError(family: 4 | 6, type: number): boolean {
  * Parses the TCP, UDP or SCTP packet quoted in an ICMP error. Returns undefined for other protocols or a truncated
  * quote.
  */
-function quoted(data: Buffer, family: 4 | 6): Quoted | undefined {
+function quoted(data: Buffer, family: 4 | 6): QuotedPacket | undefined {
   const header = family === 4 ? ((data[0] ?? 0) & 15) << 2 : 40;
   if (data.length < header + 4 || (family === 4 && header < 20)) return undefined;
   const protocol = data.readUInt8(family === 4 ? 9 : 6);
@@ -350,7 +350,7 @@ function quoted(data: Buffer, family: 4 | 6): Quoted | undefined {
   return { src, dst, srcPort: data.readUInt16BE(header), dstPort: data.readUInt16BE(header + 2), length };
 }
 
-function parseVrrp(data: Buffer, ip: Ip, family: 4 | 6): Packet {
+function parseVrrp(data: Buffer, ip: IpHeader, family: 4 | 6): Packet {
   const count = data.readUInt8(3);
   const size = family === 4 ? 4 : 16;
   const version = data.readUInt8(0) >> 4;

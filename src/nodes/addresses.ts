@@ -1,5 +1,5 @@
 import * as z from 'zod';
-import { CannotObserve } from '../cannot-observe.ts';
+import { ObservationError } from '../cannot-observe.ts';
 import { readSaid } from '../said.ts';
 
 /** Returns whether a list of addresses in CIDR notation includes an address. */
@@ -22,7 +22,7 @@ const LINKS = z.array(
  */
 export function readAddresses(json: string): readonly { readonly interface: string; readonly address: string }[] {
   const links = readSaid(LINKS, json);
-  if (!links) throw new CannotObserve('cannot parse the output of `ip -json addr show`');
+  if (!links) throw new ObservationError('cannot parse the output of `ip -json addr show`');
   return links.flatMap((l) =>
     (l.addr_info ?? [])
       .filter((a) => a.scope === 'global')

@@ -2,7 +2,7 @@ import type { BgpDomain } from '../model/bgp.ts';
 import type { Lab } from '../model/lab.ts';
 import { familyOf, nodeOf } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
-import { type Announced, type Announcement, vipsOf } from './domain.ts';
+import { type AnnouncementSource, type VipAnnouncement, vipsOf } from './domain.ts';
 import { routerId } from './router-id.ts';
 
 /** The value of `timers connect`. FRR defaults to 10 s. */
@@ -74,7 +74,7 @@ export function bgpConf(
   lab: Lab,
   node: LabNode,
   domains: readonly BgpDomain[],
-  announced: readonly Announcement[],
+  announced: readonly VipAnnouncement[],
 ): string {
   const [first] = domains;
   if (!first) return '';
@@ -116,7 +116,7 @@ function routerBlock(as: number): string {
 }
 
 /** Returns the announcements for a domain's VIPs. Draining uses graceful shutdown (RFC 8326). */
-export function bgpVips(lab: Lab, domain: BgpDomain, announced: Announced): readonly Announcement[] {
+export function bgpVips(lab: Lab, domain: BgpDomain, announced: AnnouncementSource): readonly VipAnnouncement[] {
   const router = routerBlock(domain.as);
   const rest = {
     within: [router, familyBlock(domain.family)],

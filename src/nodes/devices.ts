@@ -1,10 +1,10 @@
 import type { Link } from '../model/lookup.ts';
 import type { Device, LabNode } from '../model/node.ts';
-import { BONDING, GRE, IPIP, type Module, VLAN } from './modules.ts';
-import { type NodePart, nothing } from './part.ts';
+import { BONDING, GRE, IPIP, type KernelModule, VLAN } from './modules.ts';
+import { type NodeConfig, nothing } from './part.ts';
 
 /** The kernel modules of each kind of device. Every kernel has bridges. */
-const MODULES: Readonly<Record<Device['kind'], readonly Module[]>> = {
+const MODULES: Readonly<Record<Device['kind'], readonly KernelModule[]>> = {
   bond: [BONDING],
   vlan: [VLAN],
   bridge: [],
@@ -25,7 +25,7 @@ const BOND_MODES = {
 } as const;
 
 /** Configures a node's bonds, VLANs, bridges and tunnels. These commands run before any link is up. */
-export function devices(node: LabNode): NodePart {
+export function devices(node: LabNode): NodeConfig {
   return {
     ...nothing,
     modules: node.devices.flatMap((d) => MODULES[d.kind]),

@@ -1,4 +1,4 @@
-import { type Domain, isBgp } from '../model/bgp.ts';
+import { isBgp, type RoutingDomain } from '../model/bgp.ts';
 import type { Lab } from '../model/lab.ts';
 import { domainsIn, serviceOf } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
@@ -15,16 +15,16 @@ export function networkType(domain: OspfDomain, segment: string): string {
 }
 
 /** Returns the domains in which a node runs a routing protocol. */
-export function domainsOf(lab: Lab, node: LabNode): readonly Domain[] {
+export function domainsOf(lab: Lab, node: LabNode): readonly RoutingDomain[] {
   return domainsIn(lab).filter((o) => [...o.members, ...o.routers].includes(node.name));
 }
 
 /** The daemons of FRR that speak routing protocols. */
 export const DAEMONS = ['ospfd', 'ospf6d', 'bgpd'] as const;
-export type Daemon = (typeof DAEMONS)[number];
+export type RoutingDaemon = (typeof DAEMONS)[number];
 
 /** Returns the daemon that speaks a domain's protocol. */
-export function daemonOf(domain: Domain): Daemon {
+export function daemonOf(domain: RoutingDomain): RoutingDaemon {
   if (isBgp(domain)) return 'bgpd';
   return domain.family === 6 ? 'ospf6d' : 'ospfd';
 }
@@ -33,10 +33,10 @@ export function daemonOf(domain: Domain): Daemon {
  * How the routing daemon learns a director's VIPs: from interface `addresses`, or by redistributing blackhole kernel
  * `routes` (RFC 2328 §16.4) when another program serves the VIPs.
  */
-export type Announced = 'addresses' | 'routes';
+export type AnnouncementSource = 'addresses' | 'routes';
 
 /** An FRR configuration line that announces VIPs, with its enclosing blocks, outermost first. */
-export interface Announcement {
+export interface VipAnnouncement {
   readonly within: readonly string[];
   readonly line: string;
   /**
@@ -47,6 +47,6 @@ export interface Announcement {
 }
 
 /** Returns the unique VIPs that a domain announces. */
-export function vipsOf(lab: Lab, domain: Domain): readonly string[] {
+export function vipsOf(lab: Lab, domain: RoutingDomain): readonly string[] {
   return [...new Set(domain.services.map((s) => serviceOf(lab, s).vip))];
 }

@@ -1,28 +1,45 @@
-import { type Domain, isBgp } from '../model/bgp.ts';
+import { isBgp, type RoutingDomain } from '../model/bgp.ts';
 import type { Lab } from '../model/lab.ts';
 import type { LabNode } from '../model/node.ts';
 import { bfdPeers, bgpConf, bgpVips } from './bgp-conf.ts';
-import { type Announced, type Announcement, DAEMONS, type Daemon, daemonOf, domainsOf } from './domain.ts';
+import {
+  type AnnouncementSource,
+  DAEMONS,
+  daemonOf,
+  domainsOf,
+  type RoutingDaemon,
+  type VipAnnouncement,
+} from './domain.ts';
 import { ospfConf, ospfVips } from './ospf-conf.ts';
 import { ospf6Conf, ospf6Vips } from './ospf6-conf.ts';
 import { hasMgmtd, ownFrrChecks } from './own-frr.ts';
-import { type NodePart, nothing, type Program } from './part.ts';
+import { type NodeConfig, type NodeProgram, nothing } from './part.ts';
 
 /** Returns a director's VIP announcements across all its domains, without duplicates. */
-export function announcements(lab: Lab, node: LabNode, announced: Announced): readonly Announcement[] {
+export function announcements(lab: Lab, node: LabNode, announced: AnnouncementSource): readonly VipAnnouncement[] {
   const own = domainsOf(lab, node).filter((o) => o.members.includes(node.name));
   const all = own.flatMap((o) => announcing(lab, o, node, announced));
-  const key = (a: Announcement) => [...a.within, a.line].join('\n');
+  const key = (a: VipAnnouncement) => [...a.within, a.line].join('\n');
   return all.filter((a, i) => all.findIndex((b) => key(a) === key(b)) === i);
 }
 
-function announcing(lab: Lab, domain: Domain, node: LabNode, announced: Announced): readonly Announcement[] {
+function announcing(
+  lab: Lab,
+  domain: RoutingDomain,
+  node: LabNode,
+  announced: AnnouncementSource,
+): readonly VipAnnouncement[] {
   if (isBgp(domain)) return bgpVips(lab, domain, announced);
   return domain.family === 6 ? ospf6Vips(lab, domain, node, announced) : ospfVips(lab, domain, announced);
 }
 
 /** Renders a routing daemon's configuration, or returns undefined if the node does not use the daemon. */
-function configuration(lab: Lab, node: LabNode, daemon: Daemon, lines: readonly Announcement[]): string | undefined {
+function configuration(
+  lab: Lab,
+  node: LabNode,
+  daemon: RoutingDaemon,
+  lines: readonly VipAnnouncement[],
+): string | undefined {
   const own = domainsOf(lab, node).filter((o) => daemonOf(o) === daemon);
   const [bgp, ospf] = [own.filter(isBgp), own.flatMap((o) => (isBgp(o) ? [] : [o]))];
   if (bgp.length > 0) return bgpConf(lab, node, bgp, lines);
@@ -31,7 +48,7 @@ function configuration(lab: Lab, node: LabNode, daemon: Daemon, lines: readonly 
 }
 
 /** Renders the configuration of each FRR daemon on a node, keyed by daemon name. */
-function configurations(lab: Lab, node: LabNode, announced: Announced): Readonly<Record<string, string>> {
+function configurations(lab: Lab, node: LabNode, announced: AnnouncementSource): Readonly<Record<string, string>> {
   const domains = domainsOf(lab, node);
   const lines = announcements(lab, node, announced);
   return {
@@ -50,10 +67,10 @@ function configurations(lab: Lab, node: LabNode, announced: Announced): Readonly
  * Configures FRR on a director or router: zebra, the routing daemons, bfdd if needed, and mgmtd, without which zebra
  * constantly logs errors.
  */
-export function routing(lab: Lab, node: LabNode, announced: Announced): NodePart {
+export function routing(lab: Lab, node: LabNode, announced: AnnouncementSource): NodeConfig {
   const domains = domainsOf(lab, node);
   if (domains.length === 0) return nothing;
-  const program = (name: string, after: readonly string[], ...more: readonly string[]): Program => ({
+  const program = (name: string, after: readonly string[], ...more: readonly string[]): NodeProgram => ({
     command: [
       ...['env', 'LD_PRELOAD=/usr/local/lib/frrcaps.so', `/usr/lib/frr/${name}`],
       ...['-u', 'root', '-g', 'frr', '--log', 'stdout', ...more],

@@ -1,5 +1,5 @@
 /** A kernel module that a node requires. */
-export interface Module {
+export interface KernelModule {
   readonly name: string;
   /** Other modules to load with it. */
   readonly also?: readonly string[];
@@ -11,22 +11,22 @@ export interface Module {
   readonly ask?: readonly string[];
 }
 
-export const BONDING: Module = { name: 'bonding', options: 'max_bonds=0' };
-export const VLAN: Module = { name: '8021q' };
-export const GRE: Module = { name: 'ip_gre' };
+export const BONDING: KernelModule = { name: 'bonding', options: 'max_bonds=0' };
+export const VLAN: KernelModule = { name: '8021q' };
+export const GRE: KernelModule = { name: 'ip_gre' };
 /** DPDK uses it to create the KNI device. */
-export const VHOST_NET: Module = { name: 'vhost_net', also: ['tun'] };
-export const MACVLAN: Module = { name: 'macvlan' };
-export const IPVLAN: Module = { name: 'ipvlan' };
-export const IP6_GRE: Module = { name: 'ip6_gre' };
+export const VHOST_NET: KernelModule = { name: 'vhost_net', also: ['tun'] };
+export const MACVLAN: KernelModule = { name: 'macvlan' };
+export const IPVLAN: KernelModule = { name: 'ipvlan' };
+export const IP6_GRE: KernelModule = { name: 'ip6_gre' };
 /** Foo-over-UDP: receives UDP-encapsulated packets. */
-export const FOU: Module = { name: 'fou' };
-export const FOU6: Module = { name: 'fou6' };
-export const IPIP: Module = {
+export const FOU: KernelModule = { name: 'fou' };
+export const FOU6: KernelModule = { name: 'fou6' };
+export const IPIP: KernelModule = {
   name: 'ipip',
   ask: ['ip link add probe0 type ipip remote 127.0.0.2', 'ip link del probe0'],
 };
-export const IP6_TUNNEL: Module = {
+export const IP6_TUNNEL: KernelModule = {
   name: 'ip6_tunnel',
   ask: ['ip link add probe0 type ip6tnl remote ::2', 'ip link del probe0'],
 };

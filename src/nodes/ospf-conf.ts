@@ -3,7 +3,7 @@ import { familyOf } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { OspfDomain } from '../model/ospf.ts';
 import { networkOf, parseSubnet } from '../net/cidr.ts';
-import { type Announced, type Announcement, networkType, retransmission, vipsOf } from './domain.ts';
+import { type AnnouncementSource, networkType, retransmission, type VipAnnouncement, vipsOf } from './domain.ts';
 import { routerId } from './router-id.ts';
 
 /** Reference bandwidth of link costs in Mbit/s, as in the DPVS tutorial. */
@@ -16,7 +16,7 @@ export function ospfConf(
   lab: Lab,
   node: LabNode,
   domains: readonly OspfDomain[],
-  announced: readonly Announcement[],
+  announced: readonly VipAnnouncement[],
 ): string {
   const links = domains.flatMap((o) =>
     node.interfaces.filter((i) => o.segments.includes(i.segment)).map((card) => ({ domain: o, card })),
@@ -64,7 +64,7 @@ const WORST_METRIC = 'metric 16777214';
 const [HOLDER, WORST_COST] = ['interface lo', 'ip ospf cost 65535'];
 
 /** Returns the announcements for a domain's IPv4 VIPs. */
-export function ospfVips(lab: Lab, domain: OspfDomain, announced: Announced): readonly Announcement[] {
+export function ospfVips(lab: Lab, domain: OspfDomain, announced: AnnouncementSource): readonly VipAnnouncement[] {
   if (announced === 'routes') return [redistribution(ROUTER)];
   return vipsOf(lab, domain).map((vip) => ({
     within: [ROUTER],
@@ -75,7 +75,7 @@ export function ospfVips(lab: Lab, domain: OspfDomain, announced: Announced): re
 }
 
 /** Returns an announcement that redistributes kernel routes. */
-export function redistribution(router: string): Announcement {
+export function redistribution(router: string): VipAnnouncement {
   // Metric type 1 includes the path cost, so routers prefer the nearest directors.
   const line = 'redistribute kernel metric-type 1';
   return { within: [router], line, last: [router, `${line} ${WORST_METRIC}`], usual: [router, line] };

@@ -2,7 +2,7 @@ import type { Lab } from '../model/lab.ts';
 import { linkTo } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { OspfDomain } from '../model/ospf.ts';
-import { type Announced, type Announcement, networkType, retransmission, vipsOf } from './domain.ts';
+import { type AnnouncementSource, networkType, retransmission, type VipAnnouncement, vipsOf } from './domain.ts';
 import { REFERENCE_BANDWIDTH, redistribution } from './ospf-conf.ts';
 import { routerId } from './router-id.ts';
 
@@ -15,7 +15,7 @@ export function ospf6Conf(
   lab: Lab,
   node: LabNode,
   domains: readonly OspfDomain[],
-  announced: readonly Announcement[],
+  announced: readonly VipAnnouncement[],
 ): string {
   const throttle = Math.min(...domains.map((o) => o.throttle));
   const holders = [...new Set(announced.filter((a) => a.line.startsWith('ipv6 ospf6 ')).map((a) => a.within[0]))];
@@ -52,7 +52,12 @@ export function ospf6Conf(
 const WORST_COST = 'ipv6 ospf6 cost 65535';
 
 /** Returns the announcements for a domain's IPv6 VIPs. OSPFv3 is enabled per interface and announces its addresses. */
-export function ospf6Vips(lab: Lab, domain: OspfDomain, node: LabNode, announced: Announced): readonly Announcement[] {
+export function ospf6Vips(
+  lab: Lab,
+  domain: OspfDomain,
+  node: LabNode,
+  announced: AnnouncementSource,
+): readonly VipAnnouncement[] {
   if (announced === 'routes') return [redistribution(ROUTER)];
   const links = node.interfaces.filter((i) => domain.segments.includes(i.segment)).map((i) => i.name);
   return vipsOf(lab, domain)

@@ -1,6 +1,6 @@
 import { type Image, LACKS, withBelow } from '../engine/images.ts';
 import { builtIn, debianImage, kindAt, ownBuild } from '../engine/own-build.ts';
-import type { Builds } from '../model/lab.ts';
+import type { CustomBuilds } from '../model/lab.ts';
 import { script } from '../shell.ts';
 import { DAEMONS } from './domain.ts';
 
@@ -12,7 +12,7 @@ const PLACE = '/opt/frr';
 const MGMTD_SINCE = 9;
 
 /** Returns an error message if a custom FRR build is specified but unusable. */
-export function whyNoFrr(builds?: Builds): string | undefined {
+export function whyNoFrr(builds?: CustomBuilds): string | undefined {
   const own = ownBuild('frr', builds);
   if (own === undefined || own.version) return undefined;
   const named = `${own.by} ${own.value}, `;
@@ -25,7 +25,7 @@ export function whyNoFrr(builds?: Builds): string | undefined {
 }
 
 /** Adds the custom FRR build or version to an image, if one is specified. */
-export function withOwnFrr(on: Image, builds?: Builds): Image {
+export function withOwnFrr(on: Image, builds?: CustomBuilds): Image {
   const own = ownBuild('frr', builds);
   if (own === undefined) return on;
   return own.version
@@ -34,7 +34,7 @@ export function withOwnFrr(on: Image, builds?: Builds): Image {
 }
 
 /** Returns whether a node's FRR has mgmtd. */
-export function hasMgmtd(builds?: Builds): boolean {
+export function hasMgmtd(builds?: CustomBuilds): boolean {
   const own = ownBuild('frr', builds);
   return !own?.version || Number.parseInt(own.value, 10) >= MGMTD_SINCE;
 }
@@ -42,7 +42,7 @@ export function hasMgmtd(builds?: Builds): boolean {
 /** Returns a start-up check for each custom daemon, so that the dynamic loader reports any missing library. */
 export function ownFrrChecks(
   daemons: readonly string[],
-  builds?: Builds,
+  builds?: CustomBuilds,
 ): readonly { readonly program: string; readonly file: string; readonly command: readonly string[] }[] {
   const own = ownBuild('frr', builds);
   const build = own === undefined || own.version ? {} : builtIn(own.value, PROGRAMS);

@@ -1,5 +1,5 @@
 import type { UserFile } from '../model/node.ts';
-import type { Module } from './modules.ts';
+import type { KernelModule } from './modules.ts';
 
 /** A file in a node: generated text or a user-supplied file. */
 export type NodeFile = string | UserFile;
@@ -8,11 +8,11 @@ export type NodeFile = string | UserFile;
  * A mergeable piece of a node's configuration. It is installed as files, which the node's init process applies in this
  * order.
  */
-export interface NodePart {
+export interface NodeConfig {
   /** Capabilities that the node's programs need in addition to those of its kernel. */
   readonly capabilities: readonly string[];
   /** Kernel modules; a node with modules needs a kernel that has them. */
-  readonly modules: readonly Module[];
+  readonly modules: readonly KernelModule[];
   readonly sysctls: Readonly<Record<string, string>>;
   /** Lines of `ip -batch` in addition to the lab's own addresses. */
   readonly ip: readonly string[];
@@ -20,7 +20,7 @@ export interface NodePart {
   readonly tc: readonly string[];
   readonly files: Readonly<Record<string, NodeFile>>;
   /** Long-running programs, started in dependency order. */
-  readonly programs: Readonly<Record<string, Program>>;
+  readonly programs: Readonly<Record<string, NodeProgram>>;
   /** Configuration checks that run before the programs start. */
   readonly checks: readonly ConfigCheck[];
 }
@@ -29,7 +29,7 @@ export interface NodePart {
  * A program of a node; the node's first process decides when it starts, both at boot and by `svc start`
  * (images/node/src/nodectl/init.c).
  */
-export interface Program {
+export interface NodeProgram {
   readonly command: readonly string[];
   /**
    * Conditions that show that it is ready: `tcp:PORT` and `udp:PORT` for a listening socket, a path for a file that
@@ -54,7 +54,7 @@ export interface ConfigCheck {
  */
 export const LATE = { sysctls: '/lab/late-sysctl.conf', ip: '/lab/late-ip.batch' } as const;
 
-export const nothing: NodePart = {
+export const nothing: NodeConfig = {
   capabilities: [],
   modules: [],
   sysctls: {},
@@ -66,7 +66,7 @@ export const nothing: NodePart = {
 };
 
 /** Merges configurations, removing duplicates. Later values override earlier ones. */
-export function join(parts: readonly NodePart[]): NodePart {
+export function join(parts: readonly NodeConfig[]): NodeConfig {
   return {
     capabilities: [...new Set(parts.flatMap((p) => p.capabilities))],
     modules: [...new Set(parts.flatMap((p) => p.modules))],

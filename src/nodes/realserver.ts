@@ -5,8 +5,8 @@ import type { Service } from '../model/service.ts';
 import type { VrrpInstance } from '../model/vrrp.ts';
 import { modes } from '../modes/index.ts';
 import { GUE_PORT, type TunnelKind } from '../net/packet.ts';
-import { FOU, FOU6, GRE, IP6_GRE, IP6_TUNNEL, IPIP, type Module } from './modules.ts';
-import { addHostAddress, join, type NodePart, nothing, ONE_WAY } from './part.ts';
+import { FOU, FOU6, GRE, IP6_GRE, IP6_TUNNEL, IPIP, type KernelModule } from './modules.ts';
+import { addHostAddress, join, type NodeConfig, nothing, ONE_WAY } from './part.ts';
 
 /**
  * Sysctls of a node that holds a VIP without announcing it (ip-sysctl: arp_ignore, arp_announce): it answers ARP only
@@ -21,9 +21,9 @@ const SILENT: Readonly<Record<string, string>> = {
 };
 
 /** The device that decapsulates tunnelled packets, with the modules and setup that it needs. */
-interface Opener {
+interface Decapsulator {
   readonly device: string;
-  readonly modules: readonly Module[];
+  readonly modules: readonly KernelModule[];
   /** Lines of `ip -batch`. */
   readonly ip?: readonly string[];
 }
@@ -31,7 +31,7 @@ interface Opener {
 const IN_IP = { 4: { device: 'tunl0', modules: [IPIP] }, 6: { device: 'ip6tnl0', modules: [IP6_TUNNEL] } } as const;
 
 /** By encapsulation and address family. GUE is received on a UDP socket and then handled as IP in IP. */
-const OPENER: Readonly<Record<TunnelKind, Readonly<Record<4 | 6, Opener>>>> = {
+const OPENER: Readonly<Record<TunnelKind, Readonly<Record<4 | 6, Decapsulator>>>> = {
   ipip: IN_IP,
   gre: { 4: { device: 'gre0', modules: [GRE] }, 6: { device: 'ip6gre0', modules: [IP6_GRE] } },
   gue: {
@@ -44,7 +44,7 @@ export const OPENERS: readonly string[] = [
   ...new Set(Object.values(OPENER).flatMap((o) => [o[4].device, o[6].device])),
 ];
 
-function openerOf({ vip, tunnel }: Pick<Service, 'vip' | 'tunnel'>): Opener {
+function openerOf({ vip, tunnel }: Pick<Service, 'vip' | 'tunnel'>): Decapsulator {
   return OPENER[tunnel?.kind ?? 'ipip'][familyOf(vip)];
 }
 
@@ -59,7 +59,7 @@ export function vipDevice(service: Service): string | undefined {
 }
 
 /** Builds the network configuration that the forwarding modes of its services require on a real server. */
-export function realserver(lab: Lab, node: LabNode): NodePart {
+export function realserver(lab: Lab, node: LabNode): NodeConfig {
   return join(
     lab.services.flatMap((service) => {
       const given = byMode(service).filter((s) => s.reals.some((r) => r.node === node.name));
@@ -74,7 +74,7 @@ export function realserver(lab: Lab, node: LabNode): NodePart {
  * Configures a director that is also a real server. It must keep a floating VIP, without announcing it, to accept the
  * packets that the active director forwards.
  */
-export function hiddenVips(lab: Lab, node: LabNode): NodePart {
+export function hiddenVips(lab: Lab, node: LabNode): NodeConfig {
   return join(
     ownServices(lab, node)
       .flatMap(byMode)
@@ -105,7 +105,7 @@ function checkers({ tunnel, reals, vip }: Service, node: LabNode): readonly stri
 }
 
 /** Configures a real server to hold a VIP without announcing it and, for tunnels, to decapsulate its packets. */
-function holder(service: Service, node: LabNode): NodePart {
+function holder(service: Service, node: LabNode): NodeConfig {
   const device = vipDevice(service);
   if (device === undefined) return nothing;
   const address = addHostAddress(service.vip, device);

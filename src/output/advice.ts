@@ -1,9 +1,9 @@
-import type { Advice } from '../advice/advise.ts';
+import type { LintWarning } from '../advice/advise.ts';
 import { counted } from '../counted.ts';
 import { formatDiagnostic } from '../lab/diagnostic.ts';
 
 /** Formats lint warnings with their source lines and how to disable them. Returns an empty string if there are none. */
-export function adviceText(all: readonly Advice[]): string {
+export function adviceText(all: readonly LintWarning[]): string {
   if (all.length === 0) return '';
   const each = all.map((a) => formatDiagnostic({ ...a, message: `warning ${a.id}: ${a.message}` }));
   const offs = [...new Set(all.map((a) => a.suppression))];
@@ -16,7 +16,7 @@ export function adviceText(all: readonly Advice[]): string {
 }
 
 /** Formats one line per triggered rule. Returns an empty string if there are no warnings. */
-export function adviceBrief(argument: string, all: readonly Advice[]): string {
+export function adviceBrief(argument: string, all: readonly LintWarning[]): string {
   if (all.length === 0) return '';
   const lines = [...new Set(all.map((a) => a.id))].map((id) => {
     const [first, ...more] = all.filter((a) => a.id === id);

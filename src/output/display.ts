@@ -1,24 +1,24 @@
 import { createLogUpdate } from 'log-update';
 import { padded } from '../columns.ts';
-import type { Emit, Event } from '../events.ts';
+import type { Event, EventSink } from '../events.ts';
 import { formatMs } from '../net/duration.ts';
 import { checkLine, formatter, shown } from './lines.ts';
-import type { Channel } from './print.ts';
+import type { OutputChannel } from './print.ts';
 import { type Style, styleFor } from './style.ts';
 
 /** Shows events. `close` restores the terminal. */
 export interface Display {
-  readonly emit: Emit;
+  readonly emit: EventSink;
   close(): void;
 }
 
-export interface Shown {
+export interface DisplayOptions {
   /** Show the details of passed checks, as non-terminal output always does. */
   readonly verbose?: boolean | undefined;
 }
 
 /** Opens a live display on a terminal, or plain lines if there is no terminal or CI is set. */
-export function openDisplay(channel: Channel, shown: Shown = {}): Display {
+export function openDisplay(channel: OutputChannel, shown: DisplayOptions = {}): Display {
   return displayOn(process[channel], shown);
 }
 
@@ -26,7 +26,7 @@ export function openDisplay(channel: Channel, shown: Shown = {}): Display {
  * Creates a display on a stream. Control characters in events are escaped; only the display itself emits colours and
  * cursor movement.
  */
-export function displayOn(stream: NodeJS.WriteStream, { verbose = false }: Shown = {}): Display {
+export function displayOn(stream: NodeJS.WriteStream, { verbose = false }: DisplayOptions = {}): Display {
   const style = styleFor(stream);
   if (stream.isTTY && !process.env['CI']) return new LiveDisplay(stream, style, verbose);
   const format = formatter(style);
@@ -50,7 +50,7 @@ interface Row {
 const REFRESH_MS = 100;
 
 /** `timeoutMs` is 0 for a check that does not poll. */
-interface Running {
+interface RunningCheck {
   readonly text: string;
   readonly within: number;
   readonly since: number;
@@ -66,7 +66,7 @@ class LiveDisplay implements Display {
   readonly #verbose: boolean;
   readonly #format: ReturnType<typeof formatter>;
   readonly #rows = new Map<string, Row>();
-  readonly #checks: Running[] = [];
+  readonly #checks: RunningCheck[] = [];
   #waiting: { text: string; since: number } | undefined;
   readonly #liveArea: ReturnType<typeof createLogUpdate>;
   #timer: NodeJS.Timeout | undefined;

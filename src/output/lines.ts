@@ -3,9 +3,9 @@ import { counted } from '../counted.ts';
 import { type CheckResult, type Counts, type Event, sumCounts, type Verdict } from '../events.ts';
 import { formatMs } from '../net/duration.ts';
 import { byLab, historyIn, historyOf, historyWords, worstOf } from '../report/history.ts';
-import type { History, Report, RunVerdict } from '../report/report-types.ts';
+import type { Report, RunHistory, RunVerdict } from '../report/report-types.ts';
 import { unreachable } from '../result.ts';
-import { type Outages, outagesIn } from '../scenario/measured.ts';
+import { type OutageStatistics, outagesIn } from '../scenario/measured.ts';
 import { mapStrings, visible, visibleLine } from '../visible.ts';
 import type { Style } from './style.ts';
 
@@ -107,7 +107,7 @@ function isSkipped({ counts }: Report): boolean {
   return counts.skipped > 0 && counts.passed + counts.failed + counts.inconclusive === 0;
 }
 
-function spreadWords({ measured }: Outages): string {
+function spreadWords({ measured }: OutageStatistics): string {
   const outage = measured.find((m) => m.name === 'outage')?.distribution;
   return outage ? `outage ${[...new Set([outage.min, outage.max].map(formatMs))].join(' to ')}` : '';
 }
@@ -123,7 +123,7 @@ export function historyText(runs: readonly Report[]): string {
 
 function unsteadyLines(
   lab: string,
-  { unstableChecks: unsteady }: Pick<History, 'unstableChecks'> = { unstableChecks: [] },
+  { unstableChecks: unsteady }: Pick<RunHistory, 'unstableChecks'> = { unstableChecks: [] },
 ): readonly string[] {
   return unsteady.map(
     ({ check, step, verdicts }) =>

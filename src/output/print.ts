@@ -5,9 +5,9 @@ import { visible, visibleJson } from '../visible.ts';
 import { type Style, styleFor } from './style.ts';
 
 /** All CLI output goes through this module, except the streams that `lab exec` passes through. */
-export type Channel = 'stdout' | 'stderr';
+export type OutputChannel = 'stdout' | 'stderr';
 
-function write(channel: Channel, text: string): void {
+function write(channel: OutputChannel, text: string): void {
   process[channel].write(text.endsWith('\n') ? text : `${text}\n`);
 }
 
@@ -49,12 +49,12 @@ export function printRaw(text: string): void {
 }
 
 /** Returns whether the output goes to a terminal. */
-export function isTerminal(channel: Channel): boolean {
+export function isTerminal(channel: OutputChannel): boolean {
   return process[channel].isTTY === true;
 }
 
 /** Returns a stream that escapes control characters (but not line breaks) if the channel is a terminal. */
-export function shownStream(channel: Channel): Writable {
+export function shownStream(channel: OutputChannel): Writable {
   const to = process[channel];
   if (!isTerminal(channel)) return to;
   const decoder = new StringDecoder('utf8');

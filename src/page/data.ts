@@ -25,18 +25,18 @@ export interface LabPage {
   /** Describes the lab's result history. Only set if the result changed between runs. */
   readonly flaky?: string;
   readonly engine: { readonly version: string; readonly kernel: string };
-  readonly nodes: readonly NodeFacts[];
+  readonly nodes: readonly NodeEnvironment[];
   readonly software: readonly string[];
   readonly earlier: readonly string[];
   readonly left: readonly string[];
   readonly steps: readonly StepPage[];
-  readonly picture?: Picture;
+  readonly picture?: Diagram;
   readonly tables: readonly TablePage[];
   readonly files: readonly FilePage[];
 }
 
 /** The kernel and driver that a node used. */
-export interface NodeFacts {
+export interface NodeEnvironment {
   readonly name: string;
   readonly kind: string;
   readonly kernel: string;
@@ -102,8 +102,8 @@ export interface Timeline {
   readonly from: number;
   readonly to: number;
   readonly probes: readonly ProbeLine[];
-  readonly marks: readonly Mark[];
-  readonly lanes: readonly Lane[];
+  readonly marks: readonly TimelineMarker[];
+  readonly lanes: readonly LaneData[];
   readonly outages: readonly OutagePage[];
 }
 
@@ -111,27 +111,27 @@ export interface Timeline {
 export interface ProbeLine {
   readonly client: string;
   /** One sample per new connection. */
-  readonly fresh: Samples;
+  readonly fresh: PackedSamples;
   /** Each request on a held connection, or datagram of a stream. */
-  readonly held: Samples;
+  readonly held: PackedSamples;
 }
 
 /** Samples as parallel arrays, in tenths of a millisecond. Each start time is relative to the previous sample. */
-export interface Samples {
+export interface PackedSamples {
   readonly at: readonly number[];
   readonly took: readonly number[];
   /** Indexes of the samples that got no response. */
   readonly lost: readonly number[];
 }
 
-export interface Mark {
+export interface TimelineMarker {
   readonly at: number;
   readonly kind: 'fault' | 'heal' | 'wait';
   readonly text: string;
 }
 
 /** A timeline row: a director's activity in a VRRP instance, or a real server's presence in a service table. */
-export interface Lane {
+export interface LaneData {
   readonly node: string;
   /** The instance, or the service and its director. */
   readonly instance: string;
@@ -179,16 +179,16 @@ export interface FilePage {
 }
 
 /** A topology diagram: a grid of nodes, with segments as horizontal lines between the rows. */
-export interface Picture {
+export interface Diagram {
   readonly width: number;
   readonly height: number;
-  readonly wires: readonly PictureWire[];
-  readonly boxes: readonly PictureBox[];
-  readonly stems: readonly PictureStem[];
-  readonly ways: readonly PictureWay[];
+  readonly wires: readonly DiagramSegment[];
+  readonly boxes: readonly DiagramNode[];
+  readonly stems: readonly DiagramLink[];
+  readonly ways: readonly DiagramPath[];
 }
 
-export interface PictureWire {
+export interface DiagramSegment {
   readonly name: string;
   /** The subnets, and the MTU if it is not the default. */
   readonly about: readonly string[];
@@ -197,7 +197,7 @@ export interface PictureWire {
   readonly to: number;
 }
 
-export interface PictureBox {
+export interface DiagramNode {
   readonly name: string;
   readonly kind: string;
   readonly x: number;
@@ -205,28 +205,28 @@ export interface PictureBox {
   readonly width: number;
   readonly height: number;
   /** Lines below the node name: devices, addresses outside any segment, and the driver. */
-  readonly lines: readonly PictureLabel[];
+  readonly lines: readonly DiagramLabel[];
 }
 
 /** The connection of a node to a segment. */
-export interface PictureStem {
+export interface DiagramLink {
   readonly node: string;
   readonly segment: string;
   readonly x: number;
   readonly from: number;
   readonly to: number;
-  readonly labels: readonly PictureLabel[];
+  readonly labels: readonly DiagramLabel[];
   /** Top edge of the labels. */
   readonly y: number;
 }
 
-export interface PictureLabel {
+export interface DiagramLabel {
   readonly text: string;
   readonly kind: 'address' | 'vip' | 'lip' | 'device';
 }
 
 /** A short label for a node's current state. */
-export interface Sign {
+export interface NodeBadge {
   readonly tone: 'master' | 'good' | 'idle' | 'bad';
   readonly text: string;
   /** Metrics to show instead of the node kind. */
@@ -234,7 +234,7 @@ export interface Sign {
 }
 
 /** The packet path of a service. */
-export interface PictureWay {
+export interface DiagramPath {
   readonly service: string;
   readonly head: string;
   readonly request: string;

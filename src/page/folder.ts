@@ -6,14 +6,14 @@ import { reportsIn, resultsBelow } from '../report/read.ts';
 import type { Report } from '../report/report-types.ts';
 import { mapStrings, visible } from '../visible.ts';
 import type { PageData } from './data.ts';
-import { type Limits, labPage } from './lab-page.ts';
+import { labPage, type PageLimits } from './lab-page.ts';
 
 /**
  * Builds the page data for a single report, a folder of reports, or a merged report. Hidden characters in all strings
  * are made visible.
  * @throws Failure if the folder has no report or a file is invalid.
  */
-export function pageOf(folder: string, made: string, limits: Limits): PageData {
+export function pageOf(folder: string, made: string, limits: PageLimits): PageData {
   const labs = runsIn(folder).map(({ report, own }) => {
     try {
       return labPage(own, relative(folder, own).split(sep).join('/'), report, limits);

@@ -53,9 +53,9 @@ function named(p: Packet): { client?: string } {
   return client ? { client: `${p.kind === 'tcp' ? 'TOA' : 'UOA'} ${endpoint(client.address, client.port)}` } : {};
 }
 
-type Words = Pick<FramePage, 'protocol' | 'src' | 'dst' | 'info'>;
+type PacketSummary = Pick<FramePage, 'protocol' | 'src' | 'dst' | 'info'>;
 
-function words(p: Packet): Words {
+function words(p: Packet): PacketSummary {
   const vlan = p.vlan === undefined ? '' : `VLAN ${p.vlan} `;
   switch (p.kind) {
     case 'tcp':
@@ -92,7 +92,7 @@ function words(p: Packet): Words {
   }
 }
 
-function ends(p: IpPacket, from?: number, to?: number): Pick<Words, 'src' | 'dst'> {
+function ends(p: IpPacket, from?: number, to?: number): Pick<PacketSummary, 'src' | 'dst'> {
   return {
     src: from === undefined ? p.src : endpoint(p.src, from),
     dst: to === undefined ? p.dst : endpoint(p.dst, to),

@@ -2,7 +2,7 @@ import type { Lab } from '../model/lab.ts';
 import type { LabNode } from '../model/node.ts';
 
 /** A node's grid position. Band 0 is above the first segment, band 1 is between the first and second, and so on. */
-export interface Place {
+export interface GridPosition {
   readonly band: number;
   readonly column: number;
 }
@@ -11,7 +11,7 @@ export interface Place {
  * Returns a position for each node, in node order. A node goes between the segments it connects, in the first column
  * that is not blocked by another node or link.
  */
-export function gridOf(lab: Pick<Lab, 'segments' | 'nodes'>): readonly Place[] {
+export function gridOf(lab: Pick<Lab, 'segments' | 'nodes'>): readonly GridPosition[] {
   const taken = new Map<number, Set<number>>();
   return lab.nodes.map((node) => {
     const wires = [...new Set(node.interfaces.map((i) => lab.segments.findIndex((s) => s.name === i.segment)))];

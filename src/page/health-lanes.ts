@@ -1,7 +1,7 @@
 import { tableChange } from '../drivers/keepalived-words.ts';
 import type { Lab } from '../model/lab.ts';
 import { directors } from '../model/lookup.ts';
-import type { Lane } from './data.ts';
+import type { LaneData } from './data.ts';
 
 /** A real server being added to or removed from a director's service table. */
 export interface HealthChange {
@@ -36,12 +36,12 @@ export function healthLanes(
   changes: readonly HealthChange[],
   { from, to }: { readonly from: number; readonly to: number },
   after: (at: number) => number,
-): readonly Lane[] {
+): readonly LaneData[] {
   const seen = changes.filter((c) => c.at >= from && c.at <= to);
   const isOf = (c: HealthChange, other: HealthChange) =>
     c.service === other.service && c.director === other.director && c.real === other.real;
   const firsts = seen.filter((c, i) => seen.findIndex((other) => isOf(other, c)) === i);
-  return firsts.map((first): Lane => {
+  return firsts.map((first): LaneData => {
     const own = seen.filter((c) => isOf(c, first));
     const begins = [...(first.serves ? [] : [from]), ...own.filter((c) => c.serves).map((c) => c.at)];
     const reigns = begins.map((begin) => ({

@@ -4,9 +4,9 @@ import type { CheckResult } from '../events.ts';
 import { found } from '../model/lookup.ts';
 import { historyWords } from '../report/history.ts';
 import { LAB_FILE } from '../report/kept-lab.ts';
-import type { History, Report } from '../report/report-types.ts';
+import type { Report, RunHistory } from '../report/report-types.ts';
 import { readSaid } from '../said.ts';
-import { parseSample, type Sample } from '../scenario/outage.ts';
+import { type ProbeSample, parseSample } from '../scenario/outage.ts';
 import type { CheckPage, LabPage, StepPage } from './data.ts';
 import { evidenceOf, filesOf, tablesOf } from './files.ts';
 import { framesOf } from './frames.ts';
@@ -14,10 +14,10 @@ import { healthChanges } from './health-lanes.ts';
 import { readPackets } from './packets.ts';
 import { pictureOf } from './picture.ts';
 import { HAPPENING, LAB } from './shapes.ts';
-import { type FaultRun, type Happening, type ProbeFile, stretchOf, timelineOf } from './timeline.ts';
+import { type ProbeFile, type RecordedFaultRun, stretchOf, type TimelineEvent, timelineOf } from './timeline.ts';
 
 /** Limits on how much of a report is embedded in the page. */
-export interface Limits {
+export interface PageLimits {
   /** Larger files are linked instead of embedded. */
   readonly fileBytes: number;
   /** Per probe. */
@@ -25,7 +25,7 @@ export interface Limits {
 }
 
 /** Builds the page data for one lab. `prefix` is the path of its folder relative to the page. */
-export function labPage(folder: string, prefix: string, report: Report, limits: Limits): LabPage {
+export function labPage(folder: string, prefix: string, report: Report, limits: PageLimits): LabPage {
   const lab = readText(join(folder, LAB_FILE), (text) => readSaid(LAB, text));
   const files = filesOf(folder, prefix, limits.fileBytes);
   const byName = new Map(files.map((f) => [f.name, f]));
@@ -41,7 +41,7 @@ export function labPage(folder: string, prefix: string, report: Report, limits: 
     ? healthChanges(lab, (node) => readText(join(folder, `log-${node}.txt`), (text) => text) ?? '')
     : [];
   const seen = { announced: packets.announced, health };
-  const page = ({ key, result }: Keyed): CheckPage => ({
+  const page = ({ key, result }: KeyedResult): CheckPage => ({
     key,
     id: result.id,
     subject: result.subject,
@@ -81,7 +81,7 @@ export function labPage(folder: string, prefix: string, report: Report, limits: 
 }
 
 /** Describes a flaky lab's history, including the checks whose verdict changed. */
-function flakyWords(history: History): string {
+function flakyWords(history: RunHistory): string {
   const checks = history.unstableChecks.map(
     (u) => `${u.check}: ${u.verdicts.map((v) => v ?? 'not evaluated').join(', ')}`,
   );
@@ -93,19 +93,19 @@ function ending({ interrupted, error }: Report): { ended?: string } {
   return error === undefined ? {} : { ended: error };
 }
 
-interface Keyed {
+interface KeyedResult {
   readonly key: string;
   readonly result: CheckResult;
 }
 
-interface Step {
+interface StepResults {
   readonly title: string;
-  readonly checks: readonly Keyed[];
+  readonly checks: readonly KeyedResult[];
 }
 
 /** Groups results by step and gives each a key that is unique within the step. */
-function stepsOf(results: readonly CheckResult[]): readonly Step[] {
-  const steps: { title: string; checks: Keyed[]; times: Map<string, number> }[] = [];
+function stepsOf(results: readonly CheckResult[]): readonly StepResults[] {
+  const steps: { title: string; checks: KeyedResult[]; times: Map<string, number> }[] = [];
   for (const result of results) {
     if (steps.at(-1)?.title !== result.step) steps.push({ title: result.step, checks: [], times: new Map() });
     const step = found(steps.at(-1), 'step');
@@ -118,8 +118,8 @@ function stepsOf(results: readonly CheckResult[]): readonly Step[] {
 }
 
 /** Reads the probe files that a step's checks refer to, grouped by fault injection. */
-function runsOf(folder: string, checks: readonly Keyed[]): readonly FaultRun[] {
-  const runs = new Map<string, { readonly probes: Map<string, ProbeFile>; readonly results: Keyed[] }>();
+function runsOf(folder: string, checks: readonly KeyedResult[]): readonly RecordedFaultRun[] {
+  const runs = new Map<string, { readonly probes: Map<string, ProbeFile>; readonly results: KeyedResult[] }>();
   for (const check of checks)
     for (const evidence of check.result.evidence) {
       const [name = '', slug, half, client] = /^probe-(.+)-(loss|return)(?:-(\S+))?\.ndjson/.exec(evidence) ?? [];
@@ -138,15 +138,15 @@ function runsOf(folder: string, checks: readonly Keyed[]): readonly FaultRun[] {
   return [...runs.values()].map(({ probes, results }) => ({ probes: [...probes.values()], results }));
 }
 
-function samplesIn(path: string): readonly Sample[] {
+function samplesIn(path: string): readonly ProbeSample[] {
   return readText(path, (text) => text.split('\n').flatMap((line) => parseSample(line) ?? [])) ?? [];
 }
 
 /** Reads fault events from the event log. Events before `started` belong to an earlier run in the same folder. */
-function happeningsOf(folder: string, started: string): readonly Happening[] {
+function happeningsOf(folder: string, started: string): readonly TimelineEvent[] {
   const begin = Date.parse(started) * 1000;
   const lines = readText(join(folder, 'events.ndjson'), (text) => text.split('\n')) ?? [];
-  return lines.flatMap((line): Happening[] => {
+  return lines.flatMap((line): TimelineEvent[] => {
     const event = readSaid(HAPPENING, line);
     if (!event) return [];
     const at = event.type === 'fault' ? event.timeUs : Date.parse(event.at) * 1000;

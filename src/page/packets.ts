@@ -9,13 +9,13 @@ import { pcapName } from '../report/evidence.ts';
 const CHUNK = 1 << 20;
 
 /** A time range on the engine's wall clock. */
-export interface Stretch {
+export interface CaptureTimeRange {
   readonly from: number;
   readonly to: number;
 }
 
 /** The captured packets that the page needs. */
-export interface Kept {
+export interface ReportPackets {
   /** Packets that checks refer to, keyed by `getFrameKey`. */
   readonly named: ReadonlyMap<string, Packet>;
   /** VRRP, ARP and neighbour discovery packets in the requested time ranges, sorted by time. */
@@ -35,8 +35,8 @@ export function readPackets(
   folder: string,
   segments: readonly string[],
   frames: readonly FrameRef[],
-  stretches: readonly Stretch[],
-): Kept {
+  stretches: readonly CaptureTimeRange[],
+): ReportPackets {
   const wanted = new Set(frames.map(keyOf));
   const named = new Map<string, Packet>();
   const announced: Packet[] = [];
@@ -78,18 +78,18 @@ function eachPacket(
         wants(frame)?.(parsePacket(frame, segment));
     }
   } catch (error) {
-    if (!(error instanceof DamagedCapture)) throw error;
+    if (!(error instanceof CorruptCaptureError)) throw error;
   } finally {
     closeSync(file);
   }
 }
 
-class DamagedCapture extends Error {}
+class CorruptCaptureError extends Error {}
 
 function framesIn(reader: PcapReader, chunk: Buffer): readonly Frame[] {
   try {
     return reader.push(chunk);
   } catch (error) {
-    throw new DamagedCapture('', { cause: error });
+    throw new CorruptCaptureError('', { cause: error });
   }
 }

@@ -1,8 +1,8 @@
 import { graphOf } from '../graph/graph.ts';
 import type { Lab } from '../model/lab.ts';
-import type { Picture, PictureLabel, PictureStem } from './data.ts';
-import { gridOf, type Place } from './grid.ts';
-import { type Hop, waysOf } from './ways.ts';
+import type { Diagram, DiagramLabel, DiagramLink } from './data.ts';
+import { type GridPosition, gridOf } from './grid.ts';
+import { type DiagramHop, waysOf } from './ways.ts';
 
 /** Layout dimensions, in pixels. */
 const CHAR = 7.3;
@@ -18,22 +18,22 @@ const SIGN = 80;
 const WRAP = 30;
 
 /** A node that has been measured but has no pixel coordinates yet. */
-interface Draft {
-  readonly place: Place;
-  readonly lines: readonly PictureLabel[];
+interface NodeDraft {
+  readonly place: GridPosition;
+  readonly lines: readonly DiagramLabel[];
   readonly stems: readonly {
     readonly wire: number;
-    readonly labels: readonly PictureLabel[];
+    readonly labels: readonly DiagramLabel[];
     readonly width: number;
   }[];
   readonly width: number;
 }
 
 /** Lays out a topology diagram: horizontal segments, rows of nodes between them, and packet paths. */
-export function pictureOf(lab: Lab): Picture {
+export function pictureOf(lab: Lab): Diagram {
   const graph = graphOf(lab);
   const places = gridOf(lab);
-  const drafts = graph.columns.map((column, c): Draft => {
+  const drafts = graph.columns.map((column, c): NodeDraft => {
     const lines = [...column.notes.flatMap((note) => wrapped(note)).map(labelOf)];
     const stems = graph.rows.flatMap((row, wire) => {
       const labels = row.ends[c] && [...new Set(row.ends[c])].map(labelOf);
@@ -62,13 +62,13 @@ export function pictureOf(lab: Lab): Picture {
   const xs = widths.map((_, c) => left + widths.slice(0, c).reduce((sum, w) => sum + w + BOX_GAP, 0));
 
   // Each band contains, top to bottom: labels of upward links, boxes, labels of downward links, and the segment.
-  const tall = (pick: (d: Draft) => number) => Math.max(0, ...drafts.map(pick));
+  const tall = (pick: (d: NodeDraft) => number) => Math.max(0, ...drafts.map(pick));
   const ups: number[] = [];
   const boxes: number[] = [];
   const wires: number[] = [];
   let y = MARGIN;
   for (let band = 0; band <= graph.rows.length; band++) {
-    const labels = (d: Draft, wire: number, above: boolean) =>
+    const labels = (d: NodeDraft, wire: number, above: boolean) =>
       Math.max(
         0,
         ...d.stems.filter((s) => s.wire === wire && s.wire >= d.place.band === above).map((s) => s.labels.length),
@@ -91,7 +91,7 @@ export function pictureOf(lab: Lab): Picture {
     const top = boxes[draft.place.band] ?? 0;
     const height = HEAD + draft.lines.length * LINE + (draft.lines.length > 0 ? 8 : 0);
     const offset = { up: x, down: x };
-    const stems = draft.stems.map((s): PictureStem => {
+    const stems = draft.stems.map((s): DiagramLink => {
       const side = s.wire >= draft.place.band ? 'down' : 'up';
       const at = offset[side] + INSET - 4;
       offset[side] += s.width;
@@ -113,7 +113,7 @@ export function pictureOf(lab: Lab): Picture {
   const stems = pictured.flatMap((p) => p.stems);
   const right = Math.max(left, ...pictured.map((p) => p.box.x + p.box.width));
   const centre = new Map(pictured.map((p) => [p.box.name, p.box.y + p.box.height / 2]));
-  const points = (hops: readonly Hop[] = []) => hops.map((hop) => legOf(hop, stems, centre));
+  const points = (hops: readonly DiagramHop[] = []) => hops.map((hop) => legOf(hop, stems, centre));
   const ways = waysOf(lab);
   return {
     width: right + MARGIN,
@@ -138,8 +138,8 @@ export function pictureOf(lab: Lab): Picture {
 
 /** Returns the polyline of a hop: from the source node, along the segment, to the target node. */
 function legOf(
-  { from, segment, to }: Hop,
-  stems: readonly PictureStem[],
+  { from, segment, to }: DiagramHop,
+  stems: readonly DiagramLink[],
   centre: ReadonlyMap<string, number>,
 ): readonly (readonly [number, number])[] {
   const [a, b] = [from, to].map((node) => stems.find((s) => s.node === node && s.segment === segment));
@@ -152,7 +152,7 @@ function legOf(
   ];
 }
 
-function labelOf(text: string): PictureLabel {
+function labelOf(text: string): DiagramLabel {
   if (text.startsWith('VIP ')) return { text, kind: 'vip' };
   if (text.startsWith('LIP ')) return { text, kind: 'lip' };
   return { text, kind: /^[\d:]|^[0-9a-f]+:/.test(text) ? 'address' : 'device' };

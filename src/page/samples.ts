@@ -1,11 +1,11 @@
-import type { Sample } from '../scenario/outage.ts';
-import type { Samples } from './data.ts';
+import type { ProbeSample } from '../scenario/outage.ts';
+import type { PackedSamples } from './data.ts';
 
 /**
  * Packs samples in start order, with times relative to `originUs`. Downsamples if there are more than `maxSamples`, but
  * always keeps the samples at both edges of an outage.
  */
-export function packed(samples: readonly Sample[], zero: number, most: number): Samples {
+export function packed(samples: readonly ProbeSample[], zero: number, most: number): PackedSamples {
   const sorted = [...samples].sort((a, b) => a.at - b.at);
   const every = Math.max(1, Math.ceil(sorted.length / most));
   const kept = sorted.filter(

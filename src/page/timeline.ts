@@ -5,10 +5,10 @@ import type { CheckResult } from '../events.ts';
 import type { Lab } from '../model/lab.ts';
 import { nodeOf } from '../model/lookup.ts';
 import type { Packet, VrrpPacket } from '../net/packet.ts';
-import type { Sample } from '../scenario/outage.ts';
-import type { Lane, Mark, OutagePage, ProbeLine, Timeline } from './data.ts';
+import type { ProbeSample } from '../scenario/outage.ts';
+import type { LaneData, OutagePage, ProbeLine, Timeline, TimelineMarker } from './data.ts';
 import { type HealthChange, healthLanes } from './health-lanes.ts';
-import type { Stretch } from './packets.ts';
+import type { CaptureTimeRange } from './packets.ts';
 import { packed } from './samples.ts';
 
 /** How much time a timeline shows before the fault. */
@@ -19,23 +19,23 @@ export interface ProbeFile {
   readonly name: string;
   readonly half: 'loss' | 'return';
   readonly client: string | undefined;
-  readonly samples: readonly Sample[];
+  readonly samples: readonly ProbeSample[];
 }
 
-export interface Happening {
+export interface TimelineEvent {
   readonly at: number;
-  readonly kind: Mark['kind'];
+  readonly kind: TimelineMarker['kind'];
   readonly text: string;
 }
 
 /** One run of a fault step: its probes and the results based on them. */
-export interface FaultRun {
+export interface RecordedFaultRun {
   readonly probes: readonly ProbeFile[];
   readonly results: readonly { readonly key: string; readonly result: CheckResult }[];
 }
 
 /** Returns the time range covered by a run's samples, or undefined if there are none. */
-export function stretchOf({ probes }: FaultRun): Stretch | undefined {
+export function stretchOf({ probes }: RecordedFaultRun): CaptureTimeRange | undefined {
   let [from, to] = [Number.POSITIVE_INFINITY, 0];
   for (const { samples } of probes)
     for (const s of samples) {
@@ -48,8 +48,8 @@ export function stretchOf({ probes }: FaultRun): Stretch | undefined {
 /** Returns undefined if the run has no samples. */
 export function timelineOf(
   lab: Lab | undefined,
-  run: FaultRun,
-  happenings: readonly Happening[],
+  run: RecordedFaultRun,
+  happenings: readonly TimelineEvent[],
   { announced, health }: { readonly announced: readonly Packet[]; readonly health: readonly HealthChange[] },
   most: number,
 ): Timeline | undefined {
@@ -75,7 +75,7 @@ export function timelineOf(
   };
 }
 
-function probeLines({ probes }: FaultRun, zero: number, from: number, most: number): readonly ProbeLine[] {
+function probeLines({ probes }: RecordedFaultRun, zero: number, from: number, most: number): readonly ProbeLine[] {
   const clients = [...new Set(probes.map((p) => p.client))];
   return clients.map((client) => {
     const samples = probes
@@ -99,10 +99,10 @@ function probeLines({ probes }: FaultRun, zero: number, from: number, most: numb
 }
 
 /** Builds a lane for each member of each VRRP instance from captured packets. */
-export function lanesOf(lab: Lab, packets: readonly Packet[], after: (at: number) => number): readonly Lane[] {
+export function lanesOf(lab: Lab, packets: readonly Packet[], after: (at: number) => number): readonly LaneData[] {
   return lab.vrrp.flatMap((vrrp) => {
     const periods = reigns(lab, vrrp, packets);
-    return vrrp.members.map(({ node: name }): Lane => {
+    return vrrp.members.map(({ node: name }): LaneData => {
       const node = nodeOf(lab, name);
       const own = packets.filter((p): p is VrrpPacket => isAdvertOf(vrrp, p) && sends(vrrp, node, p));
       return {
@@ -119,7 +119,7 @@ export function lanesOf(lab: Lab, packets: readonly Packet[], after: (at: number
 
 /** Returns undefined if the check did not measure an outage. */
 function outageOf(
-  { probes }: FaultRun,
+  { probes }: RecordedFaultRun,
   key: string,
   { subject, verdict, expected: promised, metrics: figures, evidence }: CheckResult,
   after: (at: number) => number,
@@ -141,7 +141,7 @@ function outageOf(
 }
 
 /** Calculates the start of an outage backwards from the first response after the last loss. */
-function startOf(samples: readonly Sample[], outage: number): number | undefined {
+function startOf(samples: readonly ProbeSample[], outage: number): number | undefined {
   const fresh = samples.filter((s) => s.kind === 'new').sort((a, b) => a.at - b.at);
   const last = fresh.findLastIndex((s) => !s.ok);
   const recovery = fresh[last + 1];

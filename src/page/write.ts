@@ -5,14 +5,14 @@ import { writeSummaryFile } from '../report/write-summary.ts';
 import type { PageData } from './data.ts';
 import { pageOf } from './folder.ts';
 import { pageHtml } from './html.ts';
-import type { Limits } from './lab-page.ts';
+import type { PageLimits } from './lab-page.ts';
 
 export const PAGE_FILE = 'report.html';
 
 const MOST_BYTES = 5_000_000;
 
 /** Increasingly strict limits, tried in order until the page is small enough. */
-const LIMITS: readonly (Limits & { readonly left?: string })[] = [
+const LIMITS: readonly (PageLimits & { readonly left?: string })[] = [
   { fileBytes: 64 * 1024, samples: 2000 },
   { fileBytes: 8 * 1024, samples: 800, left: 'Only files below 8 KiB are shown here; the others are linked.' },
   { fileBytes: 0, samples: 400, left: 'Files are linked instead of embedded, and probe data is downsampled.' },

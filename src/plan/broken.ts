@@ -1,19 +1,19 @@
-import type { Running, Unfinished } from './lab-state.ts';
+import type { LabDeployment, UnfinishedNodes } from './lab-state.ts';
 
 /** A broken part of a lab, and how to repair it. */
-export interface Broken {
+export interface DeploymentProblem {
   readonly problem: string;
   readonly fix: string;
 }
 
 /** Returns the `lab up` command line that reproduces a running lab. */
-export function upCommand({ name, lab }: Pick<Running, 'name' | 'lab'>): string {
+export function upCommand({ name, lab }: Pick<LabDeployment, 'name' | 'lab'>): string {
   const file = lab?.from ?? lab?.lab ?? name;
   return `lab up ${/[^\w./-]/.test(file) ? JSON.stringify(file) : file}${lab && lab.lab !== name ? ` --name ${name}` : ''}`;
 }
 
 /** Lists the problems of a deployed lab, most severe first, based on its containers and any interrupted start-up. */
-export function brokenOf(running: Running, unfinished: Unfinished = []): readonly Broken[] {
+export function brokenOf(running: LabDeployment, unfinished: UnfinishedNodes = []): readonly DeploymentProblem[] {
   const { name, lab, fabric } = running;
   const up = `\`${upCommand(running)}\``;
   const over = `run ${up} to recreate the lab, or \`lab down ${name}\` to remove it`;
@@ -25,7 +25,7 @@ export function brokenOf(running: Running, unfinished: Unfinished = []): readonl
     return [
       { problem: `its start-up did not finish: ${running.by ?? 'a process'} started it and then exited`, fix: over },
     ];
-  return lab.nodes.flatMap((n): Broken[] => {
+  return lab.nodes.flatMap((n): DeploymentProblem[] => {
     const container = running.nodes.get(n.name);
     if (!container)
       return [{ problem: `the container of node ${n.name} was removed`, fix: `run ${up} to recreate it` }];

@@ -1,8 +1,8 @@
 import { setMaxListeners } from 'node:events';
-import { CannotObserve } from '../cannot-observe.ts';
+import { ObservationError } from '../cannot-observe.ts';
 import { Failure } from '../failure.ts';
 import type { AbortableRunner, CommandRunner } from './command-runner.ts';
-import { type Change, lineOf, note, noted, strike, wordsOf } from './journal.ts';
+import { type JournalEntry, lineOf, note, noted, strike, wordsOf } from './journal.ts';
 
 /** How long a change in progress may continue after the run is aborted. */
 export const SETTLE_MS = 15_000;
@@ -10,8 +10,8 @@ export const SETTLE_MS = 15_000;
 export const UNDO_MS = 60_000;
 
 /** A change and the function that undoes it. The executor passed to `undo` keeps working after the run is aborted. */
-export interface Undoable<Runner> {
-  readonly change: Change;
+export interface UndoableChange<Runner> {
+  readonly change: JournalEntry;
   readonly undo: (hand: Runner) => Promise<unknown>;
 }
 
@@ -30,7 +30,7 @@ export function notPutBack(lab: string, left: readonly string[], why?: unknown):
 }
 
 /** Creates a change that is undone by running a command in a node. */
-export function byCommand(what: string, node: string, command: readonly string[]): Undoable<CommandRunner> {
+export function byCommand(what: string, node: string, command: readonly string[]): UndoableChange<CommandRunner> {
   return { change: { what, node, command: [...command] }, undo: (hand) => hand.run(node, command) };
 }
 
@@ -39,12 +39,12 @@ export function byCommand(what: string, node: string, command: readonly string[]
  * until it is undone. After an abort, changes in progress get 15 s to finish, followed by `undoTimeoutMs` to undo
  * everything.
  */
-export class Changes<Runner extends AbortableRunner<Runner>> {
+export class ChangeTracker<Runner extends AbortableRunner<Runner>> {
   readonly #hand: Runner;
   readonly #within: number;
   readonly #gone: AbortSignal | undefined;
   /** Changes made by this process and not yet undone, the oldest first. */
-  readonly #own = new Map<string, Undoable<Runner>>();
+  readonly #own = new Map<string, UndoableChange<Runner>>();
   readonly #settle = new AbortController();
   readonly #late = new AbortController();
 
@@ -55,7 +55,7 @@ export class Changes<Runner extends AbortableRunner<Runner>> {
     this.#gone = gone;
     setMaxListeners(0, this.#settle.signal, this.#late.signal);
     const abort = () => {
-      const late = (ms: number) => new CannotObserve(`timed out ${ms / 1000} s after the interruption`);
+      const late = (ms: number) => new ObservationError(`timed out ${ms / 1000} s after the interruption`);
       setTimeout(() => this.#settle.abort(late(SETTLE_MS)), SETTLE_MS).unref();
       setTimeout(() => this.#late.abort(late(SETTLE_MS + within)), SETTLE_MS + within).unref();
     };
@@ -74,8 +74,8 @@ export class Changes<Runner extends AbortableRunner<Runner>> {
    * are left in place.
    */
   async make<R>(
-    changes: readonly Undoable<Runner>[],
-    work: (hand: Runner, beside: readonly Change[]) => Promise<R>,
+    changes: readonly UndoableChange<Runner>[],
+    work: (hand: Runner, beside: readonly JournalEntry[]) => Promise<R>,
   ): Promise<R> {
     this.#hand.signal.throwIfAborted();
     const hand = this.#hand.withSignal(this.#until(this.#settle.signal));
@@ -104,17 +104,20 @@ export class Changes<Runner extends AbortableRunner<Runner>> {
    * of each `undo` in the order of `changes`.
    * @throws ObservationError for the first change that cannot be undone.
    */
-  async undo<R>(changes: readonly { change: Change; undo: (hand: Runner) => Promise<R> }[], more = 0): Promise<R[]> {
+  async undo<R>(
+    changes: readonly { change: JournalEntry; undo: (hand: Runner) => Promise<R> }[],
+    more = 0,
+  ): Promise<R[]> {
     const signal = this.#until(this.#late.signal, AbortSignal.timeout(this.#within + more));
     const hand = this.#hand.withSignal(signal);
-    const done: { readonly change: Change; readonly gave: R }[] = [];
+    const done: { readonly change: JournalEntry; readonly gave: R }[] = [];
     let failure: { readonly error: unknown } | undefined;
     for (const { change, undo } of [...changes].reverse()) {
       try {
         done.unshift({ change, gave: await undo(hand) });
       } catch (error) {
         const late = signal.aborted && !this.#gone?.aborted;
-        failure ??= { error: late ? new CannotObserve(`${wordsOf(change)} could not be undone in time`) : error };
+        failure ??= { error: late ? new ObservationError(`${wordsOf(change)} could not be undone in time`) : error };
       }
     }
     if (done.length > 0) {
@@ -130,7 +133,7 @@ export class Changes<Runner extends AbortableRunner<Runner>> {
 
   /** Makes changes for the duration of `work`, and always undoes them. */
   async during<T>(
-    changes: readonly Undoable<Runner>[],
+    changes: readonly UndoableChange<Runner>[],
     make: (hand: Runner) => Promise<unknown>,
     work: () => Promise<T>,
   ): Promise<T> {

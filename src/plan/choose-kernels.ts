@@ -4,13 +4,13 @@ import type { Engine } from '../engine/engine.ts';
 import { type Image, imageTag, isOwn, NODE } from '../engine/images.ts';
 import { Failure } from '../failure.ts';
 import { GIVING, kernels, PLAIN } from '../kernels/index.ts';
-import type { Availability, Tried } from '../kernels/kernel.ts';
+import type { KernelAvailability, KernelProbeTarget } from '../kernels/kernel.ts';
 import { needed } from '../kernels/needs.ts';
 import { imageWith, probeKernel } from '../kernels/probe.ts';
 import { needsModules } from '../layout/files.ts';
 import { kernelNeeds, needsKernel } from '../layout/kernel-needs.ts';
 import { withServers } from '../layout/servers.ts';
-import type { Builds, Lab } from '../model/lab.ts';
+import type { CustomBuilds, Lab } from '../model/lab.ts';
 import { found } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import { KERNELS, type KernelChoice, type KernelName } from '../model/words.ts';
@@ -18,15 +18,15 @@ import { domainsOf } from '../nodes/domain.ts';
 import { whyNoFrr, withOwnFrr } from '../nodes/own-frr.ts';
 
 /** Thrown when this engine has no kernel or driver that can run a lab, so the lab cannot be tested. */
-export class CannotRun extends Failure<
+export class UnsupportedLabError extends Failure<
   'kernel-not-usable' | 'no-usable-kernel' | 'no-driver' | 'no-routing' | 'no-extra'
 > {}
 
 /** Builds an image if the engine does not have it. */
-export type Ensure = (image: Image) => Promise<void>;
+export type ImageProvider = (image: Image) => Promise<void>;
 
 /** The kernel selected for a node, with an explanation. */
-export interface Chosen {
+export interface KernelSelection {
   readonly kernel: KernelName;
   readonly why: string;
 }
@@ -48,7 +48,7 @@ export function imagesOf(lab: Lab): readonly Image[] {
   const images = driversOf(lab).map((driver) => imageOf(driver, lab.builds));
   const routes = lab.nodes.some((n) => domainsOf(lab, n).length > 0);
   const why = routes ? whyNoFrr(lab.builds) : undefined;
-  if (why !== undefined) throw new CannotRun('no-routing', { program: 'FRR', why });
+  if (why !== undefined) throw new UnsupportedLabError('no-routing', { program: 'FRR', why });
   return [NODE, ...images, ...lab.nodes.map((node) => imageOfNode(lab, node, PLAIN))];
 }
 
@@ -60,9 +60,9 @@ export function imagesBefore(lab: Lab): readonly Image[] {
   return [...availableImages(driversOf(lab)), ...lab.nodes.map((node) => withServers(NODE, lab, node))];
 }
 
-function imageOf(driver: Driver, builds: Builds | undefined): Image {
+function imageOf(driver: Driver, builds: CustomBuilds | undefined): Image {
   const why = driver.missing(builds);
-  if (why !== undefined) throw new CannotRun('no-driver', { driver: driver.name, why });
+  if (why !== undefined) throw new UnsupportedLabError('no-driver', { driver: driver.name, why });
   return driver.image(builds);
 }
 
@@ -81,7 +81,7 @@ export function runsOwn(lab: Lab): boolean {
   try {
     return ownOf(lab).length > 0;
   } catch (error) {
-    if (error instanceof CannotRun) return true;
+    if (error instanceof UnsupportedLabError) return true;
     throw error;
   }
 }
@@ -109,7 +109,7 @@ function carriedBy(node: LabNode): Driver {
  * Returns what to probe a kernel for: the node's driver and any additional features. Returns undefined if any kernel
  * will do, or if the driver only runs on the host kernel.
  */
-function tried(lab: Lab, node: LabNode): Tried | undefined {
+function tried(lab: Lab, node: LabNode): KernelProbeTarget | undefined {
   const driver = carriedBy(node);
   if (node.driver && !driver.ownKernels) return undefined;
   if (!needsKernel(lab, node)) return undefined;
@@ -122,9 +122,13 @@ function tried(lab: Lab, node: LabNode): Tried | undefined {
  * they are probed.
  * @throws UnsupportedLabError if no kernel can run a director or a requested kernel does not work.
  */
-export async function explainKernels(engine: Engine, lab: Lab, ensure: Ensure): Promise<ReadonlyMap<string, Chosen>> {
-  const chosen = new Map<string, Chosen>();
-  const best = new Map<string, Chosen>();
+export async function explainKernels(
+  engine: Engine,
+  lab: Lab,
+  ensure: ImageProvider,
+): Promise<ReadonlyMap<string, KernelSelection>> {
+  const chosen = new Map<string, KernelSelection>();
+  const best = new Map<string, KernelSelection>();
   for (const node of lab.nodes) {
     const wanted = wantedKernel(lab, node);
     const what = tried(lab, node);
@@ -146,7 +150,7 @@ export async function explainKernels(engine: Engine, lab: Lab, ensure: Ensure): 
       const asked = (node.kind === 'director' && !idle) || (node.container !== undefined && what !== undefined);
       if (!given && (kernels[kernel].own || asked)) {
         const { usable, why } = await attempt(engine, kernel, what ?? carriedBy(node), ensure, lab.builds);
-        if (!usable) throw new CannotRun('kernel-not-usable', { node: node.name, kernel, why });
+        if (!usable) throw new UnsupportedLabError('kernel-not-usable', { node: node.name, kernel, why });
       }
       chosen.set(node.name, {
         kernel,
@@ -170,10 +174,10 @@ function describeFixedChoice(node: LabNode, usesPassthrough: boolean): string {
  */
 async function tryExtra(
   engine: Engine,
-  builds: Builds | undefined,
+  builds: CustomBuilds | undefined,
   node: LabNode,
   kernel: KernelName,
-  ensure: Ensure,
+  ensure: ImageProvider,
 ): Promise<void> {
   const driver = carriedBy(node);
   const extra = node.driver ? driver.extra(node) : undefined;
@@ -190,14 +194,15 @@ async function tryExtra(
     ensure,
     builds,
   );
-  if (!usable) throw new CannotRun('no-extra', { node: node.name, key: extra.name, why, wanted: extra.trial.wanted });
+  if (!usable)
+    throw new UnsupportedLabError('no-extra', { node: node.name, key: extra.name, why, wanted: extra.trial.wanted });
 }
 
 /** Returns the kernel of each node; see `explainKernels`. */
 export async function chooseKernels(
   engine: Engine,
   lab: Lab,
-  ensure: Ensure = async () => undefined,
+  ensure: ImageProvider = async () => undefined,
 ): Promise<ReadonlyMap<string, KernelName>> {
   const chosen = await explainKernels(engine, lab, ensure);
   // Kernels are probed on a driver image, which may differ from the node's final image.
@@ -215,10 +220,10 @@ function reasons(lab: Lab, node: LabNode): readonly string[] {
 async function attempt(
   engine: Engine,
   name: KernelName,
-  what: Tried,
-  ensure: Ensure,
-  builds: Builds | undefined,
-): Promise<Availability> {
+  what: KernelProbeTarget,
+  ensure: ImageProvider,
+  builds: CustomBuilds | undefined,
+): Promise<KernelAvailability> {
   const missing = kernels[name].missing?.(builds);
   if (missing !== undefined) return { usable: false, version: '', why: missing };
   try {
@@ -233,15 +238,15 @@ async function attempt(
 /** Returns the first kernel that passes the probe. `node` is set if the requirements are specific to one node. */
 async function bestKernel(
   engine: Engine,
-  what: Tried,
-  ensure: Ensure,
-  { node, builds }: { node: string | undefined; builds: Builds | undefined },
-): Promise<Chosen> {
+  what: KernelProbeTarget,
+  ensure: ImageProvider,
+  { node, builds }: { node: string | undefined; builds: CustomBuilds | undefined },
+): Promise<KernelSelection> {
   const refused: string[] = [];
   for (const name of Object.keys(kernels) as KernelName[]) {
     const { usable, why } = await attempt(engine, name, what, ensure, builds);
     if (usable) return { kernel: name, why: [...refused, `${name}: ${why}`].join('; ') };
     refused.push(`${name}: ${why}`);
   }
-  throw new CannotRun('no-usable-kernel', { node, reasons: refused, wanted: [what.trial.wanted] });
+  throw new UnsupportedLabError('no-usable-kernel', { node, reasons: refused, wanted: [what.trial.wanted] });
 }

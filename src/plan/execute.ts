@@ -4,16 +4,16 @@ import { driverOf } from '../drivers/index.ts';
 import type { Engine } from '../engine/engine.ts';
 import { type Image, imageTag, NODE } from '../engine/images.ts';
 import { containerName, packLab } from '../engine/labels.ts';
-import { Refusal } from '../engine/refusal.ts';
-import type { Emit } from '../events.ts';
+import { EngineError } from '../engine/refusal.ts';
+import type { EventSink } from '../events.ts';
 import { eventually } from '../eventually.ts';
-import { LINKS_FOLLOW, verifyWiring, WIRE, type WireTarget, wiringJob } from '../fabric/wiring.ts';
+import { LINKS_FOLLOW, verifyWiring, WIRE, type WiringTarget, wiringJob } from '../fabric/wiring.ts';
 import { Failure } from '../failure.ts';
 import { kernels, PLAIN } from '../kernels/index.ts';
 import { nodeFiles } from '../layout/files.ts';
 import { lackingHint } from '../layout/kernel-needs.ts';
 import { partOf } from '../layout/part-of.ts';
-import type { ContainerNeeds } from '../model/container.ts';
+import type { ContainerRequirements } from '../model/container.ts';
 import { LABEL } from '../model/docker-labels.ts';
 import type { Lab } from '../model/lab.ts';
 import { collectLabSecrets } from '../model/lab-secrets.ts';
@@ -24,13 +24,13 @@ import { unreachable } from '../result.ts';
 import { script } from '../shell.ts';
 import { mapStrings } from '../visible.ts';
 import { imageOfNode } from './choose-kernels.ts';
-import { Hold, whoWeAre } from './hold.ts';
-import type { Running } from './lab-state.ts';
+import { LabLock, whoWeAre } from './hold.ts';
+import type { LabDeployment } from './lab-state.ts';
 import { namedByLab } from './own-names.ts';
-import type { Op, Plan } from './reconcile.ts';
+import type { DeploymentPlan, PlanOperation } from './reconcile.ts';
 
 export interface ExecuteOptions {
-  readonly emit: Emit;
+  readonly emit: EventSink;
   readonly signal?: AbortSignal | undefined;
   /** How long nodes may take to boot. Slow kernels raise this to their `minBootTimeoutMs`. */
   readonly bootDeadline: number;
@@ -49,20 +49,20 @@ const WORDS_MS = 2000;
 const FABRIC_MB = 1024;
 
 /** Another process created the lab's fabric first, so the container name is taken. */
-export class SomebodyElse extends Error {
+export class ConcurrentCreationError extends Error {
   override readonly name = 'ConcurrentCreationError';
 }
 
 /**
  * Returns the fabric's container requirements, including those of netem hops if one of the lab's kernels supports them.
  */
-function fabricNeeds(nodeKernels: ReadonlyMap<string, KernelName>): ContainerNeeds {
+function fabricNeeds(nodeKernels: ReadonlyMap<string, KernelName>): ContainerRequirements {
   const [hop] = [...nodeKernels.values()].flatMap((name) => kernels[name].hop ?? []);
   return { ...(hop?.needs ?? kernels[PLAIN].needs), memoryMb: FABRIC_MB };
 }
 
 /** Executes a deployment plan. All decisions are made beforehand, in `reconcile`. */
-export class Executor {
+export class PlanRunner {
   readonly #engine: Engine;
   readonly #lab: Lab;
   readonly #kernels: ReadonlyMap<string, KernelName>;
@@ -74,13 +74,13 @@ export class Executor {
   /** Container IDs in creation order. A newly created fabric comes first. */
   readonly made: string[] = [];
   /** Acquired as soon as a newly created fabric is running. */
-  hold: Hold | undefined;
+  hold: LabLock | undefined;
 
   constructor(
     engine: Engine,
     lab: Lab,
     nodeKernels: ReadonlyMap<string, KernelName>,
-    running: Running,
+    running: LabDeployment,
     options: ExecuteOptions,
   ) {
     this.#engine = engine;
@@ -102,7 +102,7 @@ export class Executor {
    * Runs the stages in order, checking for an abort between them. If an operation fails, waits for the rest of its
    * stage and throws the first error.
    */
-  async run(plan: Plan): Promise<void> {
+  async run(plan: DeploymentPlan): Promise<void> {
     for (const stage of plan) {
       this.#options.signal?.throwIfAborted();
       const results = await Promise.allSettled(stage.map((op) => this.#do(op)));
@@ -126,7 +126,7 @@ export class Executor {
     return id;
   }
 
-  async #do(op: Op): Promise<void> {
+  async #do(op: PlanOperation): Promise<void> {
     switch (op.op) {
       case 'remove':
         await this.#engine.remove(op.id);
@@ -146,7 +146,7 @@ export class Executor {
             command: ['nodectl', 'fabric'],
             shares: WIRE_FOLDER,
           }).catch((error: unknown) => {
-            throw error instanceof Refusal && error.status === 409 ? new SomebodyElse() : error;
+            throw error instanceof EngineError && error.status === 409 ? new ConcurrentCreationError() : error;
           }),
         );
         return;
@@ -186,7 +186,7 @@ export class Executor {
         return;
       case 'hold':
         await this.#engine.start(this.#id(op.target));
-        this.hold = await Hold.first(this.#engine, this.#id(op.target));
+        this.hold = await LabLock.first(this.#engine, this.#id(op.target));
         return;
       case 'wire':
         await this.#wire(op.nodes, op);
@@ -281,7 +281,7 @@ export class Executor {
     return new Failure('nodes-not-up', mapStrings({ nodes: failed, output, why }, redact));
   }
 
-  #target(name: string): WireTarget {
+  #target(name: string): WiringTarget {
     const node = nodeOf(this.#lab, name);
     const kernel = kernels[this.#kernels.get(name) ?? PLAIN];
     return { node, token: this.#tokens.get(name) ?? '', files: nodeFiles(this.#lab, node, kernel) };
@@ -307,7 +307,7 @@ export class Executor {
 }
 
 /** Returns what a node's container needs: for its kernel, for the driver of a director, and for its programs. */
-function needsOf(lab: Lab, node: LabNode, kernel: KernelName): ContainerNeeds {
+function needsOf(lab: Lab, node: LabNode, kernel: KernelName): ContainerRequirements {
   const { needs, capabilities } = kernels[kernel];
   const own = node.driver ? driverOf(node).needs : { capabilities: [], devices: [], tmpfs: {}, memoryMb: 0 };
   const devices = node.driver ? (driverOf(node).extra(node)?.devices ?? []) : [];

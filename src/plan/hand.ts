@@ -1,15 +1,15 @@
-import { CannotObserve, Outpaced } from '../cannot-observe.ts';
-import { type Engine, type ExecResult, type ExecStream, LOOK, Overrun } from '../engine/engine.ts';
-import { Refusal } from '../engine/refusal.ts';
+import { MissedObservationError, ObservationError } from '../cannot-observe.ts';
+import { CommandLimitError, type Engine, type ExecResult, type ExecStream, LOOK } from '../engine/engine.ts';
+import { EngineError } from '../engine/refusal.ts';
 import { unlessAborted } from '../engine/streams.ts';
 import { eventually } from '../eventually.ts';
 import type { Lab } from '../model/lab.ts';
 import { shell } from '../shell.ts';
-import { Changes, UNDO_MS } from './changes.ts';
+import { ChangeTracker, UNDO_MS } from './changes.ts';
 import type { AbortableRunner } from './command-runner.ts';
 import type { RunningLab } from './lab-state.ts';
 
-export { CannotObserve, Outpaced };
+export { MissedObservationError, ObservationError };
 
 /** No built-in command takes this long, but a user-supplied replacement might never exit. */
 const LONGEST_MS = 180_000;
@@ -17,12 +17,12 @@ const LONGEST_MS = 180_000;
 const RELEASE_MS = 10_000;
 
 /** A command result with its start time. */
-export interface Timed extends ExecResult {
+export interface TimedExecResult extends ExecResult {
   /** Read from the engine's wall clock inside the node, immediately before the command starts. */
   readonly at: number;
 }
 
-export interface HandOptions {
+export interface LabExecutorOptions {
   /** Aborted when the lab is removed. */
   readonly gone?: AbortSignal | undefined;
   /** Timeout for undoing all of this process's changes after an abort. */
@@ -33,21 +33,21 @@ export interface HandOptions {
 const CHANGE = 'LAB_CHANGE=1';
 
 /** Runs commands in the nodes and the fabric of a running lab. */
-export class Hand implements AbortableRunner<Hand> {
+export class LabExecutor implements AbortableRunner<LabExecutor> {
   readonly engine: Engine;
   readonly running: RunningLab;
   readonly signal: AbortSignal;
-  readonly #options: HandOptions;
+  readonly #options: LabExecutorOptions;
   /** Arguments prepended to each command to mark it as a change. See `waitForChangeCommands`. */
   readonly #prefix: readonly string[];
   readonly #programs = new Set<ExecStream>();
-  #changes: Changes<Hand> | undefined;
+  #changes: ChangeTracker<LabExecutor> | undefined;
 
   constructor(
     engine: Engine,
     running: RunningLab,
     signal: AbortSignal,
-    options: HandOptions = {},
+    options: LabExecutorOptions = {},
     prefix: readonly string[] = [],
   ) {
     this.engine = engine;
@@ -58,14 +58,14 @@ export class Hand implements AbortableRunner<Hand> {
   }
 
   /** The temporary changes that this process makes in the lab and must undo. */
-  get changes(): Changes<Hand> {
-    this.#changes ??= new Changes<Hand>(this, this.#options.undoWithin ?? UNDO_MS, this.#options.gone);
+  get changes(): ChangeTracker<LabExecutor> {
+    this.#changes ??= new ChangeTracker<LabExecutor>(this, this.#options.undoWithin ?? UNDO_MS, this.#options.gone);
     return this.#changes;
   }
 
   /** Returns an executor for applying changes to the same lab, with a different abort signal. */
-  withSignal(signal: AbortSignal): Hand {
-    return new Hand(this.engine, this.running, signal, this.#options, ['env', CHANGE]);
+  withSignal(signal: AbortSignal): LabExecutor {
+    return new LabExecutor(this.engine, this.running, signal, this.#options, ['env', CHANGE]);
   }
 
   get lab(): Lab {
@@ -74,7 +74,7 @@ export class Hand implements AbortableRunner<Hand> {
 
   containerOf(node: string): string {
     const container = this.running.nodes.get(node);
-    if (!container) throw new CannotObserve(`node "${node}" of lab "${this.running.name}" has no container`);
+    if (!container) throw new ObservationError(`node "${node}" of lab "${this.running.name}" has no container`);
     return container.id;
   }
 
@@ -97,17 +97,17 @@ export class Hand implements AbortableRunner<Hand> {
   /**
    * Like `tryRun`, but also returns the actual start time. The engine can take more than a second to start a command.
    */
-  async tryTimed(node: string, command: readonly string[]): Promise<Timed> {
+  async tryTimed(node: string, command: readonly string[]): Promise<TimedExecResult> {
     return timed(await this.#exec(this.containerOf(node), clocked(this.#tethered(command)), node));
   }
 
   /** Like `tryRunTimed`, but throws ObservationError if the command fails. */
-  async timed(node: string, command: readonly string[]): Promise<Timed> {
+  async timed(node: string, command: readonly string[]): Promise<TimedExecResult> {
     return succeeded(node, command, await this.tryTimed(node, command));
   }
 
   /** Like `runTimed`, but runs in the node's container, outside its guest kernel. */
-  async timedOutside(node: string, command: readonly string[]): Promise<Timed> {
+  async timedOutside(node: string, command: readonly string[]): Promise<TimedExecResult> {
     const where = `${node} (outside the guest kernel)`;
     return succeeded(
       where,
@@ -117,7 +117,7 @@ export class Hand implements AbortableRunner<Hand> {
   }
 
   /** Like `runTimed`, but runs in the fabric. */
-  async timedInFabric(command: readonly string[]): Promise<Timed> {
+  async timedInFabric(command: readonly string[]): Promise<TimedExecResult> {
     return succeeded(
       'fabric',
       command,
@@ -151,9 +151,9 @@ export class Hand implements AbortableRunner<Hand> {
   async #exec(container: string, command: readonly string[], where: string): Promise<ExecResult> {
     const options = { signal: this.signal, within: LONGEST_MS, lane: this.#lane };
     return this.engine.exec(container, command, options).catch((error: unknown) => {
-      if (error instanceof Refusal) throw new CannotObserve(error.message, error.hint);
-      if (error instanceof Overrun)
-        throw new CannotObserve(`${where}: ${error.message}: ${command.join(' ').slice(0, 80)}`);
+      if (error instanceof EngineError) throw new ObservationError(error.message, error.hint);
+      if (error instanceof CommandLimitError)
+        throw new ObservationError(`${where}: ${error.message}: ${command.join(' ').slice(0, 80)}`);
       throw error;
     });
   }
@@ -202,14 +202,14 @@ function clocked(command: readonly string[]): readonly string[] {
   return shell('date +%s%6N; exec "$@"', ...command);
 }
 
-function timed(result: ExecResult): Timed {
+function timed(result: ExecResult): TimedExecResult {
   const end = result.stdout.indexOf('\n');
   return { ...result, at: Number(result.stdout.slice(0, end)), stdout: result.stdout.slice(end + 1) };
 }
 
 function succeeded<R extends ExecResult>(where: string, command: readonly string[], result: R): R {
   if (result.code === 0) return result;
-  throw new CannotObserve(
+  throw new ObservationError(
     `${where}: \`${command.join(' ').slice(0, 80)}\` exited with code ${result.code}: ${result.stderr.trim() || result.stdout.trim()}`,
   );
 }

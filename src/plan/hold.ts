@@ -2,12 +2,12 @@ import { hostname } from 'node:os';
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Engine, ExecStream } from '../engine/engine.ts';
-import { Refusal } from '../engine/refusal.ts';
+import { EngineError } from '../engine/refusal.ts';
 import { unlessAborted } from '../engine/streams.ts';
-import type { Emit } from '../events.ts';
+import type { EventSink } from '../events.ts';
 import { Failure } from '../failure.ts';
 import { script } from '../shell.ts';
-import type { Running, Unfinished } from './lab-state.ts';
+import type { LabDeployment, UnfinishedNodes } from './lab-state.ts';
 import { observe } from './observe.ts';
 
 /**
@@ -43,7 +43,7 @@ export function fateOf(who: string): keyof typeof LEFT_MS {
  * The right to change a lab, which one process has at a time (images/node/lib/lock-lab.sh). It ends with this process,
  * however the process ends.
  */
-export class Hold {
+export class LabLock {
   readonly #keeper: ExecStream;
   readonly #lines: AsyncIterator<string>;
 
@@ -54,13 +54,13 @@ export class Hold {
   }
 
   /** Requests the lock in a fabric. Read the outcome with `nextMessage`. */
-  static async ask(engine: Engine, fabric: string, turn: 'first' | 'next'): Promise<Hold> {
-    return new Hold(await engine.execStream(fabric, script('lock-lab', whoWeAre(), turn)));
+  static async ask(engine: Engine, fabric: string, turn: 'first' | 'next'): Promise<LabLock> {
+    return new LabLock(await engine.execStream(fabric, script('lock-lab', whoWeAre(), turn)));
   }
 
   /** Locks a lab whose fabric this process created. Throws if the fabric has exited. */
-  static async first(engine: Engine, fabric: string): Promise<Hold> {
-    const hold = await Hold.ask(engine, fabric, 'first');
+  static async first(engine: Engine, fabric: string): Promise<LabLock> {
+    const hold = await LabLock.ask(engine, fabric, 'first');
     if ((await hold.next())?.word !== 'held') throw LOST;
     return hold;
   }
@@ -96,15 +96,15 @@ export class Hold {
 }
 
 /** The state of a lab at the time the lock was acquired. */
-export interface Turn {
-  readonly running: Running;
-  readonly unfinished: Unfinished;
+export interface LockedLabState {
+  readonly running: LabDeployment;
+  readonly unfinished: UnfinishedNodes;
   /** Absent if there is no fabric to lock. The unique container name then decides which process creates it. */
-  readonly hold?: Hold;
+  readonly hold?: LabLock;
 }
 
-export interface TurnOptions {
-  readonly emit: Emit;
+export interface LabLockOptions {
+  readonly emit: EventSink;
   readonly signal?: AbortSignal | undefined;
   /** How long to wait for other processes. */
   readonly within: number;
@@ -115,7 +115,7 @@ export interface TurnOptions {
  * creator that died before taking the lock is detected when its containers stop changing.
  * @throws Failure naming the other process, on timeout.
  */
-export async function takeTurn(engine: Engine, name: string, options: TurnOptions): Promise<Turn> {
+export async function takeTurn(engine: Engine, name: string, options: LabLockOptions): Promise<LockedLabState> {
   const { signal } = options;
   const deadline = performance.now() + options.within;
   const reported = new Set<string>();
@@ -151,10 +151,10 @@ export async function takeTurn(engine: Engine, name: string, options: TurnOption
 /** Returns the current lock holder or, if the lock is free, any unfinished work. Does not wait. */
 export async function peek(
   engine: Engine,
-  { fabric, by = 'another process' }: Running,
-): Promise<{ readonly by?: string; readonly unfinished?: Unfinished }> {
+  { fabric, by = 'another process' }: LabDeployment,
+): Promise<{ readonly by?: string; readonly unfinished?: UnfinishedNodes }> {
   if (!fabric?.running) return fabric?.state === 'created' ? { by } : {};
-  const asked = await Hold.ask(engine, fabric.id, 'next');
+  const asked = await LabLock.ask(engine, fabric.id, 'next');
   try {
     const said = await asked.next();
     if (said?.word === 'held') return { unfinished: unfinishedOf(said.rest) };
@@ -164,12 +164,12 @@ export async function peek(
   }
 }
 
-function unfinishedOf(text: string): Unfinished {
+function unfinishedOf(text: string): UnfinishedNodes {
   return text === '*' ? 'all' : text.split(' ').filter((n) => n !== '');
 }
 
 /** `deadlineMs` is a `performance.now()` time. `onWait` is called with the current lock holder. */
-interface Waiting {
+interface WaitOptions {
   readonly deadline: number;
   readonly wait: (by: string) => void;
   readonly signal: AbortSignal | undefined;
@@ -181,12 +181,12 @@ interface Waiting {
  */
 async function hold(
   engine: Engine,
-  { by }: Running,
+  { by }: LabDeployment,
   fabric: string,
-  { deadline, wait, signal }: Waiting,
-): Promise<{ readonly hold: Hold; readonly unfinished: Unfinished } | undefined> {
-  const asked = await Hold.ask(engine, fabric, 'next').catch((error: unknown) => {
-    if (error instanceof Refusal) return undefined; // the fabric has just exited
+  { deadline, wait, signal }: WaitOptions,
+): Promise<{ readonly hold: LabLock; readonly unfinished: UnfinishedNodes } | undefined> {
+  const asked = await LabLock.ask(engine, fabric, 'next').catch((error: unknown) => {
+    if (error instanceof EngineError) return undefined; // the fabric has just exited
     throw error;
   });
   if (!asked) return undefined;

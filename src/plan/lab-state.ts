@@ -2,10 +2,10 @@ import type { Container } from '../engine/engine.ts';
 import type { Lab } from '../model/lab.ts';
 
 /** Nodes whose creation or start-up was interrupted, or `all` if the creation of the lab itself was. */
-export type Unfinished = 'all' | readonly string[];
+export type UnfinishedNodes = 'all' | readonly string[];
 
 /** The containers of a lab, as reported by the engine. */
-export interface Running {
+export interface LabDeployment {
   readonly name: string;
   /** Absent if its fabric is gone, or was created by a version whose definition this one cannot read. */
   readonly lab?: Lab;
@@ -19,7 +19,7 @@ export interface Running {
 }
 
 /** A running lab that can be examined: its definition and its fabric exist. */
-export interface RunningLab extends Running {
+export interface RunningLab extends LabDeployment {
   readonly lab: Lab;
   readonly fabric: Container;
 }

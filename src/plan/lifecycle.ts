@@ -3,8 +3,8 @@ import type { Engine } from '../engine/engine.ts';
 import type { Image } from '../engine/images.ts';
 import { fabricOf } from '../engine/labels.ts';
 import { ensureImages } from '../engine/ready-images.ts';
-import { Refusal } from '../engine/refusal.ts';
-import type { Emit } from '../events.ts';
+import { EngineError } from '../engine/refusal.ts';
+import type { EventSink } from '../events.ts';
 import { eventually } from '../eventually.ts';
 import { Failure } from '../failure.ts';
 import type { Lab } from '../model/lab.ts';
@@ -13,14 +13,14 @@ import { portName } from '../model/port-name.ts';
 import type { KernelName } from '../model/words.ts';
 import { upCommand } from './broken.ts';
 import { chooseKernels, imagesOf } from './choose-kernels.ts';
-import { Executor, SomebodyElse } from './execute.ts';
-import { type Turn, takeTurn } from './hold.ts';
-import type { Running, RunningLab } from './lab-state.ts';
+import { ConcurrentCreationError, PlanRunner } from './execute.ts';
+import { type LockedLabState, takeTurn } from './hold.ts';
+import type { LabDeployment, RunningLab } from './lab-state.ts';
 import { mustRun, observe } from './observe.ts';
-import { differences, type Plan, reconcile, removal, startedBy } from './reconcile.ts';
+import { type DeploymentPlan, differences, reconcile, removal, startedBy } from './reconcile.ts';
 
-export interface UpOptions {
-  readonly emit: Emit;
+export interface DeployOptions {
+  readonly emit: EventSink;
   readonly signal?: AbortSignal | undefined;
   readonly recreate: boolean;
   /** Timeout for nodes to boot, and for waiting on other processes that are starting the same lab. */
@@ -28,22 +28,22 @@ export interface UpOptions {
 }
 
 /** The outcome of starting a lab, and its resulting state. */
-export interface Up {
+export interface LabUpResult {
   readonly outcome: 'created' | 'completed' | 'unchanged';
   readonly running: RunningLab;
 }
 
-type Kernels = ReadonlyMap<string, KernelName>;
+type KernelsByNode = ReadonlyMap<string, KernelName>;
 
 /** Returns the kernels of a lab's nodes. Probes kernels, and builds images that are missing. */
-async function prepare(engine: Engine, lab: Lab, emit: Emit): Promise<Kernels> {
+async function prepare(engine: Engine, lab: Lab, emit: EventSink): Promise<KernelsByNode> {
   const ensure = (images: readonly Image[]) => ensureImages(engine, images, (text) => emit({ type: 'note', text }));
   await ensure(imagesOf(lab));
   return chooseKernels(engine, lab, (image) => ensure([image]));
 }
 
 /** Returns the plan for starting a lab. Probes kernels, and builds images that are missing. */
-export async function planUp(engine: Engine, lab: Lab, options: UpOptions): Promise<Plan> {
+export async function planUp(engine: Engine, lab: Lab, options: DeployOptions): Promise<DeploymentPlan> {
   const kernels = await prepare(engine, lab, options.emit);
   const turn = await takeTurn(engine, lab.name, { ...options, within: options.bootDeadline });
   turn.hold?.release();
@@ -53,10 +53,10 @@ export async function planUp(engine: Engine, lab: Lab, options: UpOptions): Prom
 /** @throws Failure if the lab is already running with a different definition. */
 function planFor(
   lab: Lab,
-  kernels: Kernels,
-  { running, unfinished }: Turn,
-  { recreate }: Pick<UpOptions, 'recreate'>,
-): Plan {
+  kernels: KernelsByNode,
+  { running, unfinished }: LockedLabState,
+  { recreate }: Pick<DeployOptions, 'recreate'>,
+): DeploymentPlan {
   if (running.lab && running.fabric?.running && running.nodes.size > 0 && unfinished !== 'all' && !recreate) {
     const changed = differences(running.lab, lab);
     if (changed.length > 0) {
@@ -71,7 +71,7 @@ function planFor(
  * name decides which one creates the lab, and the lab lock decides which one repairs it. On failure or abort, only the
  * containers of a newly created lab are removed.
  */
-export async function bringUp(engine: Engine, lab: Lab, options: UpOptions): Promise<Up> {
+export async function bringUp(engine: Engine, lab: Lab, options: DeployOptions): Promise<LabUpResult> {
   const began = performance.now();
   const [kernels, met] = await Promise.all([prepare(engine, lab, options.emit), observe(engine, lab.name)]);
   for (;;) {
@@ -104,7 +104,7 @@ export async function bringUp(engine: Engine, lab: Lab, options: UpOptions): Pro
       });
       return up;
     } catch (error) {
-      if (!(error instanceof SomebodyElse)) throw error;
+      if (!(error instanceof ConcurrentCreationError)) throw error;
     } finally {
       turn.hold?.release();
     }
@@ -112,7 +112,7 @@ export async function bringUp(engine: Engine, lab: Lab, options: UpOptions): Pro
 }
 
 /** Finds nodes that lost their links because their containers were restarted externally. */
-async function unwired(engine: Engine, { fabric }: Running, lab: Lab): Promise<readonly string[]> {
+async function unwired(engine: Engine, { fabric }: LabDeployment, lab: Lab): Promise<readonly string[]> {
   if (!fabric) return [];
   const { stdout } = await engine.exec(fabric.id, ['ls', '/sys/class/net']);
   const ports = new Set(stdout.split(/\s+/));
@@ -121,22 +121,22 @@ async function unwired(engine: Engine, { fabric }: Running, lab: Lab): Promise<r
 }
 
 /** Returns false if another process has already replaced the lab with one that matches the desired definition. */
-function isStillThere(met: Running, now: Running, lab: Lab): boolean {
+function isStillThere(met: LabDeployment, now: LabDeployment, lab: Lab): boolean {
   return met.fabric?.id === now.fabric?.id || !now.lab || differences(now.lab, lab).length > 0;
 }
 
 /** Executes a non-empty plan. */
 async function carryOut(
   engine: Engine,
-  { lab, kernels, plan }: { readonly lab: Lab; readonly kernels: Kernels; readonly plan: Plan },
-  turn: Turn,
-  options: UpOptions,
-): Promise<Up> {
+  { lab, kernels, plan }: { readonly lab: Lab; readonly kernels: KernelsByNode; readonly plan: DeploymentPlan },
+  turn: LockedLabState,
+  options: DeployOptions,
+): Promise<LabUpResult> {
   const { running } = turn;
   const fresh = plan.flat().some((op) => op.op === 'create-fabric');
   options.emit({ type: 'plan', lab: lab.name, nodes: lab.nodes.map((n) => n.name) });
   if (!fresh) await turn.hold?.begin(startedBy(plan));
-  const executor = new Executor(engine, lab, kernels, running, options);
+  const executor = new PlanRunner(engine, lab, kernels, running, options);
   const fabricNow = () => (fresh ? executor.made[0] : running.fabric?.id);
   try {
     await executor.run(plan);
@@ -156,7 +156,7 @@ async function carryOut(
 }
 
 /** Returns the containers that a plan keeps. */
-function kept(running: Running, plan: Plan): readonly string[] {
+function kept(running: LabDeployment, plan: DeploymentPlan): readonly string[] {
   const removed = new Set(plan.flat().flatMap((op) => (op.op === 'remove' ? [op.id] : [])));
   return running.containers.map((c) => c.id).filter((id) => !removed.has(id));
 }
@@ -189,7 +189,7 @@ export async function isTaken(
   };
   const going = (ids: readonly string[], within: number) =>
     eventually(async () => ((await states(ids)).includes('going') ? true : undefined), { within, every: 50 });
-  const unsure = error instanceof Refusal || (await states(nodes)).includes('ended');
+  const unsure = error instanceof EngineError || (await states(nodes)).includes('ended');
   if (!(await going([fabric, ...nodes], unsure ? ENDING_MS : 0))) return false;
   return (await going([fabric], GOING_MS)) ?? false;
 }
@@ -209,7 +209,7 @@ const LATECOMERS_MS = 1000;
  * Removes all containers of the labs with this name, or only those of the given fabric. A lab started in the meantime
  * is left alone. Returns the number of containers removed.
  */
-export async function takeDown(engine: Engine, name: string, emit: Emit, fabric?: string): Promise<number> {
+export async function takeDown(engine: Engine, name: string, emit: EventSink, fabric?: string): Promise<number> {
   const began = performance.now();
   let removed = 0;
   let halfMade = false;

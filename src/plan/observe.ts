@@ -5,9 +5,9 @@ import { Failure } from '../failure.ts';
 import { LABEL } from '../model/docker-labels.ts';
 import type { Lab } from '../model/lab.ts';
 import { brokenOf } from './broken.ts';
-import type { Running, RunningLab } from './lab-state.ts';
+import type { LabDeployment, RunningLab } from './lab-state.ts';
 
-function toRunning(name: string, containers: readonly Container[]): Running {
+function toRunning(name: string, containers: readonly Container[]): LabDeployment {
   const fabric = containers.find(isFabric);
   const definition = fabric?.labels[LABEL.definition];
   const by = fabric?.labels[LABEL.by];
@@ -33,19 +33,19 @@ function readDefinition(text: string): Lab | undefined {
 }
 
 /** Summarizes a lab's state: `running`, `broken` or `3 of 5 nodes`. */
-export function stateOf({ lab, fabric, nodes }: Running): string {
+export function stateOf({ lab, fabric, nodes }: LabDeployment): string {
   if (!lab || !fabric?.running) return 'broken';
   const up = lab.nodes.filter((n) => nodes.get(n.name)?.running).length;
   return up === lab.nodes.length ? 'running' : `${up} of ${counted(lab.nodes.length, 'node')}`;
 }
 
 /** Returns the current state of a lab. If it is not deployed, the container list is empty. */
-export async function observe(engine: Engine, name: string): Promise<Running> {
+export async function observe(engine: Engine, name: string): Promise<LabDeployment> {
   return toRunning(name, await engine.list(`${LABEL.lab}=${name}`));
 }
 
 /** Returns every lab in the engine, by name. */
-export async function observeAll(engine: Engine): Promise<readonly Running[]> {
+export async function observeAll(engine: Engine): Promise<readonly LabDeployment[]> {
   const byName = new Map<string, Container[]>();
   for (const c of await engine.list(LABEL.lab)) {
     const name = c.labels[LABEL.lab] ?? '';

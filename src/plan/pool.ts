@@ -28,7 +28,7 @@ export function needOf(lab: Lab): number {
 }
 
 /** The share of the capacity that a lab uses. */
-export interface Need {
+export interface ResourceDemand {
   /** How many lab slots it occupies. */
   readonly labs: number;
   readonly memoryMb: number;
@@ -38,7 +38,7 @@ export interface Need {
  * Estimates a lab's resource use. A poll-mode driver keeps one CPU busy, so each such node counts as two extra labs (a
  * typical lab is idle half the time).
  */
-export function takenBy(lab: Lab): Need {
+export function takenBy(lab: Lab): ResourceDemand {
   return { labs: 1 + 2 * lab.nodes.filter((n) => hugeMbOf(n) !== undefined).length, memoryMb: needOf(lab) };
 }
 
@@ -67,7 +67,7 @@ export async function capacityOf(engine: Engine, jobs: number | undefined): Prom
  */
 export async function inParallel<T, R>(
   items: readonly T[],
-  need: (item: T) => Need,
+  need: (item: T) => ResourceDemand,
   capacity: Capacity,
   work: (item: T, alone: () => Promise<void>) => Promise<R>,
   signal: AbortSignal,

@@ -4,13 +4,13 @@ import { LABEL } from '../model/docker-labels.ts';
 import type { Lab } from '../model/lab.ts';
 import { found } from '../model/lookup.ts';
 import type { KernelName } from '../model/words.ts';
-import type { Running, Unfinished } from './lab-state.ts';
+import type { LabDeployment, UnfinishedNodes } from './lab-state.ts';
 
 /**
  * An engine operation and the reason for it. `target` is a node name, or a container name for a removal. `hold` starts
  * the fabric and takes the lab lock.
  */
-export type Op =
+export type PlanOperation =
   | { readonly op: 'remove'; readonly target: string; readonly id: string; readonly cause: string }
   | { readonly op: 'create'; readonly target: string; readonly kernel: KernelName; readonly cause: string }
   | { readonly op: 'create-fabric'; readonly target: string; readonly cause: string }
@@ -25,7 +25,7 @@ export type Op =
     };
 
 /** A sequence of stages. The operations within a stage run in parallel. */
-export type Plan = readonly (readonly Op[])[];
+export type DeploymentPlan = readonly (readonly PlanOperation[])[];
 
 /** Describes each difference between the running lab and the desired one. */
 export function differences(running: Lab, wanted: Lab): readonly string[] {
@@ -58,9 +58,9 @@ export function differences(running: Lab, wanted: Lab): readonly string[] {
 export function reconcile(
   lab: Lab,
   kernels: ReadonlyMap<string, KernelName>,
-  running: Running,
-  { recreate = false, unfinished = [] }: { readonly recreate?: boolean; readonly unfinished?: Unfinished } = {},
-): Plan {
+  running: LabDeployment,
+  { recreate = false, unfinished = [] }: { readonly recreate?: boolean; readonly unfinished?: UnfinishedNodes } = {},
+): DeploymentPlan {
   const why = startOver(running, { recreate, unfinished });
   if (why === undefined && running.fabric) {
     const left = lab.nodes.filter((n) => unfinished.includes(n.name) && running.nodes.has(n.name)).map((n) => n.name);
@@ -74,22 +74,24 @@ export function reconcile(
     return [
       [
         ...strays(running).map(
-          (c): Op => ({ op: 'remove', target: c.name, id: c.id, cause: 'left over from another run' }),
+          (c): PlanOperation => ({ op: 'remove', target: c.name, id: c.id, cause: 'left over from another run' }),
         ),
-        ...left.map((n): Op => {
+        ...left.map((n): PlanOperation => {
           const { name, id } = found(running.nodes.get(n), `container of ${n}`);
           return { op: 'remove', target: name, id, cause: 'start-up was interrupted' };
         }),
       ],
       made.map(
-        (n): Op => ({
+        (n): PlanOperation => ({
           op: 'create',
           target: n,
           kernel: kernelFor(kernels, n),
           cause: left.includes(n) ? 'start-up was interrupted' : 'container is missing',
         }),
       ),
-      back.map((n): Op => ({ op: 'start', target: n, cause: ended.includes(n) ? 'container exited' : 'new' })),
+      back.map(
+        (n): PlanOperation => ({ op: 'start', target: n, cause: ended.includes(n) ? 'container exited' : 'new' }),
+      ),
       [
         {
           op: 'wire',
@@ -99,18 +101,18 @@ export function reconcile(
           cause: 'links were lost with the network namespaces',
         },
       ],
-    ].filter((stage): stage is Op[] => stage.length > 0);
+    ].filter((stage): stage is PlanOperation[] => stage.length > 0);
   }
   const names = lab.nodes.map((n) => n.name);
-  const stages: (readonly Op[])[] = [
+  const stages: (readonly PlanOperation[])[] = [
     ...removal(running.containers, why ?? ''),
     // Create the fabric first, so that everything else can be found and removed through it.
     [{ op: 'create-fabric', target: containerName(lab.name), cause: 'new' }],
     [
       { op: 'hold', target: containerName(lab.name), cause: 'new' },
-      ...names.map((n): Op => ({ op: 'create', target: n, kernel: kernelFor(kernels, n), cause: 'new' })),
+      ...names.map((n): PlanOperation => ({ op: 'create', target: n, kernel: kernelFor(kernels, n), cause: 'new' })),
     ],
-    names.map((n): Op => ({ op: 'start', target: n, cause: 'new' })),
+    names.map((n): PlanOperation => ({ op: 'start', target: n, cause: 'new' })),
     [{ op: 'wire', target: containerName(lab.name), nodes: names, bridges: true, cause: 'new' }],
   ];
   return stages.filter((stage) => stage.length > 0);
@@ -118,8 +120,8 @@ export function reconcile(
 
 /** Returns why the lab must be recreated: '' if it does not exist yet, undefined if it can be reused. */
 function startOver(
-  running: Running,
-  { recreate, unfinished }: { readonly recreate: boolean; readonly unfinished: Unfinished },
+  running: LabDeployment,
+  { recreate, unfinished }: { readonly recreate: boolean; readonly unfinished: UnfinishedNodes },
 ): string | undefined {
   if (running.containers.length === 0) return '';
   if (recreate) return '--recreate';
@@ -131,7 +133,7 @@ function startOver(
 }
 
 /** Returns containers with the lab's name that belong to no existing fabric. */
-function strays(running: Running): readonly Container[] {
+function strays(running: LabDeployment): readonly Container[] {
   const own = new Set([running.fabric, ...running.nodes.values()]);
   return running.containers.filter((c) => !own.has(c));
 }
@@ -146,19 +148,19 @@ function kernelFor(kernels: ReadonlyMap<string, KernelName>, node: string): Kern
  * Plans the removal of a lab's containers. The fabric goes last, because it identifies the nodes and they mount its
  * volume.
  */
-export function removal(containers: readonly Container[], cause = 'lab teardown'): Plan {
-  const remove = (c: Container): Op => ({ op: 'remove', target: c.name, id: c.id, cause });
+export function removal(containers: readonly Container[], cause = 'lab teardown'): DeploymentPlan {
+  const remove = (c: Container): PlanOperation => ({ op: 'remove', target: c.name, id: c.id, cause });
   const [fabrics, nodes] = [containers.filter(isFabric), containers.filter((c) => !isFabric(c))];
   return [nodes.map(remove), fabrics.map(remove)].filter((stage) => stage.length > 0);
 }
 
 /** Returns the targets that a plan starts. */
-export function startedBy(plan: Plan): readonly string[] {
+export function startedBy(plan: DeploymentPlan): readonly string[] {
   return plan.flat().flatMap((op) => (op.op === 'start' ? [op.target] : []));
 }
 
 /** Formats the plan as text, one operation per line, for `--dry-run`. */
-export function formatPlan(plan: Plan): string {
+export function formatPlan(plan: DeploymentPlan): string {
   return plan
     .flatMap((stage, i) =>
       stage.map(
@@ -170,6 +172,6 @@ export function formatPlan(plan: Plan): string {
 }
 
 /** Returns the kernels for which a running lab's nodes were created. */
-export function runningKernels(running: Running): ReadonlyMap<string, KernelName> {
+export function runningKernels(running: LabDeployment): ReadonlyMap<string, KernelName> {
   return new Map([...running.nodes].map(([name, c]) => [name, c.labels[LABEL.kernel] as KernelName]));
 }

@@ -1,8 +1,8 @@
 import { createInterface } from 'node:readline';
 import type { Engine, ExecStream } from '../engine/engine.ts';
-import { Refusal } from '../engine/refusal.ts';
+import { EngineError } from '../engine/refusal.ts';
 import { unlessAborted } from '../engine/streams.ts';
-import type { Emit } from '../events.ts';
+import type { EventSink } from '../events.ts';
 import { whoWeAre } from './hold.ts';
 import type { RunningLab } from './lab-state.ts';
 
@@ -37,7 +37,7 @@ async function ask(
 export async function becomeTester(
   engine: Engine,
   { name, fabric }: RunningLab,
-  emit: Emit,
+  emit: EventSink,
   signal: AbortSignal,
 ): Promise<(() => void) | undefined> {
   try {
@@ -49,7 +49,7 @@ export async function becomeTester(
     }
     return keeper && (() => void keeper.stdin.end());
   } catch (error) {
-    if (error instanceof Refusal) return undefined;
+    if (error instanceof EngineError) return undefined;
     throw error;
   }
 }

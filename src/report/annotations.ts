@@ -2,7 +2,7 @@ import { byLab, historyIn, verdictsOf } from './history.ts';
 import type { Report } from './report-types.ts';
 
 /** A path relative to the repository, and a 1-based line. */
-export interface Where {
+export interface AnnotationLocation {
   readonly file: string;
   readonly line?: number | undefined;
 }
@@ -13,7 +13,7 @@ export interface Where {
  */
 export function annotations(
   reports: readonly Report[],
-  whereOf: (report: Report, step: string | undefined) => Where | undefined,
+  whereOf: (report: Report, step: string | undefined) => AnnotationLocation | undefined,
 ): readonly string[] {
   const annotations = byLab(reports).flatMap((runs) => {
     const verdicts = verdictsOf(runs);
@@ -50,7 +50,12 @@ export function annotations(
   return [...annotations].sort((a, b) => Number(b.startsWith('::error')) - Number(a.startsWith('::error')));
 }
 
-function command(kind: 'error' | 'warning', where: Where | undefined, title: string, message: string): string {
+function command(
+  kind: 'error' | 'warning',
+  where: AnnotationLocation | undefined,
+  title: string,
+  message: string,
+): string {
   const properties = [
     ...(where ? [`file=${property(where.file)}`] : []),
     ...(where?.line === undefined ? [] : [`line=${where.line}`]),

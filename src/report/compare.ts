@@ -5,7 +5,7 @@ import { leastRankSum, rankSum } from './rank-sum.ts';
 import type { Report } from './report-types.ts';
 
 /** A metric to compare. Lower is better. */
-interface Compared {
+interface MetricDefinition {
   readonly name: string;
   readonly unit: 'ms' | '';
   /** Measured by the probe, so its resolution is limited by the probe's interval and lag. */
@@ -20,21 +20,21 @@ const COMPARED = {
   firstAdvertMs: { name: 'first advert', unit: 'ms' },
   convergenceMs: { name: 'routes', unit: 'ms' },
   expiryMs: { name: 'persistence expired', unit: 'ms' },
-} as const satisfies Record<string, Compared>;
-type Figure = keyof typeof COMPARED;
+} as const satisfies Record<string, MetricDefinition>;
+type MetricKey = keyof typeof COMPARED;
 
 /** The probability of reporting any metric as changed when none has. */
 export const CHANCE = 0.01;
 
 /** `other` means neither better nor worse, such as a check that became inconclusive. */
-export type Way = 'worse' | 'better' | 'other';
+export type ChangeDirection = 'worse' | 'better' | 'other';
 
 /** A check whose verdict changed. */
 export interface VerdictChange {
   readonly kind: 'verdict';
   readonly lab: string;
   readonly check: string;
-  readonly direction: Way;
+  readonly direction: ChangeDirection;
   /** Undefined if the check is absent from that side. */
   readonly before: Verdict | undefined;
   readonly after: Verdict | undefined;
@@ -46,20 +46,20 @@ export interface VerdictChange {
 export interface LabChange {
   readonly kind: 'lab';
   readonly lab: string;
-  readonly direction: Way;
+  readonly direction: ChangeDirection;
   /** Why that side has no results; undefined if it has some. */
   readonly before: string | undefined;
   readonly after: string | undefined;
 }
 
 /** A metric with a statistically significant change. */
-export interface FigureChange {
+export interface MetricChange {
   readonly kind: 'metric';
   readonly lab: string;
   readonly check: string;
   readonly metric: string;
   readonly unit: 'ms' | '';
-  readonly direction: Way;
+  readonly direction: ChangeDirection;
   /** Medians. */
   readonly before: number;
   readonly after: number;
@@ -71,7 +71,7 @@ export interface FigureChange {
 }
 
 export interface Comparison {
-  readonly changes: readonly (LabChange | VerdictChange | FigureChange)[];
+  readonly changes: readonly (LabChange | VerdictChange | MetricChange)[];
   /** Checks with the same verdict on both sides. */
   readonly unchanged: number;
   /** The number of metrics tested, and the number with too few runs to test. */
@@ -82,7 +82,7 @@ export interface Comparison {
 }
 
 /** The results of one check on both sides. */
-interface Check {
+interface CheckPair {
   readonly lab: string;
   readonly check: string;
   /** Whether every "after" run was interrupted, in which case a missing check may simply not have been reached. */
@@ -100,7 +100,9 @@ export function compare(before: readonly Report[], after: readonly Report[], eve
   const labs = labsOf(before, after);
   const checks = labs.flatMap(checksOf);
   const verdicts = checks.flatMap((c) => verdictChange(c) ?? []);
-  const pairs = checks.flatMap((c) => (Object.keys(COMPARED) as Figure[]).flatMap((f) => pairOf(c, f, everyMs) ?? []));
+  const pairs = checks.flatMap((c) =>
+    (Object.keys(COMPARED) as MetricKey[]).flatMap((f) => pairOf(c, f, everyMs) ?? []),
+  );
   // Metrics with too few runs to ever reach significance are excluded from the correction.
   const able = pairs.filter((p) => leastRankSum(p.a.length, p.b.length) <= CHANCE / pairs.length);
   const figures = able.flatMap((p) => figureChange(p, CHANCE / able.length) ?? []);
@@ -114,7 +116,7 @@ export function compare(before: readonly Report[], after: readonly Report[], eve
 }
 
 /** The reports of one lab on both sides. */
-interface Both {
+interface LabPair {
   readonly lab: string;
   readonly before: readonly Report[];
   readonly after: readonly Report[];
@@ -124,9 +126,9 @@ interface Both {
  * Pairs labs by name. Instances can be renamed (`--name`, matrix cells), so unmatched labs are paired by lab file where
  * that is unambiguous.
  */
-function labsOf(before: readonly Report[], after: readonly Report[]): readonly Both[] {
+function labsOf(before: readonly Report[], after: readonly Report[]): readonly LabPair[] {
   const [a, b] = [byLab(before), byLab(after)];
-  const lone = (side: Labs, other: Labs, file: string) => {
+  const lone = (side: ReportsByLab, other: ReportsByLab, file: string) => {
     const made = [...side].filter(([name, [first]]) => !other.has(name) && first?.file === file);
     return made.length === 1 ? made[0]?.[0] : undefined;
   };
@@ -144,9 +146,9 @@ function labsOf(before: readonly Report[], after: readonly Report[]): readonly B
   }));
 }
 
-type Labs = ReadonlyMap<string, readonly Report[]>;
+type ReportsByLab = ReadonlyMap<string, readonly Report[]>;
 
-function byLab(reports: readonly Report[]): Labs {
+function byLab(reports: readonly Report[]): ReportsByLab {
   return new Map(reports.map(({ lab }) => [lab, reports.filter((r) => r.lab === lab)]));
 }
 
@@ -161,19 +163,19 @@ function nothingIn(reports: readonly Report[]): { readonly why: string; readonly
 }
 
 /** Failing to start is a regression. Not being tested, or being unable to run on the host, is neutral. */
-function labChange({ lab, before, after }: Both): LabChange | undefined {
+function labChange({ lab, before, after }: LabPair): LabChange | undefined {
   const [a, b] = [nothingIn(before), nothingIn(after)];
   if (a === undefined ? b === undefined : b !== undefined) return undefined;
-  let way: Way = 'other';
+  let way: ChangeDirection = 'other';
   if (b?.failed) way = 'worse';
   else if (a?.failed) way = 'better';
   return { kind: 'lab', lab, direction: way, before: a?.why, after: b?.why };
 }
 
-function checksOf({ lab, before, after }: Both): readonly Check[] {
+function checksOf({ lab, before, after }: LabPair): readonly CheckPair[] {
   if (nothingIn(before) || nothingIn(after)) return [];
   const interrupted = after.every((r) => r.interrupted);
-  const all = new Map<string, Check>();
+  const all = new Map<string, CheckPair>();
   for (const [side, reports] of [
     ['before', before],
     ['after', after],
@@ -197,7 +199,7 @@ function worst(results: readonly CheckResult[]): CheckResult | undefined {
     .at(0);
 }
 
-function verdictChange({ lab, check, interrupted, before, after }: Check): VerdictChange | undefined {
+function verdictChange({ lab, check, interrupted, before, after }: CheckPair): VerdictChange | undefined {
   const [a, b] = [worst(before), worst(after)];
   if (a?.verdict === b?.verdict) return undefined;
   const changed = { kind: 'verdict', lab, check, before: a?.verdict, after: b?.verdict } as const;
@@ -209,32 +211,32 @@ function verdictChange({ lab, check, interrupted, before, after }: Check): Verdi
  * A passing check that disappears is a regression, because coverage is lost. Becoming skipped or inconclusive is
  * neutral.
  */
-function wayOf(before: Verdict | undefined, after: Verdict | undefined): Way {
+function wayOf(before: Verdict | undefined, after: Verdict | undefined): ChangeDirection {
   if (after === 'failed' || (before === 'passed' && after === undefined)) return 'worse';
   return after === 'passed' ? 'better' : 'other';
 }
 
-interface Pair {
-  readonly of: Check;
-  readonly metric: Figure;
+interface MetricSamples {
+  readonly of: CheckPair;
+  readonly metric: MetricKey;
   readonly a: readonly number[];
   readonly b: readonly number[];
   readonly uncertainty: number;
 }
 
-function pairOf(of: Check, figure: Figure, everyMs: number): Pair | undefined {
+function pairOf(of: CheckPair, figure: MetricKey, everyMs: number): MetricSamples | undefined {
   const values = (results: readonly CheckResult[]) => results.flatMap((r) => r.metrics?.[figure] ?? []);
   const [a, b] = [values(of.before), values(of.after)];
   if (a.length === 0 || b.length === 0) return undefined;
   const lag = Math.max(0, ...[...of.before, ...of.after].flatMap((r) => r.metrics?.['maxLagMs'] ?? []));
-  const { probed }: Compared = COMPARED[figure];
+  const { probed }: MetricDefinition = COMPARED[figure];
   return { of, metric: figure, a, b, uncertainty: probed ? everyMs + lag : 0 };
 }
 
 function figureChange(
-  { of, metric: figure, a, b, uncertainty: error }: Pair,
+  { of, metric: figure, a, b, uncertainty: error }: MetricSamples,
   chance: number,
-): FigureChange | undefined {
+): MetricChange | undefined {
   const [before, after] = [a, b].map((values) => distribution(values)?.median ?? 0) as [number, number];
   const found = rankSum(a, b);
   if (found > chance || Math.abs(after - before) <= error) return undefined;
@@ -256,8 +258,8 @@ function figureChange(
 /** Describes differences in engines, kernels, load balancers and software versions. */
 function setupOf(before: readonly Report[], after: readonly Report[]): readonly string[] {
   const [a, b] = [before, after].map((side) => facts(side.filter((r) => nothingIn([r]) === undefined))) as [
-    Facts,
-    Facts,
+    Environment,
+    Environment,
   ];
   if (a.size === 0 || b.size === 0) return [];
   return [...new Set([...a.keys(), ...b.keys()])].flatMap((what) => {
@@ -266,9 +268,9 @@ function setupOf(before: readonly Report[], after: readonly Report[]): readonly 
   });
 }
 
-type Facts = ReadonlyMap<string, ReadonlySet<string>>;
+type Environment = ReadonlyMap<string, ReadonlySet<string>>;
 
-function facts(reports: readonly Report[]): Facts {
+function facts(reports: readonly Report[]): Environment {
   const all = new Map<string, Set<string>>();
   const add = (what: string, value: string) => all.set(what, (all.get(what) ?? new Set()).add(value));
   for (const { engine, nodes, software } of reports) {

@@ -24,14 +24,14 @@ export function distribution(values: readonly number[]): Distribution | undefine
 }
 
 /** Covers the range [from, to). The last bin also includes `to`. */
-export interface Bar {
+export interface HistogramBin {
   readonly from: number;
   readonly to: number;
   readonly count: number;
 }
 
 /** Groups values into equal-width bins, or a single bin if all are equal. */
-export function histogram({ values, min, max }: Distribution, bars: number): readonly Bar[] {
+export function histogram({ values, min, max }: Distribution, bars: number): readonly HistogramBin[] {
   if (max === min) return [{ from: min, to: max, count: values.length }];
   const width = (max - min) / bars;
   return Array.from({ length: bars }, (_, i) => ({

@@ -1,5 +1,5 @@
 import type { Verdict } from '../events.ts';
-import type { History, Report, RunVerdict, Unsteady } from './report-types.ts';
+import type { CheckHistory, Report, RunHistory, RunVerdict } from './report-types.ts';
 
 export function runVerdict({ error, interrupted, counts }: Report): RunVerdict {
   if (counts.failed > 0) return 'failed';
@@ -15,19 +15,19 @@ export function worstOf(runs: readonly Report[]): RunVerdict {
 }
 
 /** `reports` must be in chronological order. */
-export function historyOf(reports: readonly Report[]): History {
+export function historyOf(reports: readonly Report[]): RunHistory {
   const runs = reports.map(runVerdict);
   const failed = reports.some((r, i) => runs[i] === 'failed' || (runs[i] === 'error' && !r.interrupted));
   return { runs, flaky: failed && runs.includes('passed'), unstableChecks: unsteadyOf(reports) };
 }
 
 /** Returns the history stored in the last report, or builds one. Returns undefined for a single run. */
-export function historyIn(reports: readonly Report[]): History | undefined {
+export function historyIn(reports: readonly Report[]): RunHistory | undefined {
   return reports.at(-1)?.history ?? (reports.length > 1 ? historyOf(reports) : undefined);
 }
 
 /** Returns each check's verdict per run, keyed by `getCheckKey`. */
-export function verdictsOf(reports: readonly Report[]): ReadonlyMap<string, Unsteady> {
+export function verdictsOf(reports: readonly Report[]): ReadonlyMap<string, CheckHistory> {
   const all = new Map<string, { check: string; step: string; verdicts: (Verdict | null)[] }>();
   for (const [run, { results }] of reports.entries()) {
     for (const result of results) {
@@ -50,7 +50,7 @@ export function checkKey({ step, id, subject }: Report['results'][number]): stri
   return JSON.stringify([step, id, subject]);
 }
 
-function unsteadyOf(reports: readonly Report[]): readonly Unsteady[] {
+function unsteadyOf(reports: readonly Report[]): readonly CheckHistory[] {
   return [...verdictsOf(reports).values()].filter(({ verdicts }) => {
     const judged = verdicts.filter((v) => v !== null);
     return new Set(judged).size > 1;
@@ -58,7 +58,7 @@ function unsteadyOf(reports: readonly Report[]): readonly Unsteady[] {
 }
 
 /** Describes how often a lab passed: `passed in 3 of 5 runs (passed, failed, passed, failed, passed)`. */
-export function historyWords({ runs }: History): string {
+export function historyWords({ runs }: RunHistory): string {
   return `passed in ${runs.filter((r) => r === 'passed').length} of ${runs.length} runs (${runs.join(', ')})`;
 }
 

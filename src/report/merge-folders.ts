@@ -6,17 +6,17 @@ import { makeFolder } from '../own-file.ts';
 import { copyRestricted, getDerivedModes, listRegularFiles } from '../permissions.ts';
 import { visibleJson } from '../visible.ts';
 import { DURATIONS, durationsOf, formatDurations } from './durations.ts';
-import { folderOf, type Kept, type Merged, merge, mismatch, oddNames } from './merge.ts';
+import { folderOf, type MergedReports, merge, mismatch, oddNames, type StoredReport } from './merge.ts';
 import { DEEP, reportsIn } from './read.ts';
 import { junit } from './report.ts';
 import type { Report } from './report-types.ts';
-import { type Divided, readShard } from './shard-file.ts';
+import { readShard, type ShardManifest } from './shard-file.ts';
 
 /**
  * Reads and merges report folders.
  * @throws Failure if a folder has no report, or the shards do not belong together.
  */
-export function readMerged(folders: readonly string[]): Merged {
+export function readMerged(folders: readonly string[]): MergedReports {
   const all = folders.map((folder) => {
     const path = resolve(folder);
     if (!statSync(path, { throwIfNoEntry: false })?.isDirectory())
@@ -38,7 +38,7 @@ export function readMerged(folders: readonly string[]): Merged {
 }
 
 /** Finds reports and shard manifests recursively, stopping at any folder that has a results.json. */
-function below(folder: string, deep: number): { kept: readonly Kept[]; shards: readonly Divided[] } {
+function below(folder: string, deep: number): { kept: readonly StoredReport[]; shards: readonly ShardManifest[] } {
   const own = readShard(folder);
   const shards = own ? [own] : [];
   const path = join(folder, 'results.json');
@@ -58,7 +58,7 @@ function at(folder: string, report: Report, merged: boolean): string {
 }
 
 /** Writes a merged report to a new or empty folder. Returns the reports it contains. */
-export function writeMerged(out: string, { kept, missing }: Merged): readonly Report[] {
+export function writeMerged(out: string, { kept, missing }: MergedReports): readonly Report[] {
   const entries = existsSync(out) ? readdirSync(out) : [];
   if (entries.length > 0) throw new Failure('folder-not-empty', { folder: out });
   const reports = [...kept.map((k) => k.report), ...missing].sort((a, b) =>
@@ -82,7 +82,7 @@ export function writeMerged(out: string, { kept, missing }: Merged): readonly Re
 }
 
 /** Merges the events of all runs chronologically, tagging each with its report folder. */
-function events(kept: readonly Kept[]): string {
+function events(kept: readonly StoredReport[]): string {
   const lines = kept.flatMap(({ report, folder }) => {
     const path = join(folder, 'events.ndjson');
     if (!existsSync(path)) return [];

@@ -1,16 +1,16 @@
 import { byLab, historyOf } from './history.ts';
 import type { Report } from './report-types.ts';
-import type { Divided } from './shard-file.ts';
+import type { ShardManifest } from './shard-file.ts';
 
 /** A report, and the folder with its evidence. */
-export interface Kept {
+export interface StoredReport {
   readonly report: Report;
   readonly folder: string;
 }
 
-export interface Merged {
+export interface MergedReports {
   /** The selected reports, sorted by lab and run. */
-  readonly kept: readonly Kept[];
+  readonly kept: readonly StoredReport[];
   /** A placeholder for each lab that belongs to a shard but has no report. */
   readonly missing: readonly Report[];
   /** Messages about superseded and missing reports. */
@@ -22,7 +22,7 @@ export interface Merged {
  * all its runs. Earlier tests stay in its history, so mixed results mark it as flaky. Labs assigned to a shard but not
  * reported are listed as missing.
  */
-export function merge(found: readonly Kept[], shards: readonly Divided[]): Merged {
+export function merge(found: readonly StoredReport[], shards: readonly ShardManifest[]): MergedReports {
   const notes: string[] = [];
   const kept = [...testsByLab(found)].flatMap(([lab, tests]) => {
     const last = tests.at(-1) ?? [];
@@ -48,8 +48,8 @@ export function merge(found: readonly Kept[], shards: readonly Divided[]): Merge
 }
 
 /** Groups runs into tests, and tests by lab. Labs are sorted by name and tests by start time. */
-function testsByLab(found: readonly Kept[]): ReadonlyMap<string, readonly (readonly Kept[])[]> {
-  const tests = new Map<string, Kept[]>();
+function testsByLab(found: readonly StoredReport[]): ReadonlyMap<string, readonly (readonly StoredReport[])[]> {
+  const tests = new Map<string, StoredReport[]>();
   for (const kept of found) {
     const of = JSON.stringify([kept.report.lab, testFolder(kept)]);
     tests.set(of, [...(tests.get(of) ?? []), kept]);
@@ -57,7 +57,7 @@ function testsByLab(found: readonly Kept[]): ReadonlyMap<string, readonly (reado
   const sorted = [...tests.values()]
     .map((runs) => runs.sort((a, b) => (a.report.run ?? 0) - (b.report.run ?? 0)))
     .sort((a, b) => compare(a[0]?.report.started ?? '', b[0]?.report.started ?? ''));
-  const labs = new Map<string, (readonly Kept[])[]>();
+  const labs = new Map<string, (readonly StoredReport[])[]>();
   for (const runs of sorted) {
     const lab = runs[0]?.report.lab ?? '';
     labs.set(lab, [...(labs.get(lab) ?? []), runs]);
@@ -70,14 +70,14 @@ function compare(a: string, b: string): number {
 }
 
 /** The runs of a repeated test share a parent folder. */
-function testFolder({ report, folder }: Kept): string {
+function testFolder({ report, folder }: StoredReport): string {
   return report.run === undefined ? folder : folder.replace(/[\\/][^\\/]*$/, '');
 }
 
 /** Returns the labs that have no report and the shards that have no folder. */
 function missingOf(
   labs: readonly string[],
-  shards: readonly Divided[],
+  shards: readonly ShardManifest[],
 ): { readonly labs: readonly string[]; readonly absent: readonly number[] } {
   const [first] = shards;
   if (!first) return { labs: [], absent: [] };
@@ -88,7 +88,7 @@ function missingOf(
   };
 }
 
-function absent(lab: string, numbers: readonly number[], shards: readonly Divided[]): Report {
+function absent(lab: string, numbers: readonly number[], shards: readonly ShardManifest[]): Report {
   const of = shards.find((s) => s.labs.includes(lab))?.shard;
   const why = of
     ? `shard ${of.index} of ${of.of} has no report for this lab`
@@ -121,7 +121,7 @@ export function unreported(lab: string, why: string): Report {
  * Returns an error message if shards disagree on the shard count or the set of labs, or if they overlap. A rerun shard
  * may appear twice.
  */
-export function mismatch(shards: readonly Divided[]): string | undefined {
+export function mismatch(shards: readonly ShardManifest[]): string | undefined {
   const [first, ...rest] = shards;
   if (!first) return undefined;
   for (const other of rest) {

@@ -1,5 +1,5 @@
 import type { CheckResult, Counts, Verdict } from '../events.ts';
-import type { Ending } from '../failure-kinds.ts';
+import type { FailureCategory } from '../failure-kinds.ts';
 
 /** The machine-readable result of a test run (results.json). */
 export interface Report {
@@ -13,7 +13,7 @@ export interface Report {
   /** Why the run ended early, if it was not interrupted. */
   readonly error?: string;
   /** Set with `error`: whether the lab failed to start or the host could not run it. */
-  readonly errorKind?: Ending;
+  readonly errorKind?: FailureCategory;
   readonly engine: {
     readonly version: string;
     readonly apiVersion: string;
@@ -38,7 +38,7 @@ export interface Report {
   /** The 1-based run number (`lab test --repeat`). */
   readonly run?: number;
   /** The outcomes of this and earlier runs, if the lab is tested repeatedly. */
-  readonly history?: History;
+  readonly history?: RunHistory;
   /** Changes that could not be undone in a lab that keeps running, with reasons. `lab heal` undoes them. */
   readonly cleanupFailures: readonly string[];
 }
@@ -47,7 +47,7 @@ export interface Report {
 export type RunVerdict = 'passed' | 'failed' | 'inconclusive' | 'error';
 
 /** The verdicts of one check across runs. */
-export interface Unsteady {
+export interface CheckHistory {
   /** Its ID and subject, and the step that reports it. */
   readonly check: string;
   readonly step: string;
@@ -56,10 +56,10 @@ export interface Unsteady {
 }
 
 /** The outcomes of a lab that was tested several times. */
-export interface History {
+export interface RunHistory {
   /** In chronological order. */
   readonly runs: readonly RunVerdict[];
   /** Whether the lab passed in one run and failed in another. */
   readonly flaky: boolean;
-  readonly unstableChecks: readonly Unsteady[];
+  readonly unstableChecks: readonly CheckHistory[];
 }

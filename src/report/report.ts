@@ -1,9 +1,9 @@
 import type { CheckResult, Verdict } from '../events.ts';
-import { type Element, element, writeXml } from '../xml.ts';
+import { element, writeXml, type XmlElement } from '../xml.ts';
 import { byLab, checkKey, historyIn, verdictsOf } from './history.ts';
 import type { Report } from './report-types.ts';
 
-function testcase(lab: string, r: CheckResult, runs: readonly (Verdict | null)[]): Element {
+function testcase(lab: string, r: CheckResult, runs: readonly (Verdict | null)[]): XmlElement {
   const passed = runs.filter((v) => v === 'passed').length;
   const flaky = passed > 0 ? `flaky, passed in ${passed} of ${runs.length} runs: ` : '';
   const details = `promised: ${r.expected}\nseen: ${r.actual}`;
@@ -53,7 +53,7 @@ function attributes(t: Totals): Readonly<Record<string, string | number>> {
 }
 
 /** Builds the suite for one run of a lab. */
-function suite(report: Report, all: readonly Report[]): Element {
+function suite(report: Report, all: readonly Report[]): XmlElement {
   const history = historyIn(all);
   const verdicts = verdictsOf(all);
   const why = early(report);

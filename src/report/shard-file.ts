@@ -14,10 +14,10 @@ const shape = z.object({
 });
 
 /** A shard, the names of its labs, and the names of the labs in all shards. */
-export type Divided = z.infer<typeof shape>;
+export type ShardManifest = z.infer<typeof shape>;
 
 /** Creates the folder if needed. */
-export function noteShard(folder: string, divided: Divided): void {
+export function noteShard(folder: string, divided: ShardManifest): void {
   makeFolder(folder);
   writeFileSync(ownPath(join(folder, SHARD_FILE)), `${JSON.stringify(divided, null, 2)}\n`);
 }
@@ -26,7 +26,7 @@ export function noteShard(folder: string, divided: Divided): void {
  * Returns undefined if the report is not from a shard.
  * @throws Failure if the file is invalid.
  */
-export function readShard(folder: string): Divided | undefined {
+export function readShard(folder: string): ShardManifest | undefined {
   const path = join(folder, SHARD_FILE);
   if (!statSync(path, { throwIfNoEntry: false })?.isFile()) return undefined;
   try {

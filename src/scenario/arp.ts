@@ -1,5 +1,5 @@
 import { masterSettles, mastersOf } from '../checks/adverts.ts';
-import type { Bed } from '../checks/bed.ts';
+import type { Testbed } from '../checks/bed.ts';
 import { type CheckSpec, promisedBy } from '../checks/check.ts';
 import { framesOf } from '../checks/frames.ts';
 import { eventually } from '../eventually.ts';
@@ -7,7 +7,7 @@ import type { Lab } from '../model/lab.ts';
 import { linkOut, linkTo, nodeOf } from '../model/lookup.ts';
 import type { VrrpInstance } from '../model/vrrp.ts';
 import { holds } from '../nodes/addresses.ts';
-import type { StepOf, StepStory } from './step.ts';
+import type { StepHandler, StepOf } from './step.ts';
 
 /** Time allowed for a new master to add its addresses. */
 const HOLDING_MS = 5_000;
@@ -61,7 +61,7 @@ function repliesCheck(lab: Lab, step: StepOf<'arp'>): CheckSpec {
 /**
  * Waits until an instance has a master with the address. Returns silently on timeout; the check reports the problem.
  */
-async function masterHolds(bed: Bed, vrrp: VrrpInstance, address: string): Promise<void> {
+async function masterHolds(bed: Testbed, vrrp: VrrpInstance, address: string): Promise<void> {
   await masterSettles(bed, vrrp);
   const isHeld = async () => {
     const [master] = mastersOf(bed, vrrp);
@@ -72,7 +72,7 @@ async function masterHolds(bed: Bed, vrrp: VrrpInstance, address: string): Promi
 }
 
 /** Checks the number of replies to an ARP request. */
-export const arp: StepStory<StepOf<'arp'>> = {
+export const arp: StepHandler<StepOf<'arp'>> = {
   timed: false,
   title: (_lab, { replies, address }) =>
     `${replies === 1 ? 'one interface replies' : `${replies} interfaces reply`} to ARP for ${address}`,

@@ -5,7 +5,7 @@ import { joining, silence, spreading } from '../checks/routes.ts';
 import { driverOf } from '../drivers/index.ts';
 import { keepsDeadClients, refusedBudget, silentBudget } from '../faults/health-budget.ts';
 import { faults } from '../faults/index.ts';
-import { type Move, orphanedBy, startsAnew, type Withdrawal, withdrawalsOf } from '../faults/moves.ts';
+import { orphanedBy, startsAnew, type VrrpFailover, type Withdrawal, withdrawalsOf } from '../faults/moves.ts';
 import { sparesServer } from '../faults/server-effects.ts';
 import type { Budget } from '../model/check-summary.ts';
 import type { Fault } from '../model/fault.ts';
@@ -31,7 +31,7 @@ export function firstCheck({ alpha, health }: Service): Budget | undefined {
  * Returns how long a backup may take to become master: the master down interval, or just the skew time after a
  * resignation (RFC 3768 §6.4.2, RFC 5798 §6.4.2).
  */
-export function takeover({ vrrp, to, resigned, dataPlane }: Move): Budget {
+export function takeover({ vrrp, to, resigned, dataPlane }: VrrpFailover): Budget {
   const { priority } = memberOf(vrrp, to.name);
   const waits = resigned
     ? { ms: skew(vrrp, priority), words: `resigned: ${skewWords(vrrp, priority)}` }
@@ -98,7 +98,7 @@ function electing(vrrp: VrrpInstance, priority: number, starts: boolean): Budget
 }
 
 /** Returns how long the higher-priority director may take to become master again after it recovers. */
-export function preemption({ vrrp, from, starts, dataPlane, cable }: Move): Budget {
+export function preemption({ vrrp, from, starts, dataPlane, cable }: VrrpFailover): Budget {
   const elected = electing(vrrp, memberOf(vrrp, from.name).priority, starts);
   const { preemptDelay: ms } = vrrp;
   const preempts = ms > 0 ? after(elected, { ms, words: `preempt_delay ${formatMs(ms)}` }) : elected;
@@ -184,7 +184,12 @@ export function sparing({ kind }: Fault): Budget | undefined {
  * Returns the allowed outage while a fault is active. Undefined if the configuration implies no limit (packet loss, CPU
  * starvation); the outage is then only measured.
  */
-export function outageBudget(lab: Lab, service: Service, fault: Fault, moves: readonly Move[]): Budget | undefined {
+export function outageBudget(
+  lab: Lab,
+  service: Service,
+  fault: Fault,
+  moves: readonly VrrpFailover[],
+): Budget | undefined {
   const spared = sparing(fault);
   if (spared) return spared;
   const withdrawals = withdrawalsOf(lab, fault)

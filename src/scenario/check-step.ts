@@ -1,9 +1,9 @@
 import { promisedBy } from '../checks/check.ts';
 import { expectationCheck, expectationWords } from './expect.ts';
-import type { StepOf, StepStory } from './step.ts';
+import type { StepHandler, StepOf } from './step.ts';
 
 /** A step that checks an expectation, without a fault. */
-export const check: StepStory<StepOf<'check'>> = {
+export const check: StepHandler<StepOf<'check'>> = {
   timed: true,
   title: (lab, { expect }) => expectationWords(lab, expect),
   promises: (lab, { expect }) => [promisedBy(expectationCheck(lab, expect, ''))],

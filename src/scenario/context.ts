@@ -1,17 +1,17 @@
 import { lookBack } from '../checks/adverts.ts';
-import type { Bed } from '../checks/bed.ts';
+import type { Testbed } from '../checks/bed.ts';
 import { type CheckSpec, runCheck } from '../checks/check.ts';
 import { lateKeepalived } from '../checks/lateness.ts';
 import { senders } from '../checks/sender.ts';
-import { type Excusable, STALL_MS } from '../checks/stalls.ts';
+import { STALL_MS, type StallCriteria } from '../checks/stalls.ts';
 import { REQUEST_TIMEOUT_MS } from '../checks/traffic.ts';
 import { removalWords, slowScriptWords } from '../drivers/keepalived-words.ts';
-import type { CheckResult, Emit, Verdict } from '../events.ts';
-import type { Promised } from '../model/check-summary.ts';
+import type { CheckResult, EventSink, Verdict } from '../events.ts';
+import type { CheckExpectation } from '../model/check-summary.ts';
 import { directors, domainOf, instancesUnder } from '../model/lookup.ts';
 import type { Service } from '../model/service.ts';
 import { lostWords } from '../nodes/frr-words.ts';
-import { CannotObserve, Outpaced } from '../plan/hand.ts';
+import { MissedObservationError, ObservationError } from '../plan/hand.ts';
 import { isAsPromised } from './ready.ts';
 
 /** Minimum capture history to retain from before a step. Long advert intervals need more. */
@@ -32,8 +32,8 @@ const STARVED = 0.05;
 
 /** Gives a step access to the testbed and collects its results. */
 export class StepContext {
-  readonly bed: Bed;
-  readonly emit: Emit;
+  readonly bed: Testbed;
+  readonly emit: EventSink;
   readonly title: string;
   readonly slug: string;
   readonly bootDeadline: number;
@@ -41,7 +41,7 @@ export class StepContext {
   readonly timed: boolean;
   #began: number;
 
-  constructor(bed: Bed, emit: Emit, step: StepOptions, results: CheckResult[]) {
+  constructor(bed: Testbed, emit: EventSink, step: StepOptions, results: CheckResult[]) {
     this.bed = bed;
     this.emit = emit;
     this.title = step.title;
@@ -116,7 +116,7 @@ export class StepContext {
    * Describes a stalled node or CPU-starved director since this step or repetition began (or since `sinceUs`, if
    * later). Undefined if nothing meets the criteria.
    */
-  async stall({ from = 0, ...asked }: Excusable = {}): Promise<string | undefined> {
+  async stall({ from = 0, ...asked }: StallCriteria = {}): Promise<string | undefined> {
     const since = Math.max(this.#began, from);
     const { least = STALL_MS, atOnce = 0 } = asked;
     return (await this.bed.stalls.since(since, asked)) ?? lateKeepalived(this.bed, since, Math.max(least, atOnce));
@@ -175,7 +175,7 @@ export class StepContext {
 
   /** Records a result that the caller has already evaluated. */
   report(
-    { id, subject, expected: promised }: Promised,
+    { id, subject, expected: promised }: CheckExpectation,
     verdict: Verdict,
     seen: string,
     more: Partial<Pick<CheckResult, 'evidence' | 'metrics' | 'ms' | 'stalled'>> = {},
@@ -199,13 +199,13 @@ export class StepContext {
    * throws an ObservationError, the remaining checks are reported as inconclusive and the error is returned.
    * @throws Error if a result is undeclared or missing, which is a bug.
    */
-  async part(announced: readonly Promised[], work: () => Promise<void>): Promise<CannotObserve | undefined> {
+  async part(announced: readonly CheckExpectation[], work: () => Promise<void>): Promise<ObservationError | undefined> {
     const from = this.results.length;
-    let trouble: CannotObserve | undefined;
+    let trouble: ObservationError | undefined;
     try {
       await work();
     } catch (error) {
-      if (!(error instanceof CannotObserve)) throw error;
+      if (!(error instanceof ObservationError)) throw error;
       trouble = error;
     }
     const open = [...announced];
@@ -222,7 +222,7 @@ export class StepContext {
         promised,
         'inconclusive',
         trouble?.message ?? '',
-        trouble instanceof Outpaced ? { stalled: true } : {},
+        trouble instanceof MissedObservationError ? { stalled: true } : {},
       );
     return trouble;
   }

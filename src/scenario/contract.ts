@@ -1,21 +1,21 @@
 import { masterSettles } from '../checks/adverts.ts';
 import { promisedBy } from '../checks/check.ts';
-import { neighbourChecks, type Send, standingChecks, trafficChecks, trials } from '../checks/contract.ts';
+import { neighbourChecks, standingChecks, type TrafficSender, trafficChecks, trials } from '../checks/contract.ts';
 import { toEveryServer } from '../checks/reach.ts';
 import { routesSettle } from '../checks/routes.ts';
 import { drive } from '../checks/traffic.ts';
-import type { Promised } from '../model/check-summary.ts';
+import type { CheckExpectation } from '../model/check-summary.ts';
 import type { Lab } from '../model/lab.ts';
 import { domainOf, instancesUnder, serviceOf } from '../model/lookup.ts';
 import type { StepContext } from './context.ts';
 import { serversListen, serviceAnswers } from './ready.ts';
-import type { StepOf, StepStory } from './step.ts';
+import type { StepHandler, StepOf } from './step.ts';
 
 /** A placeholder traffic source for checks that are only listed, never run. */
 export const unasked = () => Promise.reject(new Error('cannot send traffic while listing checks'));
-const ANNOUNCED: Send = { toEvery: unasked, again: unasked, more: unasked, from: 0 };
+const ANNOUNCED: TrafficSender = { toEvery: unasked, again: unasked, more: unasked, from: 0 };
 
-function contractPromises(lab: Lab, name: string): readonly Promised[] {
+function contractPromises(lab: Lab, name: string): readonly CheckExpectation[] {
   const service = serviceOf(lab, name);
   return [
     ...standingChecks(lab, service),
@@ -61,7 +61,7 @@ async function contractStep(context: StepContext, name: string): Promise<void> {
   const alone = trials(bed.lab, service);
   if (alone.length > 0) await serviceAnswers(bed, service);
   for (const trial of alone) await context.check([trial], upset());
-  const send: Send = {
+  const send: TrafficSender = {
     toEvery: async () => {
       // While a stalled director rejoins its routers, connections move between directors and are reset.
       if (domain) await routesSettle(bed, domain);
@@ -74,7 +74,7 @@ async function contractStep(context: StepContext, name: string): Promise<void> {
   await context.check(trafficChecks(bed.lab, service, send), upset());
 }
 
-export const contract: StepStory<StepOf<'contract'>> = {
+export const contract: StepHandler<StepOf<'contract'>> = {
   timed: false,
   title: (_lab, { service }) => `${service} forwards traffic correctly`,
   promises: (lab, { service }) => contractPromises(lab, service),

@@ -1,4 +1,4 @@
-import type { Bed } from '../checks/bed.ts';
+import type { Testbed } from '../checks/bed.ts';
 import { type CheckSpec, promisedBy } from '../checks/check.ts';
 import { tally } from '../checks/path.ts';
 import { ask } from '../checks/traffic.ts';
@@ -6,7 +6,7 @@ import { driverOf } from '../drivers/index.ts';
 import { cutOf } from '../faults/link-effects.ts';
 import { movesOf, withdrawalsOf } from '../faults/moves.ts';
 import { heal, inject } from '../faults/standing.ts';
-import type { Promised } from '../model/check-summary.ts';
+import type { CheckExpectation } from '../model/check-summary.ts';
 import type { Lab } from '../model/lab.ts';
 import { nodeOf, serviceOf } from '../model/lookup.ts';
 import type { Device, LabNode } from '../model/node.ts';
@@ -15,7 +15,7 @@ import type { Step } from '../model/step.ts';
 import { formatMs } from '../net/duration.ts';
 import { takeover, withdrawal } from './budget.ts';
 import type { StepContext } from './context.ts';
-import type { StepOf, StepStory } from './step.ts';
+import type { StepHandler, StepOf } from './step.ts';
 
 /** A bond stops using a dead link after three missed LACP messages, sent once a second. */
 const LEAVE_MS = 3000;
@@ -41,7 +41,7 @@ function named({ links, node }: CutStep): string {
   return `${links.join(' and ')} on ${node}`;
 }
 
-function cutPromises(lab: Lab, step: CutStep): readonly Promised[] {
+function cutPromises(lab: Lab, step: CutStep): readonly CheckExpectation[] {
   return [whileCut(lab, step), onceMended(lab, step)].map(promisedBy);
 }
 
@@ -107,7 +107,7 @@ function mended(service: Service, node: LabNode, links: readonly string[], when:
  * Returns whether both ends of every member link are collecting and distributing (LACP port state 63). A DPDK bond is
  * inspected from its peer's kernel, and may be in state 61 because DPDK requests the slow LACP rate.
  */
-async function isWhole(bed: Bed, node: LabNode, bond: Bond): Promise<boolean> {
+async function isWhole(bed: Testbed, node: LabNode, bond: Bond): Promise<boolean> {
   const own = inKernel(bed.lab, node);
   const seen = own ? { node, bond } : partnerOf(bed.lab, node, bond);
   const text = await bed.run(seen.node.name, ['cat', `/proc/net/bonding/${seen.bond.name}`]);
@@ -171,7 +171,7 @@ function silent(service: Service, when: string, leave: number): CheckSpec {
   };
 }
 
-async function look(bed: Bed, service: Service): Promise<{ ok: number; words: string }> {
+async function look(bed: Testbed, service: Service): Promise<{ ok: number; words: string }> {
   const requests = await ask(bed, service, { count: ASKS, timeout: ASK_MS });
   const answered = requests.filter((r) => r.status === 200);
   return {
@@ -184,7 +184,7 @@ async function look(bed: Bed, service: Service): Promise<{ ok: number; words: st
 }
 
 /** Temporarily cuts links of a node. */
-export const cut: StepStory<StepOf<'cut'>> = {
+export const cut: StepHandler<StepOf<'cut'>> = {
   timed: true,
   title: (_lab, step) =>
     `${step.service} ${step.answers ? 'stays available' : 'goes down'} when ${step.node} is disconnected from ${step.links.join(' and ')}`,

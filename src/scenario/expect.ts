@@ -1,20 +1,20 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { mastersCheck, namesIn, whyNotMaster } from '../checks/adverts.ts';
-import type { Bed } from '../checks/bed.ts';
+import type { Testbed } from '../checks/bed.ts';
 import type { CheckSpec } from '../checks/check.ts';
 import { checkersOf } from '../checks/health.ts';
 import { withAddresses } from '../checks/many.ts';
 import type { Observation } from '../checks/observation.ts';
 import { tally } from '../checks/path.ts';
 import { differenceOf, printedLines } from '../checks/printed.ts';
-import type { Request } from '../checks/requests.ts';
+import type { RequestResult } from '../checks/requests.ts';
 import { weightsOf } from '../checks/table.ts';
 import { ask } from '../checks/traffic.ts';
 import { partsOf } from '../lab/real-key.ts';
 import { matches } from '../matches.ts';
 import type { Lab } from '../model/lab.ts';
 import { realName, serviceOf } from '../model/lookup.ts';
-import type { Askers, Expectation, RunCommand, ShownOutput } from '../model/step.ts';
+import type { DocumentedOutput, Expectation, RequestSources, RunCommand } from '../model/step.ts';
 import { formatMs } from '../net/duration.ts';
 import { ok, unreachable } from '../result.ts';
 import { asWritten } from '../shell.ts';
@@ -53,13 +53,13 @@ function askersWords(lab: Lab, e: Expectation & { kind: 'responds' }): string {
   return ` to datagrams from one port${askingOf(lab, e).one ? ' using a single real server' : ''}`;
 }
 
-type Asked = Expectation & { kind: 'responds' | 'unreachable' };
+type ServiceExpectation = Expectation & { kind: 'responds' | 'unreachable' };
 
 /**
  * Returns the sources and number of requests per poll, and whether a single real server must handle them. IPVS treats
  * all datagrams from one port as one connection unless one-packet scheduling is on.
  */
-function askingOf(lab: Lab, e: Asked): { from: Askers | undefined; count: number; one: boolean } {
+function askingOf(lab: Lab, e: ServiceExpectation): { from: RequestSources | undefined; count: number; one: boolean } {
   const from = e.kind === 'responds' ? e.from : undefined;
   return {
     from,
@@ -68,7 +68,7 @@ function askingOf(lab: Lab, e: Asked): { from: Askers | undefined; count: number
   };
 }
 
-async function askAs(bed: Bed, e: Asked): Promise<readonly Request[]> {
+async function askAs(bed: Testbed, e: ServiceExpectation): Promise<readonly RequestResult[]> {
   const service = serviceOf(bed.lab, e.service);
   const { from, count } = askingOf(bed.lab, e);
   const asking = { count, timeout: ASK_MS, onePort: from === 'one-port' };
@@ -109,11 +109,11 @@ export function expectationCheck(lab: Lab, e: Expectation, slug: string): CheckS
   };
 }
 
-interface Observable extends Pick<CheckSpec, 'id' | 'subject' | 'promise' | 'why'> {
-  readonly look: (bed: Bed) => Promise<Observation>;
+interface ExpectationObserver extends Pick<CheckSpec, 'id' | 'subject' | 'promise' | 'why'> {
+  readonly look: (bed: Testbed) => Promise<Observation>;
 }
 
-function observable(lab: Lab, e: Expectation, slug: string): Observable {
+function observable(lab: Lab, e: Expectation, slug: string): ExpectationObserver {
   const promise = expectationWords(lab, e);
   switch (e.kind) {
     case 'master': {
@@ -183,7 +183,7 @@ function observable(lab: Lab, e: Expectation, slug: string): Observable {
 }
 
 /** Points out real servers that are expected to respond but have weight 0. */
-function idleWords(lab: Lab, e: Asked): readonly string[] {
+function idleWords(lab: Lab, e: ServiceExpectation): readonly string[] {
   if (e.kind === 'unreachable') return [];
   return serviceOf(lab, e.service)
     .reals.filter((r) => r.weight === 0 && (e.by.includes(r.node) || e.by.includes(realName(r))))
@@ -193,13 +193,13 @@ function idleWords(lab: Lab, e: Asked): readonly string[] {
     );
 }
 
-function missWords({ status, ms }: Request): string {
+function missWords({ status, ms }: RequestResult): string {
   if (status > 0) return `status ${status}`;
   return ms < ASK_MS ? 'refused or reset' : `no response within ${formatMs(ASK_MS)}`;
 }
 
 /** Checks that a command's exit code and output are as expected. */
-function runObservable(run: RunCommand, slug: string): Observable {
+function runObservable(run: RunCommand, slug: string): ExpectationObserver {
   const expected = [
     `exit code ${run.exits}`,
     ...(run.prints === undefined ? [] : [`output that matches /${run.prints}/`]),
@@ -226,7 +226,11 @@ function runObservable(run: RunCommand, slug: string): Observable {
 }
 
 /** Checks that a command's output matches a document. Saves the output and the diff as evidence. */
-function shownObservable({ node, command, lines }: ShownOutput, promise: string, slug: string): Observable {
+function shownObservable(
+  { node, command, lines }: DocumentedOutput,
+  promise: string,
+  slug: string,
+): ExpectationObserver {
   return {
     id: 'expect.output',
     subject: node,

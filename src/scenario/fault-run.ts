@@ -1,6 +1,6 @@
 import { SCHEDULING_MARGIN_MS } from '../checks/adverts.ts';
 import { reunionBudget, warmingUp } from '../checks/health.ts';
-import { type Move, movesOf } from '../faults/moves.ts';
+import { movesOf, type VrrpFailover } from '../faults/moves.ts';
 import type { Budget } from '../model/check-summary.ts';
 import type { Lab } from '../model/lab.ts';
 import { serviceOf } from '../model/lookup.ts';
@@ -23,20 +23,20 @@ export function reunionWithin({ health }: Service): number {
 }
 
 /** A fault step and its predicted effects, assuming the highest-priority director of each instance starts as master. */
-export interface Case {
+export interface FaultCase {
   readonly lab: Lab;
   readonly step: FaultStep;
   readonly service: Service;
-  readonly moves: readonly Move[];
+  readonly moves: readonly VrrpFailover[];
 }
 
 /** One repetition of a fault step. */
-export interface Run extends Case {
+export interface FaultRun extends FaultCase {
   readonly context: StepContext;
   readonly slug: string;
 }
 
-export function caseOf(lab: Lab, step: FaultStep): Case {
+export function caseOf(lab: Lab, step: FaultStep): FaultCase {
   return { lab, step, service: step.held ?? serviceOf(lab, step.service), moves: movesOf(lab, step.fault) };
 }
 
@@ -44,22 +44,22 @@ export function caseOf(lab: Lab, step: FaultStep): Case {
  * Returns the allowed outage: the limit in the lab file, or one derived from its timers. Undefined if there is no
  * limit.
  */
-export function budgetOf({ lab, step, service, moves }: Case): Budget | undefined {
+export function budgetOf({ lab, step, service, moves }: FaultCase): Budget | undefined {
   if (typeof step.outage === 'number') return { ms: step.outage, words: 'set in the lab file' };
   return outageBudget(lab, service, step.fault, moves);
 }
 
-export function isBounded(of: Case): boolean {
+export function isBounded(of: FaultCase): boolean {
   return of.step.outage !== 'lasts' && budgetOf(of) !== undefined;
 }
 
 /** The check ID depends on whether the fault causes a failover. */
-export function idOf({ moves }: Case, half: 'fault' | 'heal'): string {
+export function idOf({ moves }: FaultCase, half: 'fault' | 'heal'): string {
   if (moves.length > 0) return half === 'fault' ? 'failover.outage' : 'return.outage';
   return `${half}.outage`;
 }
 
 /** Returns the subject of a result: the service, and the client if there are several. */
-export function subjectOf({ step, service }: Case, client: string): string {
+export function subjectOf({ step, service }: FaultCase, client: string): string {
   return step.clients.length > 1 ? `${service.name}, ${client}` : service.name;
 }

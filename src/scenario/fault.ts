@@ -1,6 +1,6 @@
 import { appOf } from '../apps/index.ts';
 import { masterSettles, SCHEDULING_MARGIN_MS } from '../checks/adverts.ts';
-import type { Bed } from '../checks/bed.ts';
+import type { Testbed } from '../checks/bed.ts';
 import { type CheckSpec, promisedBy } from '../checks/check.ts';
 import { answeredWords } from '../checks/clients.ts';
 import { askFrom, clientsOf, eachOf } from '../checks/many.ts';
@@ -9,13 +9,13 @@ import { nextHopsCheck } from '../checks/routes.ts';
 import { isAdvertOf, sends } from '../checks/sender.ts';
 import { keepalivedStarts } from '../checks/starting.ts';
 import { tableChecks } from '../checks/table.ts';
-import { announceCheck, type Counted, crossed, keepsCheck, takeoverCheck } from '../checks/takeover.ts';
+import { type AnnouncementWindow, announceCheck, crossed, keepsCheck, takeoverCheck } from '../checks/takeover.ts';
 import { servers } from '../checks/traffic.ts';
-import type { Span } from '../faults/fault.ts';
+import type { ChangeWindow } from '../faults/fault.ts';
 import { faults } from '../faults/index.ts';
-import { type Move, movesOf, splitBy, successorsOf, type Withdrawal, withdrawalsOf } from '../faults/moves.ts';
+import { movesOf, splitBy, successorsOf, type VrrpFailover, type Withdrawal, withdrawalsOf } from '../faults/moves.ts';
 import { heal, inject, spanOf, standing } from '../faults/standing.ts';
-import type { Budget, Promised } from '../model/check-summary.ts';
+import type { Budget, CheckExpectation } from '../model/check-summary.ts';
 import type { Lab } from '../model/lab.ts';
 import { familyOf, instancesUnder, memberOf } from '../model/lookup.ts';
 import type { FaultStep } from '../model/step.ts';
@@ -38,14 +38,14 @@ import {
 } from './budget.ts';
 import type { StepContext } from './context.ts';
 import { expectationCheck } from './expect.ts';
-import { budgetOf, type Case, caseOf, isBounded, type Run, reunionWithin } from './fault-run.ts';
+import { budgetOf, caseOf, type FaultCase, type FaultRun, isBounded, reunionWithin } from './fault-run.ts';
 import { judgeKept, keptPromise, TableWatch, watchesTable } from './flapping.ts';
 import { noticed } from './noticed.ts';
 import { repliesPass } from './passing.ts';
 import { prepare } from './prepare.ts';
-import { type Probe, Probes } from './probe.ts';
+import { type Probe, ProbeGroup } from './probe.ts';
 import { serverIsOut } from './ready.ts';
-import type { StepOf, StepStory } from './step.ts';
+import type { StepHandler, StepOf } from './step.ts';
 import { clientsKnown, judgeSticking, sticksPromise } from './sticking.ts';
 import { connectionsSynced } from './synced.ts';
 import { judgeOutage, lost, outagePromise, standingPromise, tell } from './verdict.ts';
@@ -60,15 +60,15 @@ const STEADY_AGAIN_MS = 5000;
 const WATCH_MS = 3000;
 
 /** Used to build checks that are only listed, never run. */
-const NEVER: Span = { at: 0, done: 0 };
+const NEVER: ChangeWindow = { at: 0, done: 0 };
 
 /** Lists the checks that a step reports, once per repetition. */
-function faultPromises(lab: Lab, step: FaultStep): readonly Promised[] {
+function faultPromises(lab: Lab, step: FaultStep): readonly CheckExpectation[] {
   const of = caseOf(lab, step);
   return Array.from({ length: step.repeat }, () => [...strikePromises(of), ...regainPromises(of)]).flat();
 }
 
-function strikePromises(of: Case): readonly Promised[] {
+function strikePromises(of: FaultCase): readonly CheckExpectation[] {
   return [
     ...strikeChecks(of, '', NEVER).flat().map(promisedBy),
     ...of.step.clients.map((client) => standingPromise(of, client)),
@@ -78,7 +78,7 @@ function strikePromises(of: Case): readonly Promised[] {
   ];
 }
 
-function regainPromises(of: Case): readonly Promised[] {
+function regainPromises(of: FaultCase): readonly CheckExpectation[] {
   return [
     ...regainChecks(of, '', NEVER).flat().map(promisedBy),
     ...of.step.clients.map((client) => outagePromise(of, 'heal', returnBudget(of), client)),
@@ -90,7 +90,7 @@ function regainPromises(of: Case): readonly Promised[] {
  * Checks that the new master reaches every real server when clients are pinned to one, since the probing client would
  * only test its own. Skipped if the faulty node is also a real server.
  */
-function successorReaches({ lab, service, step, moves }: Case): readonly CheckSpec[] {
+function successorReaches({ lab, service, step, moves }: FaultCase): readonly CheckSpec[] {
   const { node } = step.fault;
   if (step.outage === 'lasts' || moves.length === 0 || !clientDecides(service) || appOf(service).oneWay) return [];
   if (service.reals.some((r) => r.node === node)) return [];
@@ -121,7 +121,7 @@ async function faultStep(context: StepContext, step: FaultStep): Promise<void> {
   }
 }
 
-async function once(run: Run): Promise<void> {
+async function once(run: FaultRun): Promise<void> {
   const { context, step } = run;
   context.again();
   await prepare(run);
@@ -145,7 +145,7 @@ async function once(run: Run): Promise<void> {
 }
 
 /** Runs `work` while watching the affected director's table, if the fault must not disturb it. */
-async function watched(run: Run, half: 'fault' | 'heal', work: () => Promise<void>): Promise<void> {
+async function watched(run: FaultRun, half: 'fault' | 'heal', work: () => Promise<void>): Promise<void> {
   if (!watchesTable(run)) return work();
   const watch = await TableWatch.start(run.context.bed, run.step.fault.node);
   try {
@@ -157,12 +157,12 @@ async function watched(run: Run, half: 'fault' | 'heal', work: () => Promise<voi
 }
 
 async function probed(
-  { context, step, service, slug }: Run,
+  { context, step, service, slug }: FaultRun,
   half: string,
   steadyWithin: number,
   work: (probes: readonly Probe[]) => Promise<void>,
 ): Promise<void> {
-  const probes = await Probes.start(context.bed, service, step, `${slug}-${half}`, steadyWithin);
+  const probes = await ProbeGroup.start(context.bed, service, step, `${slug}-${half}`, steadyWithin);
   try {
     await work(probes.each);
   } finally {
@@ -173,7 +173,11 @@ async function probed(
 /**
  * Builds the checks to run while the fault is active. Groups run in sequence; checks within a group run concurrently.
  */
-function strikeChecks({ lab, step, moves }: Case, slug: string, struck: Span): readonly (readonly CheckSpec[])[] {
+function strikeChecks(
+  { lab, step, moves }: FaultCase,
+  slug: string,
+  struck: ChangeWindow,
+): readonly (readonly CheckSpec[])[] {
   const { fault } = step;
   return [
     moves.flatMap((move) => [
@@ -186,7 +190,7 @@ function strikeChecks({ lab, step, moves }: Case, slug: string, struck: Span): r
   ];
 }
 
-async function strike(run: Run, probes: readonly Probe[]): Promise<void> {
+async function strike(run: FaultRun, probes: readonly Probe[]): Promise<void> {
   const { context, step, moves, slug } = run;
   const { bed } = context;
   const { fault } = step;
@@ -224,12 +228,12 @@ async function strike(run: Run, probes: readonly Probe[]): Promise<void> {
 }
 
 /** Reverses a failover: the original master takes over from its successor. */
-function reversed({ vrrp, from, to, or }: Move): Parameters<typeof takeoverCheck>[1] {
+function reversed({ vrrp, from, to, or }: VrrpFailover): Parameters<typeof takeoverCheck>[1] {
   return { vrrp, to: from, from: to, also: or };
 }
 
 /** Describes which director takes over. */
-function successorWords(moves: readonly Move[]): string {
+function successorWords(moves: readonly VrrpFailover[]): string {
   return [
     ...new Set(
       moves.map((m) =>
@@ -246,20 +250,25 @@ function successorWords(moves: readonly Move[]): string {
  * detected late. There is no minimum if keepalived kept running (its delay may have started earlier), for the address
  * owner, or in a sync group.
  */
-function heldBack({ vrrp, from, starts }: Move): number {
+function heldBack({ vrrp, from, starts }: VrrpFailover): number {
   const waits = starts && vrrp.sync === undefined && memberOf(vrrp, from.name).priority !== OWNER;
   return waits ? Math.max(vrrp.preemptDelay - SCHEDULING_MARGIN_MS, 0) : 0;
 }
 
 /** Returns the failovers that are reversed when the fault is healed. */
-function returning({ moves }: Case): readonly Move[] {
+function returning({ moves }: FaultCase): readonly VrrpFailover[] {
   return moves.filter((m) => m.returns);
 }
 
 /**
  * Builds the checks to run after the fault is healed. Groups run in sequence; checks within a group run concurrently.
  */
-export function regainChecks(of: Case, slug: string, back: Span, heard = back.at): readonly (readonly CheckSpec[])[] {
+export function regainChecks(
+  of: FaultCase,
+  slug: string,
+  back: ChangeWindow,
+  heard = back.at,
+): readonly (readonly CheckSpec[])[] {
   const { lab, step, service, moves } = of;
   const tables = moves.length > 0 ? tableChecks(lab, service, reunionWithin(service)) : [];
   return [
@@ -283,7 +292,7 @@ export function regainChecks(of: Case, slug: string, back: Span, heard = back.at
 }
 
 /** Returns the allowed outage after the fault is healed. */
-function returnBudget(of: Case): Budget {
+function returnBudget(of: FaultCase): Budget {
   const spared = sparing(of.step.fault);
   if (spared && of.step.outage === 'budget') return spared;
   const own = instancesUnder(of.lab, of.service);
@@ -302,7 +311,7 @@ function returnBudget(of: Case): Budget {
   return first ? after(moved, first) : moved;
 }
 
-async function regain(run: Run, probes: readonly Probe[]): Promise<void> {
+async function regain(run: FaultRun, probes: readonly Probe[]): Promise<void> {
   const { context, step, slug } = run;
   const { bed } = context;
   const from = bed.wire.newest;
@@ -333,14 +342,14 @@ async function regain(run: Run, probes: readonly Probe[]): Promise<void> {
 }
 
 /** Extends the recovery budget if the capture shows an announcement race, which is only known afterwards. */
-function widened(run: Run, plain: Budget, packets: readonly Packet[]): Budget {
+function widened(run: FaultRun, plain: Budget, packets: readonly Packet[]): Budget {
   const own = instancesUnder(run.lab, run.service);
   const late = returning(run).find(({ vrrp, from, to }) => own.includes(vrrp) && crossed(vrrp, to, from, packets));
   return late ? crossing(plain, late.to.name) : plain;
 }
 
 /** Checks that the recovered master announces its addresses, if it is expected to. */
-function announced(lab: Lab, step: FaultStep, move: Move, when: Counted): readonly CheckSpec[] {
+function announced(lab: Lab, step: FaultStep, move: VrrpFailover, when: AnnouncementWindow): readonly CheckSpec[] {
   const { ms, words } = preemption(move);
   const { refresh } = move.vrrp;
   if (!faults[step.fault.kind].returnsUnaware(step.fault, lab))
@@ -355,7 +364,7 @@ function rest({ domain, from }: Withdrawal): readonly string[] {
   return domain.members.filter((m) => m !== from);
 }
 
-function firstAdvert(bed: Bed, { vrrp, from }: Move, since: number): number {
+function firstAdvert(bed: Testbed, { vrrp, from }: VrrpFailover, since: number): number {
   const sent = bed.wire.since(since).find((p) => isAdvertOf(vrrp, p) && sends(vrrp, from, p));
   return sent?.at ?? since;
 }
@@ -366,7 +375,7 @@ function mastersExpected(lab: Lab, vrrp: VrrpInstance, nodes: readonly string[],
   return expectationCheck(lab, { kind: 'master', nodes, instance: vrrp.name, within, every: 20, lasts: 0 }, slug);
 }
 
-function faultTitle(step: FaultStep, moves: readonly Move[]): string {
+function faultTitle(step: FaultStep, moves: readonly VrrpFailover[]): string {
   const [made] = faults[step.fault.kind].words(step.fault);
   const times = step.repeat > 1 ? ` (${step.repeat} runs)` : '';
   if (step.outage === 'lasts') return `${step.service} goes down when ${made}, then recovers${times}`;
@@ -376,7 +385,7 @@ function faultTitle(step: FaultStep, moves: readonly Move[]): string {
 }
 
 /** Injects a fault and checks its impact on clients. */
-export const fault: StepStory<StepOf<'fault'>> = {
+export const fault: StepHandler<StepOf<'fault'>> = {
   timed: true,
   title: (lab, step) => faultTitle(step, movesOf(lab, step.fault)),
   promises: (lab, step) => faultPromises(lab, step),

@@ -1,15 +1,15 @@
-import type { Bed } from '../checks/bed.ts';
+import type { Testbed } from '../checks/bed.ts';
 import { KEEPALIVED_CONF } from '../drivers/keepalived-conf.ts';
 import type { ExecStream } from '../engine/engine.ts';
 import { eachLine } from '../engine/line-reader.ts';
 import { eventually } from '../eventually.ts';
 import { faults } from '../faults/index.ts';
 import { sparedBy } from '../import/spared.ts';
-import type { Promised } from '../model/check-summary.ts';
+import type { CheckExpectation } from '../model/check-summary.ts';
 import { nodeOf } from '../model/lookup.ts';
 import { formatMs } from '../net/duration.ts';
 import { script } from '../shell.ts';
-import { type Case, type Run, reunionWithin } from './fault-run.ts';
+import { type FaultCase, type FaultRun, reunionWithin } from './fault-run.ts';
 
 /** Separates two tables. */
 const MARKER = '--lvslab--';
@@ -26,14 +26,14 @@ const SETTLED_MS = 1000;
 const SPARSE_MS = 1000;
 
 /** A table at one point in time: the saved lines of each service. */
-export interface Saved {
+export interface TableSnapshot {
   readonly at: number;
   readonly services: ReadonlyMap<string, string>;
 }
 
 /** Reads tables in the format of `ipvsadm --save`: a line for each service (-A) and each real server (-a). */
-export function readSaved(lines: readonly string[]): readonly Saved[] {
-  const tables: Saved[] = [];
+export function readSaved(lines: readonly string[]): readonly TableSnapshot[] {
+  const tables: TableSnapshot[] = [];
   let services: Map<string, string> | undefined;
   let at = 0;
   for (const line of lines) {
@@ -52,7 +52,7 @@ export function readSaved(lines: readonly string[]): readonly Saved[] {
 }
 
 /** How a service changed across snapshots, and how long it spent in an unexpected intermediate state. */
-export interface Course {
+export interface ServiceHistory {
   readonly service: string;
   readonly end: 'same' | 'changed' | 'new' | 'gone';
   readonly flapped: number;
@@ -72,13 +72,13 @@ function isHalf(own: string | undefined, before: string | undefined, after: stri
  * Returns the history of every service. A service flaps when it is in neither its initial nor its final state, unless
  * it is being added or removed. The last snapshot lasts until `endUs`.
  */
-export function courses(tables: readonly Saved[], until: number): readonly Course[] {
+export function courses(tables: readonly TableSnapshot[], until: number): readonly ServiceHistory[] {
   const [first, last] = [tables[0], tables.at(-1)];
   if (!first || !last) return [];
   const all = [...new Set(tables.flatMap((t) => [...t.services.keys()]))].sort();
   return all.map((service) => {
     const [before, after] = [first.services.get(service), last.services.get(service)];
-    let end: Course['end'] = 'changed';
+    let end: ServiceHistory['end'] = 'changed';
     if (before === after) end = 'same';
     else if (before === undefined) end = 'new';
     else if (after === undefined) end = 'gone';
@@ -120,7 +120,7 @@ export class TableWatch {
   }
 
   /** Starts watching and waits for the first snapshot. Returns silently on timeout; the check reports the problem. */
-  static async start(bed: Bed, director: string): Promise<TableWatch> {
+  static async start(bed: Testbed, director: string): Promise<TableWatch> {
     const conf = await confOf(bed, director);
     const save = script('watch-table', MARKER, ...bed.control(director).save);
     const watch = new TableWatch(await bed.spawn(director, save), conf);
@@ -149,16 +149,16 @@ export class TableWatch {
   }
 }
 
-function confOf(bed: Bed, director: string): Promise<string> {
+function confOf(bed: Testbed, director: string): Promise<string> {
   return bed.run(director, ['cat', KEEPALIVED_CONF]);
 }
 
 /** Returns whether the fault must leave the director's services undisturbed. */
-export function watchesTable({ step }: Case): boolean {
+export function watchesTable({ step }: FaultCase): boolean {
   return faults[step.fault.kind].spares !== undefined;
 }
 
-export function keptPromise({ step }: Case, half: 'fault' | 'heal'): Promised {
+export function keptPromise({ step }: FaultCase, half: 'fault' | 'heal'): CheckExpectation {
   const { node } = step.fault;
   return {
     id: `${half}.table`,
@@ -168,12 +168,12 @@ export function keptPromise({ step }: Case, half: 'fault' | 'heal'): Promised {
 }
 
 /** Stops the watch and reports whether the director's table stayed stable. */
-export async function judgeKept(run: Run, half: 'fault' | 'heal', watch: TableWatch): Promise<void> {
+export async function judgeKept(run: FaultRun, half: 'fault' | 'heal', watch: TableWatch): Promise<void> {
   const { context, slug, step, service } = run;
   const { bed } = context;
   const { node } = step.fault;
   const isSpared = sparedBy(nodeOf(bed.lab, node), watch.conf, await confOf(bed, node));
-  const lostIn = (all: readonly Course[]) => all.filter((c) => c.end !== 'same' && isSpared(c.service));
+  const lostIn = (all: readonly ServiceHistory[]) => all.filter((c) => c.end !== 'same' && isSpared(c.service));
   // A server that was briefly removed may not be back yet.
   const isWhole = () => (watch.isSettled && lostIn(courses(readSaved(watch.lines), 0)).length === 0 ? true : undefined);
   await eventually(isWhole, { within: reunionWithin(service), every: 20, signal: bed.signal });

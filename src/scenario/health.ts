@@ -7,15 +7,15 @@ import { counted } from '../counted.ts';
 import { removalBudget } from '../faults/health-budget.ts';
 import { stopOf } from '../faults/program-effects.ts';
 import { heal, inject } from '../faults/standing.ts';
-import type { Promised } from '../model/check-summary.ts';
+import type { CheckExpectation } from '../model/check-summary.ts';
 import type { Lab } from '../model/lab.ts';
 import { found, serviceOf } from '../model/lookup.ts';
-import type { Real, Service } from '../model/service.ts';
+import type { RealServer, Service } from '../model/service.ts';
 import type { Step } from '../model/step.ts';
 import { formatMs } from '../net/duration.ts';
-import { CannotObserve, Outpaced } from '../plan/hand.ts';
+import { MissedObservationError, ObservationError } from '../plan/hand.ts';
 import type { StepContext } from './context.ts';
-import type { StepOf, StepStory } from './step.ts';
+import type { StepHandler, StepOf } from './step.ts';
 
 type HealthStep = Step & { kind: 'health' };
 type Weight = number | 'none';
@@ -54,7 +54,7 @@ function healthChecks(lab: Lab, step: HealthStep, slug: string) {
   };
 }
 
-function healthPromises(lab: Lab, step: HealthStep): readonly Promised[] {
+function healthPromises(lab: Lab, step: HealthStep): readonly CheckExpectation[] {
   const { removed, returned } = healthChecks(lab, step, '');
   return [removed, returned].map(promisedBy);
 }
@@ -64,13 +64,13 @@ async function healthStep(context: StepContext, step: HealthStep): Promise<void>
   const { bed } = context;
   const server = appOf(serviceOf(bed.lab, step.service)).program;
   if (server === undefined)
-    throw new CannotObserve(`cannot stop the server of ${step.service}: it is run by a custom script`);
+    throw new ObservationError(`cannot stop the server of ${step.service}: it is run by a custom script`);
   const { ready, removed, returned } = healthChecks(bed.lab, step, context.slug);
   context.wait(`${step.stop} to be in the table`);
   const before = await runCheck(ready, bed, context.title);
   if (before.verdict !== 'passed') {
     context.add(before);
-    throw new CannotObserve(`${step.stop} was not stopped: it was not in the table`);
+    throw new ObservationError(`${step.stop} was not stopped: it was not in the table`);
   }
   const stop = stopOf(step.stop, server);
   const at = await inject(bed, stop);
@@ -83,7 +83,7 @@ async function healthStep(context: StepContext, step: HealthStep): Promise<void>
   await context.check([returned]);
 }
 
-interface WeightRule {
+interface WeightExpectation {
   readonly id: string;
   readonly promise: string;
   readonly budget: number;
@@ -94,7 +94,7 @@ interface WeightRule {
  * Checks that a real server reaches the expected weight on every director that monitors it. The timeout starts at the
  * first poll.
  */
-export function weightCheck(service: Service, real: Real, slug: string, rule: WeightRule): CheckSpec {
+export function weightCheck(service: Service, real: RealServer, slug: string, rule: WeightExpectation): CheckSpec {
   const since = new Map<string, number>();
   const within = rule.budget + SCHEDULING_MARGIN_MS;
   let began: number | undefined;
@@ -119,14 +119,16 @@ export function weightCheck(service: Service, real: Real, slug: string, rule: We
       const ok = weights.length > 0 && weights.every((w) => rule.holds(w.weight));
       // A change first observed after the deadline may still have happened in time, between two polls.
       if (ok && [...since.values()].some((ms) => ms > within))
-        throw new Outpaced(`${seen.join(', ')}; polling was too slow to confirm the ${formatMs(within)} limit`);
+        throw new MissedObservationError(
+          `${seen.join(', ')}; polling was too slow to confirm the ${formatMs(within)} limit`,
+        );
       return { ok, seen: seen.join(', '), evidence, figures: Object.fromEntries(since) };
     },
   };
 }
 
 /** Stops and restarts a real server's program. */
-export const health: StepStory<StepOf<'health'>> = {
+export const health: StepHandler<StepOf<'health'>> = {
   timed: true,
   title: (_lab, { service, stop }) => `${service} removes ${stop} when it goes down and restores it when it recovers`,
   promises: (lab, step) => healthPromises(lab, step),

@@ -2,7 +2,7 @@ import type { CheckResult } from '../events.ts';
 import { type Distribution, distribution } from '../report/distribution.ts';
 import { Probe } from './probe.ts';
 
-interface Measurement {
+interface MetricDefinition {
   readonly ids: readonly string[];
   readonly figure: string;
   readonly name: string;
@@ -11,7 +11,7 @@ interface Measurement {
 }
 
 /** The metrics collected from each run, and the checks that report them. */
-const MEASURED: readonly Measurement[] = [
+const MEASURED: readonly MetricDefinition[] = [
   { ids: ['failover.master'], figure: 'firstAdvertMs', name: 'first advert' },
   { ids: ['failover.outage', 'fault.outage', 'fault.impact'], figure: 'firstLossMs', name: 'first loss' },
   { ids: ['failover.outage', 'fault.outage', 'fault.impact'], figure: 'outageMs', name: 'outage' },
@@ -27,15 +27,15 @@ const MEASURED: readonly Measurement[] = [
   { ids: ['return.outage', 'heal.outage'], figure: 'flowsBroken', of: 'flows', name: 'held broken on recovery' },
 ];
 /** One metric across all runs. */
-export interface Measured {
+export interface MetricDistribution {
   readonly name: string;
   readonly unit: 'ms' | '%';
   readonly distribution: Distribution;
 }
 
 /** Statistics over repeated runs of a fault. */
-export interface Outages {
-  readonly measured: readonly Measured[];
+export interface OutageStatistics {
+  readonly measured: readonly MetricDistribution[];
   /** The outage limit in milliseconds, if any. */
   readonly budgetMs: number | undefined;
   /** The measurement uncertainty in milliseconds. */
@@ -43,8 +43,8 @@ export interface Outages {
 }
 
 /** Computes the distribution of each metric from the results of repeated runs. */
-export function outagesIn(results: readonly CheckResult[]): Outages {
-  const measured = MEASURED.flatMap(({ ids, figure, of, name }): Measured[] => {
+export function outagesIn(results: readonly CheckResult[]): OutageStatistics {
+  const measured = MEASURED.flatMap(({ ids, figure, of, name }): MetricDistribution[] => {
     const values = figures(results, ids, figure);
     const wholes = of === undefined ? undefined : figures(results, ids, of);
     const known = distribution(wholes ? values.map((v, i) => (100 * v) / (wholes[i] ?? 1)) : values);

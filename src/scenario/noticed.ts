@@ -1,4 +1,4 @@
-import type { Bed } from '../checks/bed.ts';
+import type { Testbed } from '../checks/bed.ts';
 import type { Budget } from '../model/check-summary.ts';
 import type { StepContext } from './context.ts';
 import { longest } from './fault-run.ts';
@@ -8,7 +8,7 @@ import type { Probe } from './probe.ts';
 /** How long an open connection may stay silent after recovery, due to retransmission backoff. */
 const FLOW_MS = 6000;
 
-interface Awaited {
+interface OutageWaitOptions {
   /** When the fault was injected or healed. */
   readonly since: number;
   /** When all of its effects were complete. */
@@ -25,9 +25,9 @@ interface Awaited {
  * after both the recovery and `settledUs`.
  */
 export async function noticed(
-  context: Pick<StepContext, 'stall'> & { readonly bed: Pick<Bed, 'signal'> },
+  context: Pick<StepContext, 'stall'> & { readonly bed: Pick<Testbed, 'signal'> },
   probe: Pick<Probe, 'samples' | 'steady' | 'heldReported'>,
-  { since, settled, budget, held }: Awaited,
+  { since, settled, budget, held }: OutageWaitOptions,
 ): Promise<Outage> {
   const { signal } = context.bed;
   if (budget) {

@@ -2,7 +2,7 @@ import * as z from 'zod';
 import { readSaid } from '../said.ts';
 
 /** One attempt of the probe (images/node/src/probe/probe.c); times in microseconds of the engine's wall clock. */
-export interface Sample {
+export interface ProbeSample {
   /**
    * `new`: a new connection (for UDP, a new source port).
    * `held`: a request on a long-lived connection.
@@ -40,9 +40,9 @@ export interface Outage {
   readonly over: boolean;
   /** The probe's own worst lag. */
   readonly worstLag: number;
-  readonly flows: Flows;
+  readonly flows: HeldConnectionStats;
   /** The result of the stream of datagrams; undefined if there was none. */
-  readonly stream: Stream | undefined;
+  readonly stream: DatagramStreamStats | undefined;
 }
 
 /**
@@ -56,14 +56,14 @@ export const STEADY = 10;
  * predicate. Losses are only reported after their timeout, so the consecutive run ends at the first gap in the sequence
  * numbers.
  */
-export function endsIn(samples: readonly Sample[], after: number, fits: (s: Sample) => boolean): boolean {
+export function endsIn(samples: readonly ProbeSample[], after: number, fits: (s: ProbeSample) => boolean): boolean {
   const all = samples.filter((s) => s.kind === 'new' && s.at > after).sort((a, b) => a.n - b.n);
   const missing = all.findIndex((s, i) => s.n !== (all[0]?.n ?? 0) + i);
   const reported = missing < 0 ? all.length : missing;
   return reported >= STEADY && all.slice(reported - STEADY).every(fits);
 }
 
-export interface Flows {
+export interface HeldConnectionStats {
   readonly open: number;
   /**
    * Connections that got a response after the recovery (or after the fault, if nothing was lost). Those that neither
@@ -76,7 +76,7 @@ export interface Flows {
 }
 
 /** The result of a stream of numbered datagrams. */
-export interface Stream {
+export interface DatagramStreamStats {
   readonly sent: number;
   readonly lost: number;
   /** Number of datagrams with more than one response. */
@@ -97,16 +97,16 @@ const SAMPLE = z.strictObject({
 });
 
 /** Parses one line of probe output. Returns undefined for a truncated line or another program's output. */
-export function parseSample(line: string): Sample | undefined {
-  return readSaid(SAMPLE, line) as Sample | undefined;
+export function parseSample(line: string): ProbeSample | undefined {
+  return readSaid(SAMPLE, line) as ProbeSample | undefined;
 }
 
 /**
  * Given the samples after the last known loss, returns the last unbroken run of at least `STEADY_SAMPLE_COUNT`, or else
  * the first run. A gap in the sequence numbers is a loss that has not timed out yet.
  */
-function back(samples: readonly Sample[]): readonly Sample[] {
-  const runs: Sample[][] = [];
+function back(samples: readonly ProbeSample[]): readonly ProbeSample[] {
+  const runs: ProbeSample[][] = [];
   for (const [i, s] of samples.entries()) {
     if (i > 0 && s.n === (samples[i - 1]?.n ?? 0) + 1) runs.at(-1)?.push(s);
     else runs.push([s]);
@@ -118,7 +118,7 @@ function back(samples: readonly Sample[]): readonly Sample[] {
  * Measures the outage from the attempts that started at or after `faultUs`. A held connection only survives if it gets
  * a response after `settledUs`, when the fault has taken full effect.
  */
-export function measure(samples: readonly Sample[], fault: number, settled = fault): Outage {
+export function measure(samples: readonly ProbeSample[], fault: number, settled = fault): Outage {
   const fresh = samples.filter((s) => s.kind === 'new' && s.at >= fault).sort((a, b) => a.at - b.at);
   const lost = fresh.filter((s) => !s.ok);
   const [first, last] = [lost[0], lost.at(-1)];
@@ -143,7 +143,7 @@ export function measure(samples: readonly Sample[], fault: number, settled = fau
 }
 
 /** Counts the held connections that broke after `faultUs`, and those that got a response after `recoveredUs`. */
-export function flowsOf(samples: readonly Sample[], fault: number, recovered: number): Flows {
+export function flowsOf(samples: readonly ProbeSample[], fault: number, recovered: number): HeldConnectionStats {
   const held = samples.filter((s) => s.kind === 'held');
   const gone = new Set(held.filter((s) => !s.ok && s.end < fault).map((s) => s.n));
   const open = new Set(held.map((s) => s.n).filter((n) => !gone.has(n)));
@@ -159,7 +159,7 @@ export function flowsOf(samples: readonly Sample[], fault: number, recovered: nu
   };
 }
 
-function streamOf(samples: readonly Sample[], fault: number): Stream | undefined {
+function streamOf(samples: readonly ProbeSample[], fault: number): DatagramStreamStats | undefined {
   const sent = samples.filter((s) => s.kind === 'stream' && s.at >= fault);
   if (sent.length === 0) return undefined;
   const [first, last] = [Math.min(...sent.map((s) => s.at)), Math.max(...sent.map((s) => s.at))];

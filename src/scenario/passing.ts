@@ -5,7 +5,7 @@ import { successorsOf } from '../faults/moves.ts';
 import { macsOf, nodeOf } from '../model/lookup.ts';
 import { routesBack, wireOf } from '../modes/index.ts';
 import { endpoint } from '../net/cidr.ts';
-import type { Case } from './fault-run.ts';
+import type { FaultCase } from './fault-run.ts';
 
 /** A reply that first went to the old master is retransmitted after 1 s and again 2 s later. */
 const REPLY_MS = 4000;
@@ -14,7 +14,7 @@ const REPLY_MS = 4000;
  * Checks that replies return through the new master in modes that translate them. The probe alone could miss this,
  * because least-connection schedulers avoid a server with half-open connections.
  */
-export function repliesPass({ lab, service, step, moves }: Case, since = 0): readonly CheckSpec[] {
+export function repliesPass({ lab, service, step, moves }: FaultCase, since = 0): readonly CheckSpec[] {
   const wire = wireOf(service);
   if (step.outage === 'lasts' || moves.length === 0 || service.protocol !== 'tcp' || !routesBack(wire)) return [];
   const successors = [...new Set(moves.flatMap((m) => successorsOf(m)))];

@@ -1,4 +1,4 @@
-import type { Bed } from '../checks/bed.ts';
+import type { Testbed } from '../checks/bed.ts';
 import { type CheckSpec, promisedBy } from '../checks/check.ts';
 import { tally } from '../checks/path.ts';
 import { ask } from '../checks/traffic.ts';
@@ -6,17 +6,17 @@ import { belongs, findEntry } from '../drivers/entry.ts';
 import { driversOf } from '../drivers/index.ts';
 import type { TableConnection } from '../drivers/service-table.ts';
 import { eventually } from '../eventually.ts';
-import type { Promised } from '../model/check-summary.ts';
+import type { CheckExpectation } from '../model/check-summary.ts';
 import type { Lab } from '../model/lab.ts';
 import { addressesOf, clientOf, familyOf, found, serviceOf } from '../model/lookup.ts';
 import type { Service } from '../model/service.ts';
 import { askingAddress } from '../model/way.ts';
 import { contains, parseAddress, parseSubnet } from '../net/cidr.ts';
 import { formatMs } from '../net/duration.ts';
-import { CannotObserve, Outpaced } from '../plan/hand.ts';
+import { MissedObservationError, ObservationError } from '../plan/hand.ts';
 import type { StepContext } from './context.ts';
 import { serviceAnswers } from './ready.ts';
-import type { StepOf, StepStory } from './step.ts';
+import type { StepHandler, StepOf } from './step.ts';
 
 /** Number of connections that must all go to the same server. */
 const ASKS = 10;
@@ -27,7 +27,11 @@ const ASKS = 10;
  */
 function promises(lab: Lab, service: Service) {
   const { time, mask } = found(service.persistence, `persistence of ${service.name}`);
-  const promise = (id: string, promised: string): Promised => ({ id, subject: service.name, expected: promised });
+  const promise = (id: string, promised: string): CheckExpectation => ({
+    id,
+    subject: service.name,
+    expected: promised,
+  });
   const client = clientOf(lab, service);
   const own = askingAddress(client, service) ?? '';
   const group = parseSubnet(`${own}/${mask}`);
@@ -52,7 +56,7 @@ function promises(lab: Lab, service: Service) {
   };
 }
 
-function persistencePromises(lab: Lab, name: string): readonly Promised[] {
+function persistencePromises(lab: Lab, name: string): readonly CheckExpectation[] {
   const service = serviceOf(lab, name);
   const { sticks, shared, moves } = promises(lab, service);
   return [sticks, ...(shared ? [shared.promise] : []), promisedBy(expiryCheck(lab, service, 0)), moves];
@@ -78,7 +82,7 @@ async function persistenceStep(context: StepContext, name: string): Promise<void
     const seen = await servedBy(context, service, { sources: [shared.other] });
     const took = performance.now() - asked;
     if (!isOnly(seen, server) && took > time)
-      throw new Outpaced(`the requests took ${formatMs(took)}, longer than the persistence timeout`);
+      throw new MissedObservationError(`the requests took ${formatMs(took)}, longer than the persistence timeout`);
     context.report(shared.promise, isOnly(seen, server) ? 'passed' : 'failed', `${tally(seen)}; previously ${server}`);
   }
   context.wait(`the persistence timeout (${formatMs(time)}) to expire`);
@@ -105,11 +109,11 @@ async function templatesGone(context: StepContext, service: Service): Promise<vo
   context.wait(`old persistence templates of ${service.name} to expire`);
   const gone = async () => ((await templatesOf(bed, service)).length === 0 ? true : undefined);
   if (!(await eventually(gone, { within, every: 100, signal: bed.signal })))
-    throw new CannotObserve(`${bed.inCharge(service).name} still has a persistence template for an earlier client`);
+    throw new ObservationError(`${bed.inCharge(service).name} still has a persistence template for an earlier client`);
 }
 
 /** Returns the templates of a service on its active director. */
-async function templatesOf(bed: Bed, service: Service): Promise<readonly TableConnection[]> {
+async function templatesOf(bed: Testbed, service: Service): Promise<readonly TableConnection[]> {
   const director = bed.inCharge(service).name;
   const listed = findEntry(await bed.table(director), service)?.service ?? service;
   return (await bed.control(director).templates()).filter((t) => belongs(t, listed));
@@ -125,7 +129,7 @@ async function servedBy(
 ): Promise<readonly string[]> {
   const requests = await ask(context.bed, service, { count: ASKS, ...asking });
   const stall = requests.some((r) => !r.server) ? await context.stall() : undefined;
-  if (stall !== undefined) throw new Outpaced(`a connection got no response; ${stall}`);
+  if (stall !== undefined) throw new MissedObservationError(`a connection got no response; ${stall}`);
   return requests.map((r) => r.server || NOBODY);
 }
 
@@ -153,7 +157,7 @@ function expiryCheck(lab: Lab, service: Service, asked: number): CheckSpec {
       const stands = (await templatesOf(bed, service)).length > 0;
       const after = performance.now() - asked;
       stood ||= stands;
-      if (!stood) throw new CannotObserve(`${director} has no persistence template for the client`);
+      if (!stood) throw new ObservationError(`${director} has no persistence template for the client`);
       const early = !stands && after < time - late / 2;
       return {
         ok: !stands && !early,
@@ -165,7 +169,7 @@ function expiryCheck(lab: Lab, service: Service, asked: number): CheckSpec {
   };
 }
 
-export const persistence: StepStory<StepOf<'persistence'>> = {
+export const persistence: StepHandler<StepOf<'persistence'>> = {
   timed: true,
   title: (_lab, { service }) => `${service} keeps a client on the same real server until persistence expires`,
   promises: (lab, step) => persistencePromises(lab, step.service),

@@ -7,15 +7,15 @@ import { heal, inject } from '../faults/standing.ts';
 import type { Fault } from '../model/fault.ts';
 import { bestOf, domainsIn, instancesUnder } from '../model/lookup.ts';
 import type { VrrpInstance } from '../model/vrrp.ts';
-import { CannotObserve } from '../plan/hand.ts';
-import type { Run } from './fault-run.ts';
+import { ObservationError } from '../plan/hand.ts';
+import type { FaultRun } from './fault-run.ts';
 import { serverIsIn, serversAreChecked, serversListen, serviceAnswers, speaksVrrp, tablesHold } from './ready.ts';
 
 /**
  * Puts the lab in a known state so that a fault has the same effect in every run: servers in service, the expected
  * master (on a priority tie, the fault's target), routes to all directors, and a responding service.
  */
-export async function prepare(run: Run): Promise<void> {
+export async function prepare(run: FaultRun): Promise<void> {
   const { context, lab, step, service } = run;
   const { bed } = context;
   await serversListen(bed, service);
@@ -48,7 +48,7 @@ export function masterBefore(vrrp: VrrpInstance, { node, other }: Pick<Fault, 'n
 const HAND_OVERS = 3;
 
 /** An instance, and the director that is to become its master. */
-interface Handed {
+interface Handover {
   readonly vrrp: VrrpInstance;
   readonly to: string;
 }
@@ -57,7 +57,7 @@ interface Handed {
  * Forces a change of master by stopping keepalived on the current master and on equal-priority directors until the
  * target takes over.
  */
-async function handOver(run: Run, held: readonly Handed[]): Promise<void> {
+async function handOver(run: FaultRun, held: readonly Handover[]): Promise<void> {
   const { bed } = run.context;
   const open = () => held.find(({ vrrp, to }) => !isMasterAlone(bed, vrrp, to));
   // On a busy machine, a restarted peer can miss enough adverts to take over again.
@@ -65,12 +65,12 @@ async function handOver(run: Run, held: readonly Handed[]): Promise<void> {
   const left = open();
   // With the wrong master, the fault would not cause a failover.
   if (left)
-    throw new CannotObserve(
+    throw new ObservationError(
       `could not make ${left.to} master of ${left.vrrp.name}: ${mastersOf(bed, left.vrrp).join(' and ') || 'no director'} is master`,
     );
 }
 
-async function handOverOnce({ context, service }: Run, held: readonly Handed[]): Promise<void> {
+async function handOverOnce({ context, service }: FaultRun, held: readonly Handover[]): Promise<void> {
   const { bed } = context;
   const words = held.map(({ vrrp, to }) => `${to} to become master of ${vrrp.name}`).join(' and ');
   context.wait(`${words} before injecting the fault`);

@@ -1,13 +1,13 @@
 import { appOf } from '../apps/index.ts';
-import type { Bed } from '../checks/bed.ts';
+import type { Testbed } from '../checks/bed.ts';
 import type { ExecStream } from '../engine/engine.ts';
 import { eachLine } from '../engine/line-reader.ts';
 import { eventually } from '../eventually.ts';
 import type { Service } from '../model/service.ts';
-import { CannotObserve } from '../plan/hand.ts';
+import { ObservationError } from '../plan/hand.ts';
 import type { Evidence } from '../report/evidence.ts';
-import { endsIn, parseSample, type Sample } from './outage.ts';
-import { Receipts } from './receipts.ts';
+import { endsIn, type ProbeSample, parseSample } from './outage.ts';
+import { ReceiptTracker } from './receipts.ts';
 
 /** How often to scan the capture for one-way datagrams. */
 const RECEIPTS_MS = 50;
@@ -22,7 +22,7 @@ export class Probe {
   static readonly timeoutMs = 800;
   readonly client: string;
   readonly file: string;
-  readonly samples: Sample[] = [];
+  readonly samples: ProbeSample[] = [];
   /** Time between new connections. Some apps need longer than the default. */
   readonly pace: number;
   readonly #runs: readonly ExecStream[];
@@ -48,7 +48,7 @@ export class Probe {
   }
 
   /** Polls the capture for delivered datagrams. */
-  #watch(receipts: Receipts, evidence: Evidence): void {
+  #watch(receipts: ReceiptTracker, evidence: Evidence): void {
     this.#receipts = setInterval(() => {
       const samples = receipts.next();
       this.samples.push(...samples);
@@ -62,17 +62,17 @@ export class Probe {
    * @throws ObservationError on timeout.
    */
   static async start(
-    bed: Bed,
+    bed: Testbed,
     service: Service,
     client: string,
     { flows, name, steadyWithin }: { readonly flows: number; readonly name: string; readonly steadyWithin: number },
   ): Promise<Probe> {
     const file = `probe-${name}.ndjson`;
     if (appOf(service).oneWay && service.foreign)
-      throw new CannotObserve(
+      throw new ObservationError(
         `cannot measure ${service.name}: custom containers do not report which datagrams they receive`,
       );
-    const receipts = appOf(service).oneWay ? new Receipts(bed, service, client, Probe.timeoutMs) : undefined;
+    const receipts = appOf(service).oneWay ? new ReceiptTracker(bed, service, client, Probe.timeoutMs) : undefined;
     const runs = await Promise.all(commandsFor(service, flows).map((command) => bed.spawn(client, command)));
     const probe = new Probe(client, runs, file, bed.evidence, paceOf(service));
     if (receipts) probe.#watch(receipts, bed.evidence);
@@ -80,7 +80,7 @@ export class Probe {
     const steady = await probe.steady(0, steadyWithin, bed.signal);
     if (steady && (await probe.#held(appOf(service).held(flows), steadyWithin, bed.signal))) return probe;
     probe.stop();
-    throw new CannotObserve(
+    throw new ObservationError(
       steady
         ? `service ${service.name} does not respond to ${client} on held connections`
         : `cannot measure an outage: service ${service.name} is not responding reliably to ${client}`,
@@ -122,7 +122,12 @@ export class Probe {
     return this.#newest(after, (s) => !s.ok, within, signal);
   }
 
-  async #newest(after: number, fits: (s: Sample) => boolean, within: number, signal: AbortSignal): Promise<boolean> {
+  async #newest(
+    after: number,
+    fits: (s: ProbeSample) => boolean,
+    within: number,
+    signal: AbortSignal,
+  ): Promise<boolean> {
     const look = () => (endsIn(this.samples, after, fits) ? true : undefined);
     return (await eventually(look, { within: within + Probe.timeoutMs, every: 10, signal })) ?? false;
   }
@@ -134,7 +139,7 @@ export class Probe {
 }
 
 /** One probe for each of several clients. */
-export class Probes {
+export class ProbeGroup {
   readonly each: readonly Probe[];
 
   private constructor(each: readonly Probe[]) {
@@ -143,19 +148,19 @@ export class Probes {
 
   /** Starts a probe on each client. If any fails to start, stops the rest. */
   static async start(
-    bed: Bed,
+    bed: Testbed,
     service: Service,
     { clients, flows }: { readonly clients: readonly string[]; readonly flows: number },
     name: string,
     steadyWithin: number,
-  ): Promise<Probes> {
+  ): Promise<ProbeGroup> {
     const started = await Promise.allSettled(
       clients.map((client) => {
         const own = clients.length > 1 ? `${name}-${client}` : name;
         return Probe.start(bed, service, client, { flows, name: own, steadyWithin });
       }),
     );
-    const probes = new Probes(started.flatMap((s) => (s.status === 'fulfilled' ? [s.value] : [])));
+    const probes = new ProbeGroup(started.flatMap((s) => (s.status === 'fulfilled' ? [s.value] : [])));
     const failed = started.find((s) => s.status === 'rejected');
     if (!failed) return probes;
     probes.stop();

@@ -1,9 +1,9 @@
-import type { Bed } from '../checks/bed.ts';
-import { asks, received, type Segment } from '../checks/traffic.ts';
+import type { Testbed } from '../checks/bed.ts';
+import { asks, received, type TransportPacket } from '../checks/traffic.ts';
 import { macsOf, nodeOf } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { Service } from '../model/service.ts';
-import type { Sample } from './outage.ts';
+import type { ProbeSample } from './outage.ts';
 
 /** A line of the probe that nobody answers: it says its kind and its number (images/node/src/probe/probe.c). */
 const LINE = /lvslab \d+ - - (new|stream) (\d+)$/;
@@ -12,8 +12,8 @@ const LINE = /lvslab \d+ - - (new|stream) (\d+)$/;
 const BEHIND = 500_000;
 
 /** Uses the capture to determine whether each of a client's one-way datagrams arrived in time. */
-export class Receipts {
-  readonly #bed: Pick<Bed, 'lab' | 'wire'>;
+export class ReceiptTracker {
+  readonly #bed: Pick<Testbed, 'lab' | 'wire'>;
   readonly #service: Service;
   readonly #client: LabNode;
   readonly #timeout: number;
@@ -22,7 +22,7 @@ export class Receipts {
   #from: number;
 
   /** @param timeoutMs Time allowed for a datagram to arrive. */
-  constructor(bed: Pick<Bed, 'lab' | 'wire'>, service: Service, client: string, timeout: number) {
+  constructor(bed: Pick<Testbed, 'lab' | 'wire'>, service: Service, client: string, timeout: number) {
     this.#bed = bed;
     this.#service = service;
     this.#client = nodeOf(bed.lab, client);
@@ -31,13 +31,13 @@ export class Receipts {
   }
 
   /** Returns the samples resolved since the last call. */
-  next(): readonly Sample[] {
+  next(): readonly ProbeSample[] {
     const { lab, wire } = this.#bed;
     const packets = wire.since(this.#from);
     const own = macsOf(this.#client);
-    const sent = packets.filter((p): p is Segment => asks(this.#service, p) && own.includes(p.srcMac));
+    const sent = packets.filter((p): p is TransportPacket => asks(this.#service, p) && own.includes(p.srcMac));
     const got = received(lab, this.#service, packets);
-    const samples: Sample[] = [];
+    const samples: ProbeSample[] = [];
     const latest = this.#timeout + BEHIND;
     for (const { at, payload } of sent) {
       const line = payload.toString();

@@ -2,14 +2,14 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Engine } from '../engine/engine.ts';
-import type { Emit } from '../events.ts';
+import type { EventSink } from '../events.ts';
 import { Failure } from '../failure.ts';
 import { ownPath } from '../own-file.ts';
 import { runVerdict } from '../report/history.ts';
 import type { Report } from '../report/report-types.ts';
-import { type Tested, type TestRun, testUntilJudged } from './test-lab.ts';
+import { type TestOutcome, type TestRun, testUntilJudged } from './test-lab.ts';
 
-export interface Repeats {
+export interface RepeatOptions {
   /** Number of runs; Infinity for no limit. */
   readonly times: number;
   /** Stop after the first failed run. */
@@ -19,19 +19,19 @@ export interface Repeats {
 }
 
 /** Decides when to stop testing early, across all labs. */
-export interface Stop {
-  ended(tested: Tested): void;
+export interface StopCondition {
+  ended(tested: TestOutcome): void;
   /** Returns true if no more runs should start. */
   enough(): boolean;
 }
 
 /** Returns whether labs are tested several times, so that each run has a folder of its own. */
-export function repeats({ times, untilFailure }: Repeats): boolean {
+export function repeats({ times, untilFailure }: RepeatOptions): boolean {
   return times > 1 || untilFailure;
 }
 
 /** Returns whether a check or the lab itself failed. An unsupported machine does not count as a failure. */
-export function hasFailed({ report, failure }: Tested): boolean {
+export function hasFailed({ report, failure }: TestOutcome): boolean {
   return report.counts.failed > 0 || (failure instanceof Failure && failure.kind === 'failed');
 }
 
@@ -42,17 +42,17 @@ export function hasFailed({ report, failure }: Tested): boolean {
 export async function testRepeatedly(
   engine: Engine,
   run: TestRun,
-  wanted: Repeats,
-  emit: Emit,
-  { signal, ended, enough }: Stop & { readonly signal: AbortSignal },
-): Promise<readonly Tested[]> {
+  wanted: RepeatOptions,
+  emit: EventSink,
+  { signal, ended, enough }: StopCondition & { readonly signal: AbortSignal },
+): Promise<readonly TestOutcome[]> {
   if (!repeats(wanted) && !enough()) {
     const tested = await testUntilJudged(engine, run, wanted.again, emit, signal);
     ended(tested);
     return [tested];
   }
   const folder = run.report ?? mkdtempSync(join(tmpdir(), 'lvslab-'));
-  const all: Tested[] = [];
+  const all: TestOutcome[] = [];
   while (all.length < wanted.times && !signal.aborted && !enough()) {
     const number = all.length + 1;
     emit({

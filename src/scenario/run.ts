@@ -1,14 +1,14 @@
 import { masterSettles } from '../checks/adverts.ts';
-import type { Bed } from '../checks/bed.ts';
-import type { CheckResult, Emit } from '../events.ts';
-import type { Promised } from '../model/check-summary.ts';
+import type { Testbed } from '../checks/bed.ts';
+import type { CheckResult, EventSink } from '../events.ts';
+import type { CheckExpectation } from '../model/check-summary.ts';
 import type { Lab } from '../model/lab.ts';
 import type { Step } from '../model/step.ts';
 import { StepContext } from './context.ts';
 import { storyOf } from './steps.ts';
 
 /** Lists the checks that a step reports. The list and its order are the same in every run. */
-export function promisesOf(lab: Lab, step: Step): readonly Promised[] {
+export function promisesOf(lab: Lab, step: Step): readonly CheckExpectation[] {
   return storyOf(step).promises(lab, step);
 }
 
@@ -17,9 +17,9 @@ export function promisesOf(lab: Lab, step: Step): readonly Promised[] {
  * after the first step that has a failure.
  */
 export async function runScenario(
-  bed: Bed,
+  bed: Testbed,
   scenario: readonly Step[],
-  emit: Emit,
+  emit: EventSink,
   { bootDeadline, bail }: { readonly bootDeadline: number; readonly bail: boolean },
   results: CheckResult[],
 ): Promise<void> {
@@ -47,7 +47,12 @@ export async function runScenario(
 }
 
 /** Reports every check of a scenario as skipped. */
-export function skipScenario(lab: Lab, scenario: readonly Step[], emit: Emit, why: string): readonly CheckResult[] {
+export function skipScenario(
+  lab: Lab,
+  scenario: readonly Step[],
+  emit: EventSink,
+  why: string,
+): readonly CheckResult[] {
   return scenario.flatMap((step) => {
     const title = storyOf(step).title(lab, step);
     emit({ type: 'step', lab: lab.name, title });

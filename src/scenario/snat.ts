@@ -1,19 +1,19 @@
 import { masterSettles } from '../checks/adverts.ts';
-import type { Bed } from '../checks/bed.ts';
+import type { Testbed } from '../checks/bed.ts';
 import { type CheckSpec, promisedBy } from '../checks/check.ts';
 import { settleBudget } from '../checks/health.ts';
 import { nodesCheck } from '../checks/nodes.ts';
 import { quietChecks } from '../checks/quiet.ts';
-import { type Exchange, exchange, snatChecks } from '../checks/snat.ts';
+import { exchange, type SnatTraffic, snatChecks } from '../checks/snat.ts';
 import { snatTableChecks } from '../checks/table.ts';
-import type { Promised } from '../model/check-summary.ts';
+import type { CheckExpectation } from '../model/check-summary.ts';
 import type { Lab } from '../model/lab.ts';
 import { found } from '../model/lookup.ts';
 import { type SnatRule, snatOn } from '../model/snat.ts';
 import type { StepContext } from './context.ts';
 import { unasked } from './contract.ts';
 import { outsideListens } from './ready.ts';
-import type { StepOf, StepStory } from './step.ts';
+import type { StepHandler, StepOf } from './step.ts';
 
 /** Time allowed for the table to match when the rule has no health check. */
 const TABLE_MS = 2000;
@@ -25,7 +25,7 @@ function ruleOf(lab: Lab, name: string): SnatRule {
   );
 }
 
-function snatPromises(lab: Lab, name: string): readonly Promised[] {
+function snatPromises(lab: Lab, name: string): readonly CheckExpectation[] {
   const rule = ruleOf(lab, name);
   return [...standingChecks(lab, rule), ...wireChecks(lab, rule, unasked, unasked)].map(promisedBy);
 }
@@ -41,10 +41,10 @@ function standingChecks(lab: Lab, rule: SnatRule): readonly CheckSpec[] {
 function wireChecks(
   lab: Lab,
   rule: SnatRule,
-  get: () => Promise<Exchange>,
-  again: () => Promise<Exchange>,
+  get: () => Promise<SnatTraffic>,
+  again: () => Promise<SnatTraffic>,
 ): readonly CheckSpec[] {
-  const captured = (exchanged: () => Promise<Exchange>) => async () => {
+  const captured = (exchanged: () => Promise<SnatTraffic>) => async () => {
     const { packets, answers } = await exchanged();
     return { packets, requests: Object.values(answers).flat() };
   };
@@ -55,7 +55,7 @@ function wireChecks(
 }
 
 /** Returns the rule as it applies on the active director, which is the master if VRRP manages the rule's address. */
-async function carried(bed: Bed, rule: SnatRule): Promise<SnatRule> {
+async function carried(bed: Testbed, rule: SnatRule): Promise<SnatRule> {
   const vrrp = rule.successors && bed.lab.vrrp.find((v) => v.addresses.some((a) => a.address === rule.to));
   if (!vrrp) return rule;
   await masterSettles(bed, vrrp);
@@ -70,7 +70,7 @@ async function snatStep(context: StepContext, name: string): Promise<void> {
   context.wait('the table to match the lab file');
   await context.check(standingChecks(bed.lab, rule));
   context.wait('traffic');
-  let done: Promise<Exchange> | undefined;
+  let done: Promise<SnatTraffic> | undefined;
   const get = () => {
     done ??= exchange(bed, rule, context.slug);
     return done;
@@ -79,7 +79,7 @@ async function snatStep(context: StepContext, name: string): Promise<void> {
   await context.check(wireChecks(bed.lab, rule, get, again));
 }
 
-export const snat: StepStory<StepOf<'snat'>> = {
+export const snat: StepHandler<StepOf<'snat'>> = {
   timed: false,
   title: (_lab, { rule }) => `${rule} translates the source address of outbound traffic`,
   promises: (lab, { rule }) => snatPromises(lab, rule),

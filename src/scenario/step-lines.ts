@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { readSource, type Source } from '../lab/source.ts';
+import { type LabSource, readSource } from '../lab/source.ts';
 import type { Lab } from '../model/lab.ts';
 import { storyOf } from './steps.ts';
 
@@ -24,7 +24,7 @@ function unwritten(step: Lab['scenario'][number]): readonly string[] {
   return step.kind === 'snat' ? ['snat', step.rule] : [];
 }
 
-function read(file: string): Source | undefined {
+function read(file: string): LabSource | undefined {
   try {
     const source = readSource(file, readFileSync(file));
     return source.ok ? source.value : undefined;

@@ -1,4 +1,4 @@
-import type { Promised } from '../model/check-summary.ts';
+import type { CheckExpectation } from '../model/check-summary.ts';
 import type { Lab } from '../model/lab.ts';
 import type { Step } from '../model/step.ts';
 import type { StepContext } from './context.ts';
@@ -7,12 +7,12 @@ import type { StepContext } from './context.ts';
 export type StepOf<K extends Step['kind']> = Extract<Step, { readonly kind: K }>;
 
 /** Implements one kind of scenario step. */
-export interface StepStory<S extends Step = Step> {
+export interface StepHandler<S extends Step = Step> {
   /** Whether the step has time limits, and so needs stall monitoring. */
   readonly timed: boolean;
   /** Returns a title that states the expected behaviour. */
   title(lab: Lab, step: S): string;
   /** Lists the checks that the step reports. The list and its order must be the same in every run. */
-  promises(lab: Lab, step: S): readonly Promised[];
+  promises(lab: Lab, step: S): readonly CheckExpectation[];
   run(context: StepContext, step: S): Promise<void>;
 }

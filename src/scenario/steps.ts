@@ -7,9 +7,9 @@ import { fault } from './fault.ts';
 import { health } from './health.ts';
 import { persistence } from './persistence.ts';
 import { snat } from './snat.ts';
-import type { StepOf, StepStory } from './step.ts';
+import type { StepHandler, StepOf } from './step.ts';
 
-const steps: { readonly [K in Step['kind']]: StepStory<StepOf<K>> } = {
+const steps: { readonly [K in Step['kind']]: StepHandler<StepOf<K>> } = {
   contract,
   snat,
   health,
@@ -20,6 +20,6 @@ const steps: { readonly [K in Step['kind']]: StepStory<StepOf<K>> } = {
   cut,
 };
 
-export function storyOf(step: Step): StepStory {
+export function storyOf(step: Step): StepHandler {
   return steps[step.kind];
 }

@@ -1,19 +1,19 @@
 import { clientsOf, eachOf, fromMany } from '../checks/many.ts';
 import { faults } from '../faults/index.ts';
-import type { Promised } from '../model/check-summary.ts';
+import type { CheckExpectation } from '../model/check-summary.ts';
 import { SOURCES } from '../model/client-addresses.ts';
 import { formatMs } from '../net/duration.ts';
-import { Outpaced } from '../plan/hand.ts';
-import type { Case, Run } from './fault-run.ts';
+import { MissedObservationError } from '../plan/hand.ts';
+import type { FaultCase, FaultRun } from './fault-run.ts';
 import { successorsKnow } from './synced.ts';
 
 /** The real servers that each client address reached, and when (`performance.now()`). */
-interface Clients {
+interface ClientAssignments {
   readonly servers: ReadonlyMap<string, readonly string[]>;
   readonly since: number;
 }
 
-export function sticksPromise({ lab, step, service }: Case): Promised {
+export function sticksPromise({ lab, step, service }: FaultCase): CheckExpectation {
   const [made] = faults[step.fault.kind].words(step.fault);
   return {
     id: 'fault.sticky',
@@ -23,7 +23,7 @@ export function sticksPromise({ lab, step, service }: Case): Promised {
 }
 
 /** Records which real server each of many clients reaches, then waits for the connections to sync to the backups. */
-export async function clientsKnown(run: Run): Promise<Clients> {
+export async function clientsKnown(run: FaultRun): Promise<ClientAssignments> {
   const since = performance.now();
   const servers = await fromMany(run.context.bed, run.service, clientsOf(run.lab, run.service, SOURCES), 1);
   await successorsKnow(run, (known) => {
@@ -42,7 +42,7 @@ function halves<T>(all: readonly T[]): readonly T[] {
  * Checks that each client still reaches the same real server.
  * @throws ObservationError if clients moved after the persistence timeout had expired.
  */
-export async function judgeSticking(run: Run, { servers, since }: Clients): Promise<void> {
+export async function judgeSticking(run: FaultRun, { servers, since }: ClientAssignments): Promise<void> {
   const { context, service } = run;
   // Change the order, or a fresh round-robin scheduler would reproduce the same assignments.
   const after = await fromMany(context.bed, service, servers.size, 1, halves);
@@ -50,7 +50,7 @@ export async function judgeSticking(run: Run, { servers, since }: Clients): Prom
   const passed = performance.now() - since;
   const { persistence } = service;
   if (moved.length > 0 && persistence && passed > persistence.time)
-    throw new Outpaced(`the persistence timeout had already expired after ${formatMs(passed)}`);
+    throw new MissedObservationError(`the persistence timeout had already expired after ${formatMs(passed)}`);
   context.report(
     sticksPromise(run),
     moved.length === 0 ? 'passed' : 'failed',

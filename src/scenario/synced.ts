@@ -1,7 +1,7 @@
 import type { TableConnection } from '../drivers/service-table.ts';
 import { eventually } from '../eventually.ts';
 import { successorsOf } from '../faults/moves.ts';
-import type { Run } from './fault-run.ts';
+import type { FaultRun } from './fault-run.ts';
 
 /** The sync daemon (lvs_sync_daemon) buffers connections for up to 2 s. The rest is margin. */
 const SYNC_MS = 4000;
@@ -11,7 +11,7 @@ const SYNC_MS = 4000;
  * check reports the problem.
  */
 export async function successorsKnow(
-  { context: { bed }, moves }: Run,
+  { context: { bed }, moves }: FaultRun,
   enough: (known: readonly TableConnection[]) => boolean,
 ): Promise<void> {
   const successors = [...new Set(moves.flatMap((m) => successorsOf(m).map((n) => n.name)))];
@@ -26,7 +26,7 @@ export async function successorsKnow(
  * If the sync daemon is enabled, waits until the backups have the master's current connections. Otherwise a newly
  * opened connection would only survive by luck.
  */
-export async function connectionsSynced(run: Run): Promise<void> {
+export async function connectionsSynced(run: FaultRun): Promise<void> {
   const { context, moves } = run;
   const master = moves.find((m) => m.vrrp.syncDaemon)?.from;
   if (!master) return;

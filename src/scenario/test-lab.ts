@@ -2,14 +2,14 @@ import { setMaxListeners } from 'node:events';
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Bed } from '../checks/bed.ts';
+import { Testbed } from '../checks/bed.ts';
 import { driverOf, drivers, STANDARD_DRIVER } from '../drivers/index.ts';
 import type { Engine } from '../engine/engine.ts';
 import { withOwn } from '../engine/own-build.ts';
-import { Refusal } from '../engine/refusal.ts';
+import { EngineError } from '../engine/refusal.ts';
 import { logText } from '../engine/streams.ts';
 import { whenBack } from '../engine/when-back.ts';
-import { type CheckResult, countResults, type Emit } from '../events.ts';
+import { type CheckResult, countResults, type EventSink } from '../events.ts';
 import { eventually } from '../eventually.ts';
 import { openWire } from '../fabric/capture.ts';
 import { Failure } from '../failure.ts';
@@ -23,8 +23,8 @@ import type { KernelName } from '../model/words.ts';
 import { formatMs } from '../net/duration.ts';
 import { createRedactingSink } from '../net/pcap.ts';
 import { notPutBack, SETTLE_MS, UNDO_MS } from '../plan/changes.ts';
-import { CannotRun } from '../plan/choose-kernels.ts';
-import { Hand } from '../plan/hand.ts';
+import { UnsupportedLabError } from '../plan/choose-kernels.ts';
+import { LabExecutor } from '../plan/hand.ts';
 import { noted, wordsOf } from '../plan/journal.ts';
 import type { RunningLab } from '../plan/lab-state.ts';
 import { bringUp, takeDown, takenDown } from '../plan/lifecycle.ts';
@@ -65,7 +65,7 @@ export interface TestRun {
 }
 
 /** A report, and the error that ended the run early, if any. */
-export interface Tested {
+export interface TestOutcome {
   readonly report: Report;
   readonly failure?: unknown;
 }
@@ -78,9 +78,9 @@ export async function testUntilJudged(
   engine: Engine,
   run: TestRun,
   again: number,
-  emit: Emit,
+  emit: EventSink,
   signal: AbortSignal,
-): Promise<Tested> {
+): Promise<TestOutcome> {
   const earlier: string[] = [];
   for (;;) {
     const tested = await testLab(engine, run, emit, signal, earlier);
@@ -101,10 +101,10 @@ const ABOUT_MS = 3000;
 export async function testLab(
   engine: Engine,
   run: TestRun,
-  emit: Emit,
+  emit: EventSink,
   signal: AbortSignal,
   earlier: readonly string[] = [],
-): Promise<Tested> {
+): Promise<TestOutcome> {
   const { lab, runs } = run;
   const redactor = collectLabSecrets(lab);
   const evidence = new Evidence(run.report ?? mkdtempSync(join(tmpdir(), 'lvslab-')), redactor, getReportModes(lab));
@@ -117,7 +117,7 @@ export async function testLab(
       failure ??= error;
     }
   };
-  const record: Emit = (event) => {
+  const record: EventSink = (event) => {
     const redacted = redactEvent(event, redactor);
     evidence.event(redacted);
     emit(redacted);
@@ -158,7 +158,7 @@ export async function testLab(
     const signals = { signal, taken: taken.signal };
     await runTest(engine, running, { evidence, emit: record, ...signals }, { ...run, stays }, { results, left });
   });
-  if (failure instanceof CannotRun || (failure !== undefined && failure === run.cannot))
+  if (failure instanceof UnsupportedLabError || (failure !== undefined && failure === run.cannot))
     results.push(...skipScenario(lab, lab.scenario, record, (failure as Failure).message));
   const interrupted = signal.aborted;
   let report: Report = {
@@ -180,7 +180,7 @@ export async function testLab(
     const seen = running ?? (await observe(engine, lab.name));
     await attempt(() => keepLogs(engine, evidence, seen.nodes));
     // If the lab is being taken down, its nodes disappear before the fabric and cause misleading engine errors.
-    if (running && failure instanceof Refusal)
+    if (running && failure instanceof EngineError)
       await eventually(() => (taken.signal.aborted ? true : undefined), { within: GOING_MS, every: 20 });
     const alive = taken.signal.aborted ? undefined : running;
     report = { ...report, ...(await describe(engine, lab, runningKernels(seen), alive)) };
@@ -225,7 +225,7 @@ function early(failure: unknown): Pick<Report, 'error' | 'errorKind'> {
 /** The outputs and abort signals of a test. */
 interface TestSession {
   readonly evidence: Evidence;
-  readonly emit: Emit;
+  readonly emit: EventSink;
   readonly signal: AbortSignal;
   /** Aborted if the lab is taken down during the test. */
   readonly taken: AbortSignal;
@@ -246,7 +246,7 @@ async function runTest(
   const savePackets = createRedactingSink(evidence.keepPacket, evidence.redactor);
   const wire = await openWire(engine, running.fabric.id, segments, savePackets, { signal: until, gone: taken });
   const undoWithin = Math.max(UNDO_MS, bootDeadline);
-  const bed = new Bed(engine, running, { wire, evidence }, until, { gone: taken, undoWithin });
+  const bed = new Testbed(engine, running, { wire, evidence }, until, { gone: taken, undoWithin });
   try {
     const before = runs ? await noted(bed) : [];
     if (before.length > 0)
@@ -307,7 +307,7 @@ async function describe(
 
 /** Describes the load balancer on each director that responds. */
 async function driversIn(engine: Engine, running: RunningLab): Promise<ReadonlyMap<string, string>> {
-  const hand = new Hand(engine, running, AbortSignal.timeout(ABOUT_MS));
+  const hand = new LabExecutor(engine, running, AbortSignal.timeout(ABOUT_MS));
   const described = await Promise.all(
     directors(running.lab).map(async (d): Promise<readonly [string, string][]> => {
       const control = driverOf(d).control((command) => hand.run(d.name, command), d);

@@ -1,16 +1,16 @@
 import { reigns, SCHEDULING_MARGIN_MS, twoMasters } from '../checks/adverts.ts';
-import type { Excusable } from '../checks/stalls.ts';
+import type { StallCriteria } from '../checks/stalls.ts';
 import { misled } from '../checks/takeover.ts';
-import type { Budget, Promised } from '../model/check-summary.ts';
+import type { Budget, CheckExpectation } from '../model/check-summary.ts';
 import type { FaultStep } from '../model/step.ts';
 import { formatMs } from '../net/duration.ts';
 import { flowBudget, unnoticed } from './budget.ts';
-import { budgetOf, type Case, idOf, longest, OVERTIME_MS, type Run, subjectOf } from './fault-run.ts';
-import type { Flows, Outage, Stream } from './outage.ts';
+import { budgetOf, type FaultCase, type FaultRun, idOf, longest, OVERTIME_MS, subjectOf } from './fault-run.ts';
+import type { DatagramStreamStats, HeldConnectionStats, Outage } from './outage.ts';
 import { Probe } from './probe.ts';
 
 /** Declares the check of a fault's impact on one client. */
-export function standingPromise(of: Case, client: string): Promised {
+export function standingPromise(of: FaultCase, client: string): CheckExpectation {
   const { step } = of;
   const subject = subjectOf(of, client);
   if (step.outage === 'lasts')
@@ -22,7 +22,7 @@ export function standingPromise(of: Case, client: string): Promised {
 }
 
 /** Declares the check of one client's outage limit. */
-export function outagePromise(of: Case, half: 'fault' | 'heal', budget: Budget, client: string): Promised {
+export function outagePromise(of: FaultCase, half: 'fault' | 'heal', budget: Budget, client: string): CheckExpectation {
   const fate = half === 'fault' && of.step.flow !== undefined ? `, and ${flowWords(of.step)}` : '';
   const own = half === 'fault' ? flowBudget(of.lab, of.service, of.step.fault, budget) : budget;
   const flow = `${fate}${own === budget ? '' : `; for a single UDP flow, ${limitWords(own)}`}`;
@@ -40,7 +40,7 @@ function limitWords({ ms, words }: Budget): string {
 }
 
 /** Checks that the service is down while the fault is active. */
-export async function lost(run: Run, probe: Probe, at: number): Promise<void> {
+export async function lost(run: FaultRun, probe: Probe, at: number): Promise<void> {
   const { context } = run;
   const gone = await probe.gone(at, OVERTIME_MS, context.bed.signal);
   context.report(
@@ -52,7 +52,7 @@ export async function lost(run: Run, probe: Probe, at: number): Promise<void> {
 }
 
 /** Reports the impact of a fault that has no outage limit. Only the expectation for held connections can fail. */
-export async function tell(run: Run, o: Outage, probe: Probe): Promise<void> {
+export async function tell(run: FaultRun, o: Outage, probe: Probe): Promise<void> {
   const wrong = flowHolds(run.step, o) === false;
   const stall = wrong ? await run.context.stall(brokenBy(run, 'fault', o)) : undefined;
   const failureVerdict = stall === undefined ? 'failed' : 'inconclusive';
@@ -73,7 +73,7 @@ function evidenceOf({ file, pace }: Probe): string {
 }
 
 /** A measured outage and the budget to compare it with. */
-interface Judged {
+interface OutageEvaluation {
   readonly half: 'fault' | 'heal';
   readonly outage: Outage;
   readonly budget: Budget;
@@ -82,7 +82,10 @@ interface Judged {
 }
 
 /** Compares an outage with its budget and reports the result. */
-export async function judgeOutage(run: Run, { half, outage: o, budget, probe, since }: Judged): Promise<void> {
+export async function judgeOutage(
+  run: FaultRun,
+  { half, outage: o, budget, probe, since }: OutageEvaluation,
+): Promise<void> {
   const { context, step, moves } = run;
   const { bed } = context;
   const margin = budget.lossless || (budget.ms === 0 && o.lost === 0) ? 0 : SCHEDULING_MARGIN_MS;
@@ -118,10 +121,10 @@ export async function judgeOutage(run: Run, { half, outage: o, budget, probe, si
  * stall only delays packets, unless it is long enough for a peer to declare the node dead.
  */
 export function brokenBy(
-  { lab, service, step }: Pick<Case, 'lab' | 'service' | 'step'>,
+  { lab, service, step }: Pick<FaultCase, 'lab' | 'service' | 'step'>,
   half: 'fault' | 'heal',
   { flows }: Pick<Outage, 'flows'>,
-): Excusable | undefined {
+): StallCriteria | undefined {
   const broke = half === 'fault' && step.flow === 'survives' && flows.broken > 0;
   return broke ? { atOnce: unnoticed(lab, service) } : undefined;
 }
@@ -131,7 +134,7 @@ export function brokenBy(
  * it must fall within one observation period of the end. If the service never recovered (see `observeOutage`), stalls
  * must also total `OVERTIME_MS`.
  */
-export function excusable(o: Pick<Outage, 'over' | 'recoveredAt'>, budget: Budget, now: number): Excusable {
+export function excusable(o: Pick<Outage, 'over' | 'recoveredAt'>, budget: Budget, now: number): StallCriteria {
   const before = 1000 * longest(budget);
   if (o.over && o.recoveredAt !== undefined) return { from: o.recoveredAt - before };
   return { from: now - before, least: OVERTIME_MS };
@@ -163,7 +166,7 @@ function outageWords(o: Outage): string[] {
   ];
 }
 
-function heldWords({ open, survived, broken, first }: Flows): string {
+function heldWords({ open, survived, broken, first }: HeldConnectionStats): string {
   const how = first ? `${first.why} after ${formatMs(first.after)}` : '';
   if (open === 1 && first) return `held connection: ${how}`;
   if (open === 1) return `held connection: ${survived === 1 ? 'alive' : 'no response yet'}`;
@@ -171,7 +174,7 @@ function heldWords({ open, survived, broken, first }: Flows): string {
   return `${survived} of ${open} held connections survived${first ? `, ${broken} broke (first: ${how})` : ''}${silent > 0 ? `, ${silent} had no response yet` : ''}`;
 }
 
-function streamWords({ sent, lost, again, gap }: Stream): string {
+function streamWords({ sent, lost, again, gap }: DatagramStreamStats): string {
   return `${lost} of ${sent} streamed datagrams lost, ${again} duplicate responses, longest gap ${formatMs(gap)}`;
 }
 

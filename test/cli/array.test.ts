@@ -7,19 +7,19 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { imageTag, LAB } from '../../src/engine/images.ts';
-import type { Job } from '../../src/fleet/job.ts';
-import { lineWriter, type Message } from '../../src/fleet/lines.ts';
+import type { FleetJob } from '../../src/fleet/job.ts';
+import { lineWriter, type TaskMessage } from '../../src/fleet/lines.ts';
 import { unreported } from '../../src/report/merge.ts';
 import { lab, labOk } from '../warm-lab.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-array-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-async function jobOf(...args: string[]): Promise<Job> {
-  return JSON.parse((await labOk(['test', ...args, '--on', 'array'])).stdout) as Job;
+async function jobOf(...args: string[]): Promise<FleetJob> {
+  return JSON.parse((await labOk(['test', ...args, '--on', 'array'])).stdout) as FleetJob;
 }
 
-function output(file: string, task: number, names: readonly string[], last: Message, job = 'abc23'): string {
+function output(file: string, task: number, names: readonly string[], last: TaskMessage, job = 'abc23'): string {
   let text = 'a line of something else\n';
   const say = lineWriter({ job, task, try: file }, (line) => {
     text += `${line}\n`;
@@ -31,7 +31,7 @@ function output(file: string, task: number, names: readonly string[], last: Mess
   return path;
 }
 
-const ended = (name: string): Message => ({
+const ended = (name: string): TaskMessage => ({
   type: 'end',
   report: { ...unreported(name, 'x'), error: undefined } as never,
 });

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { imageTag, LAB } from '../../src/engine/images.ts';
-import { Cluster } from '../../src/fleet/cluster.ts';
+import { KubernetesClient } from '../../src/fleet/cluster.ts';
 import { parseJob } from '../../src/fleet/job.ts';
 import type { IndexedJob } from '../../src/fleet/kubernetes.ts';
 import { lineWriter } from '../../src/fleet/lines.ts';
@@ -22,9 +22,9 @@ const env = {
   PATH: `${folder}:${process.env['PATH']}`,
 };
 
-type Answer = readonly [status: number, body: unknown];
+type ApiResponse = readonly [status: number, body: unknown];
 /** The fake API's current handler. Receives "METHOD path" and the request body. */
-let answer: (asked: string, body: string) => Answer;
+let answer: (asked: string, body: string) => ApiResponse;
 
 const server = createServer(async (request, response) => {
   let body = '';
@@ -126,7 +126,7 @@ it('a cluster node is schedulable if it is ready and has no blocking taint', asy
     return [200, { items }];
   };
   vi.stubEnv('PATH', env.PATH);
-  const cluster = await Cluster.open();
+  const cluster = await KubernetesClient.open();
   vi.unstubAllEnvs();
   try {
     expect(await cluster.machines({ 'kubernetes.io/arch': 'amd64' })).toEqual(['plain', 'busy']);

@@ -9,14 +9,18 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 const NO_ENGINE = { env: { DOCKER_HOST: 'tcp://127.0.0.1:1' } };
 const ALL = ['a', 'b', 'c'];
 
-interface Made {
+interface RunOverrides {
   readonly verdict?: string;
   readonly started?: string;
   readonly more?: object;
 }
 
 /** Writes the report of a run to the folder `path`, as `lab test --report` does. */
-function write(path: string, name: string, { verdict = 'passed', started = '10:00', more = {} }: Made = {}): void {
+function write(
+  path: string,
+  name: string,
+  { verdict = 'passed', started = '10:00', more = {} }: RunOverrides = {},
+): void {
   const at = `2026-01-01T${started}:00.000Z`;
   const result = {
     id: 'x',

@@ -30,16 +30,16 @@ const get = (path: string, headers: Record<string, string> = {}) =>
       .end();
   });
 
-type Said = Record<string, unknown>;
+type ReceivedMessage = Record<string, unknown>;
 /** All messages received on each socket. */
-const said = new Map<WebSocket, Said[]>();
+const said = new Map<WebSocket, ReceivedMessage[]>();
 
 /** Opens the page's WebSocket. Returns the socket, or the HTTP status if the upgrade is rejected. */
 const socket = (protocols: string[], headers: Record<string, string>) =>
   new Promise<WebSocket | number | undefined>((done) => {
     const page = new WebSocket(`ws://127.0.0.1:${port}/live`, protocols, { headers });
     said.set(page, []);
-    page.on('message', (data) => said.get(page)?.push(JSON.parse(data.toString()) as Said));
+    page.on('message', (data) => said.get(page)?.push(JSON.parse(data.toString()) as ReceivedMessage));
     page.once('open', () => done(page));
     page.once('unexpected-response', (_, answer) => done(answer.statusCode));
     page.on('error', () => undefined);

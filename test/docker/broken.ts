@@ -10,7 +10,7 @@ import { type LabFile, lab, writeLab } from '../lab.ts';
 import { record } from '../recorded.ts';
 
 /** A way to break a catalogue lab using ordinary lab-file settings, and the check that must detect it. */
-export interface Control {
+export interface NegativeTest {
   readonly lab: string;
   readonly broken: string;
   /** The check that must fail. */
@@ -34,7 +34,7 @@ export interface Control {
 }
 
 /** A check result as it appears in the JSON report. */
-export interface Result {
+export interface ReportedCheck {
   id: string;
   subject: string;
   verdict: string;
@@ -43,7 +43,7 @@ export interface Result {
 }
 
 /** Writes a modified copy of a catalogue lab and its supporting files. Returns the path of the lab file. */
-export function broken(folder: string, control: Control, name: string): string {
+export function broken(folder: string, control: NegativeTest, name: string): string {
   const file = parse(readFileSync(`labs/${control.lab}/lab.yaml`, 'utf8')) as LabFile;
   file.lab = name;
   file.scenario = [...(control.scenario ?? [{ contract: 'web' }])];
@@ -81,9 +81,9 @@ export const TRIALS_MS = TRIALS * 120_000;
 /** Number of log lines to show per node when a negative test fails. */
 const LINES = 60;
 
-export interface Outcome {
+export interface LabTestOutput {
   readonly code: number | null;
-  readonly results: readonly Result[];
+  readonly results: readonly ReportedCheck[];
   /** Stderr, results and node logs, for use in assertion messages. */
   readonly output: string;
 }
@@ -92,11 +92,11 @@ export interface Outcome {
  * Tests a lab and returns its check results. Retries only if a stall made one of the checks in `ids` inconclusive,
  * never after a pass or failure.
  */
-export async function results(path: string, ids: readonly string[]): Promise<Outcome> {
+export async function results(path: string, ids: readonly string[]): Promise<LabTestOutput> {
   const report = `${path}-report`;
   for (let trial = 1; ; trial++) {
     const { code, stdout, stderr } = await lab(['test', path, '--json', '--report', report]);
-    const { results } = JSON.parse(stdout || '{"results":[]}') as { results: Result[] };
+    const { results } = JSON.parse(stdout || '{"results":[]}') as { results: ReportedCheck[] };
     if (trial === TRIALS || !results.some((r) => r.stalled && ids.includes(r.id)))
       return { code, results, output: `${stderr}\n${JSON.stringify(results, null, 1)}\n${logs(report)}` };
   }
@@ -111,7 +111,7 @@ function logs(report: string): string {
 }
 
 /** Records the contracts of the broken and the intact lab as fixtures for the replay tests. See CONTRIBUTING.md. */
-async function keep(folder: string, control: Control, name: string): Promise<void> {
+async function keep(folder: string, control: NegativeTest, name: string): Promise<void> {
   if (control.scenario) return;
   const path = join(folder, name, 'lab.yaml');
   const made = readLab(path);
@@ -130,7 +130,7 @@ async function keep(folder: string, control: Control, name: string): Promise<voi
 }
 
 /** Returns the first test case for each check, or all of them with LAB_CONTROLS=all. */
-function chosen(controls: readonly Control[]): readonly Control[] {
+function chosen(controls: readonly NegativeTest[]): readonly NegativeTest[] {
   if (process.env['LAB_CONTROLS'] === 'all') return controls;
   return controls.filter((c, i) => controls.findIndex((o) => o.caughtBy === c.caughtBy) === i);
 }
@@ -138,7 +138,7 @@ function chosen(controls: readonly Control[]): readonly Control[] {
 /**
  * Defines a test for each selected case: the named check must fail and report the cause. Lab names start with `prefix`.
  */
-export function itIsCaught(folder: string, prefix: string, controls: readonly Control[]): void {
+export function itIsCaught(folder: string, prefix: string, controls: readonly NegativeTest[]): void {
   it.concurrent.each(chosen(controls).map((c, i) => ({ ...c, name: `${prefix}${i}-${c.lab}` })))(
     '$lab: $caughtBy fails when $broken',
     async (control) => {

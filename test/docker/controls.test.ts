@@ -1,5 +1,5 @@
 import { describe } from 'vitest';
-import { type Control, itIsCaught } from './broken.ts';
+import { itIsCaught, type NegativeTest } from './broken.ts';
 import { leavesNothing } from './state.ts';
 
 const HEALTH = [{ health: { service: 'web', stop: 'rs1' } }];
@@ -7,7 +7,7 @@ const FAILOVER = [{ failover: { service: 'web', kill: 'lb1', to: 'lb2' } }];
 const EGRESS =
   'filter add dev eth0 egress prio 2 protocol ip flower ip_proto tcp dst_port 80 ct_state -trk action ct commit nat src addr 10.9.9.9 pipe action ok';
 
-const CONTROLS: readonly Omit<Control, 'lab'>[] = [
+const CONTROLS: readonly Omit<NegativeTest, 'lab'>[] = [
   {
     broken: 'lb1 is missing its LIP',
     caughtBy: 'fnat.lip',
@@ -194,7 +194,7 @@ touch /booted`,
 const PREFIX = 'bad-';
 const folder = leavesNothing('controls', (lab) => lab.startsWith(PREFIX));
 
-const ofFnat = (controls: readonly Omit<Control, 'lab'>[]): readonly Control[] =>
+const ofFnat = (controls: readonly Omit<NegativeTest, 'lab'>[]): readonly NegativeTest[] =>
   controls.map((c) => ({ ...c, lab: 'fnat-keepalived' }));
 
 describe('a broken lab', () => {

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { drivers } from '../../src/drivers/index.ts';
 import { fnatFile, lab, labOk, writeLab } from '../lab.ts';
-import type { Result } from './broken.ts';
+import type { ReportedCheck } from './broken.ts';
 import { execIn, leavesNothing } from './state.ts';
 
 /** Set if no DPVS build is available. */
@@ -14,11 +14,11 @@ const KEPT = 'controls-dpvs-kept';
 const folder = leavesNothing(NAME, (name) => name === NAME || name === KEPT);
 
 interface Report {
-  readonly results: readonly Result[];
+  readonly results: readonly ReportedCheck[];
 }
 
 /** Commands that break and repair a running DPVS director, and the check that must detect the problem. */
-interface Control {
+interface DpvsNegativeTest {
   readonly broken: string;
   readonly by: string;
   readonly mended: string;
@@ -27,7 +27,7 @@ interface Control {
 }
 
 const SERVICE = '-t 10.0.0.100:80';
-const CONTROLS: readonly Control[] = [
+const CONTROLS: readonly DpvsNegativeTest[] = [
   {
     broken: 'the VIP is missing on the WAN port',
     by: 'dpip addr del 10.0.0.100/32 dev dpdk0',

@@ -82,7 +82,7 @@ describe.skipIf(missing !== undefined)(`a DPVS build in an image (${missing ?? '
   });
 
   it.each([BARE, WHOLE])('%s is detected and reported as usable by `lab doctor`', async (image) => {
-    const doctor = async () => JSON.parse((await labOk(['doctor', '--json', '--dpvs', image])).stdout) as Doctor;
+    const doctor = async () => JSON.parse((await labOk(['doctor', '--json', '--dpvs', image])).stdout) as DoctorOutput;
     const { Id: id } = await docker.getImage(image).inspect();
     await labOk(['images', 'build'], { env: { LAB_DPVS: image } });
     const { builds: brought, kernels } = await doctor();
@@ -122,7 +122,7 @@ describe.skipIf(missing !== undefined)(`a DPVS build in an image (${missing ?? '
   });
 });
 
-interface Doctor {
+interface DoctorOutput {
   readonly builds: readonly { driver: string; from: string }[];
   readonly kernels: readonly { driver: string; usable: boolean }[];
 }

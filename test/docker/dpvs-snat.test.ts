@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { drivers } from '../../src/drivers/index.ts';
 import { type LabFile, lab, labOk, writeLab } from '../lab.ts';
-import type { Result } from './broken.ts';
+import type { ReportedCheck } from './broken.ts';
 import { leavesNothing } from './state.ts';
 
 /** Set if no DPVS build is available. */
@@ -21,7 +21,7 @@ function snatLab(name: string, change: (text: string) => string = (text) => text
 }
 
 /** Commands that break and repair a running director, and the check that must detect the problem. */
-interface Control {
+interface SnatNegativeTest {
   readonly broken: string;
   readonly by: string;
   readonly mended: string;
@@ -34,7 +34,7 @@ const OTHER = '-H proto=tcp,src-range=192.168.7.1-192.168.7.254,oif=dpdk0';
 const until = (command: string) => `timeout 30 sh -c 'until ${command}; do sleep 0.1; done'`;
 /** Waits until the SNAT address is healthy: every service lists it, and keepalived's hook has added it to dpdk0. */
 const TRANSLATES = until('[ "$(ipvsadm -ln | grep -c SNAT)" = 3 ] && dpip addr show | grep -q 123.1.2.3');
-const CONTROLS: readonly Control[] = [
+const CONTROLS: readonly SnatNegativeTest[] = [
   {
     broken: 'the service uses the wrong scheduler',
     by: `ipvsadm -E ${TCP} -s wlc`,
@@ -73,7 +73,7 @@ const CONTROLS: readonly Control[] = [
 ];
 
 interface Report {
-  readonly results: readonly (Result & { readonly step: string })[];
+  readonly results: readonly (ReportedCheck & { readonly step: string })[];
 }
 
 describe.skipIf(missing !== undefined)(`SNAT configured by keepalived (${missing ?? 'build available'})`, () => {

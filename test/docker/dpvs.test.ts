@@ -5,7 +5,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { drivers } from '../../src/drivers/index.ts';
 import { DPVS_LABS } from '../dpvs-labs.ts';
 import { lab } from '../lab.ts';
-import type { Result } from './broken.ts';
+import type { ReportedCheck } from './broken.ts';
 import { leavesNothing } from './state.ts';
 
 /** Set if no DPVS build is available. */
@@ -16,7 +16,7 @@ const folder = leavesNothing('dpvs', (name) => DPVS_LABS.includes(name));
 interface Report {
   readonly lab: string;
   readonly error?: string;
-  readonly results: readonly Result[];
+  readonly results: readonly ReportedCheck[];
 }
 
 describe.skipIf(missing !== undefined)(`kernel LVS labs run with DPVS (${missing ?? 'build available'})`, () => {

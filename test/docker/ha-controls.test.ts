@@ -1,5 +1,5 @@
 import { describe } from 'vitest';
-import { type Control, itIsCaught } from './broken.ts';
+import { itIsCaught, type NegativeTest } from './broken.ts';
 import { leavesNothing } from './state.ts';
 
 /** Returns a setup script line that edits ospfd.conf before the daemon starts. */
@@ -22,7 +22,7 @@ const SERVER = '-t 10.20.0.100:80 -r 10.20.0.3:80';
 const onReload = (commands: string) =>
   `(until grep -q ' 81 {' /etc/keepalived/keepalived.conf; do sleep 0.05; done; ${commands}) > /dev/null 2>&1 &`;
 
-const CONTROLS: readonly Control[] = [
+const CONTROLS: readonly NegativeTest[] = [
   // Reload
   {
     lab: 'reload',

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { lab, labOk, type Outcome, writeLab } from '../lab.ts';
+import { type CliResult, lab, labOk, writeLab } from '../lab.ts';
 import { docker, leavesNothing } from './state.ts';
 
 const NAME = 'half';
@@ -18,7 +18,7 @@ afterAll(async () => {
 });
 
 /** Asserts that no raw engine error leaks into the output, such as a container ID or an empty message after a colon. */
-function inOurWords(outcome: Outcome): void {
+function inOurWords(outcome: CliResult): void {
   const said = `${outcome.stdout}${outcome.stderr}`;
   expect(said).not.toMatch(/[0-9a-f]{12,}/);
   expect(said).not.toMatch(/HTTP code|engine says|No such container|should not have/i);

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { lab, labOk, type Outcome, writeLab } from '../lab.ts';
+import { type CliResult, lab, labOk, writeLab } from '../lab.ts';
 import { leavesNothing } from './state.ts';
 
 /** Time limit for any command on a lab with hostile nodes, allowing for a shared machine. */
@@ -134,7 +134,7 @@ const said: string[] = [];
  * Runs the CLI and asserts that it finishes in time. Its state goes into the folder that is later scanned for the
  * secret.
  */
-async function soon(args: readonly string[]): Promise<Outcome> {
+async function soon(args: readonly string[]): Promise<CliResult> {
   const began = performance.now();
   const outcome = await lab(args, { env: { XDG_STATE_HOME: join(folder, 'state') } });
   said.push(outcome.stdout, outcome.stderr);

@@ -1,5 +1,5 @@
 /** The result of one combination of mode, arm, address family and protocol. */
-export interface Cell {
+export interface ModeMatrixResult {
   readonly mode: string;
   readonly arm: string;
   readonly family: string;
@@ -10,7 +10,7 @@ export interface Cell {
 }
 
 /** The combinations as a Markdown table: a row for each mode and arm, a column for each family and protocol. */
-export function matrixTable(cells: readonly Cell[]): string {
+export function matrixTable(cells: readonly ModeMatrixResult[]): string {
   const columns = ['4', '6'].flatMap((family) => ['TCP', 'UDP', 'ICMP'].map((p) => `IPv${family} ${p}`));
   const rows = [...new Set(cells.map((c) => `${c.mode}, ${c.arm}-arm`))];
   const cell = (row: string, column: string) => {

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { TEMPLATE_ARMS, TEMPLATE_FAMILIES, TEMPLATE_MODES } from '../../src/lab/template.ts';
 import { lab, labOk } from '../lab.ts';
-import { type Cell, matrixTable } from './matrix-table.ts';
+import { type ModeMatrixResult, matrixTable } from './matrix-table.ts';
 import { leavesNothing } from './state.ts';
 
 /** One lab from `lab init` for each mode, arm and address family, each with TCP and UDP. */
@@ -58,7 +58,7 @@ function cells({
 }
 
 describe('mode × family × protocol × arm', () => {
-  const table: Cell[] = [];
+  const table: ModeMatrixResult[] = [];
   for (const of of LABS)
     for (const { protocol, mine } of cells(of))
       it(`${of.arm}-arm ${of.mode} passes its contract for ${protocol} over IPv${of.family}`, () => {

@@ -6,10 +6,10 @@ import { keepalivedConf } from '../../src/drivers/keepalived-conf.ts';
 import { readLab } from '../../src/lab/read.ts';
 import { nodeOf } from '../../src/model/lookup.ts';
 import { type LabFile, lab, writeLab } from '../lab.ts';
-import { broken, type Control, itIsCaught, type Result, results, TRIALS_MS } from './broken.ts';
+import { broken, itIsCaught, type NegativeTest, type ReportedCheck, results, TRIALS_MS } from './broken.ts';
 import { leavesNothing } from './state.ts';
 
-const CONTROLS: readonly Control[] = [
+const CONTROLS: readonly NegativeTest[] = [
   // Multi-port services and per-server forwarding modes
   {
     lab: 'fwmark',
@@ -819,7 +819,7 @@ describe('a misconfigured scheduler', () => {
     ovf: 'rr',
     mh: 'rr',
   };
-  let seen: readonly Result[] = [];
+  let seen: readonly ReportedCheck[] = [];
   beforeAll(async () => {
     const made = readLab('labs/schedulers/lab.yaml');
     if (!made.ok) throw new Error('labs/schedulers is invalid');
@@ -846,7 +846,7 @@ describe('a misconfigured scheduler', () => {
 describe('service.reach', () => {
   // These schedulers never send a single client to some servers, because they choose by source, destination or load.
   const keeping = ['sh', 'dh', 'mh', 'fo', 'ovf', 'sed', 'nq', 'lblc', 'lblcr'];
-  let seen: readonly Result[] = [];
+  let seen: readonly ReportedCheck[] = [];
   beforeAll(async () => {
     const made = readLab('labs/schedulers/lab.yaml');
     if (!made.ok) throw new Error('labs/schedulers is invalid');
@@ -877,12 +877,12 @@ describe('lab test --bail', () => {
   it(
     'stops after the first step with a failed check',
     async () => {
-      const scenario = ['true', 'false', 'true'].map((command) => ({ run: { on: 'pc', command: command } }));
+      const scenario = ['true', 'false', 'true'].map((command) => ({ run: { on: 'pc', command } }));
       const control = { lab: 'arp-problem', broken: '', caughtBy: 'run', seen: /./, scenario };
       const path = broken(folder, control, 'no-bail');
       const verdicts = async (...more: string[]) => {
         const { stdout } = await lab(['test', path, '--json', ...more]);
-        return (JSON.parse(stdout) as { results: Result[] }).results.map((r) => r.verdict);
+        return (JSON.parse(stdout) as { results: ReportedCheck[] }).results.map((r) => r.verdict);
       };
       expect(await verdicts()).toEqual(['passed', 'failed', 'passed']);
       expect(await verdicts('--bail')).toEqual(['passed', 'failed']);
@@ -897,7 +897,7 @@ async function changed(
   of: string,
   ids: readonly string[],
   commands: readonly (readonly [node: string, ...command: string[]])[],
-): Promise<readonly (Result | undefined)[]> {
+): Promise<readonly (ReportedCheck | undefined)[]> {
   const path = broken(folder, { lab: of, caughtBy: '', broken: '', seen: /./ }, name);
   expect((await lab(['up', path])).code).toBe(0);
   for (const [node, ...command] of commands) expect((await lab(['exec', name, node, '--', ...command])).code).toBe(0);

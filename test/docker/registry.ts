@@ -19,7 +19,7 @@ function whyNot(): string | undefined {
 }
 
 /** A network namespace on the host and the address to listen on inside it. */
-interface Place {
+interface RegistryLocation {
   readonly network: string;
   readonly address: string;
   readonly port?: number;
@@ -31,7 +31,7 @@ interface Place {
  */
 export async function startRegistry(
   folder: string,
-  place?: Place,
+  place?: RegistryLocation,
 ): Promise<{ readonly name: string; stop(): Promise<void> }> {
   const port = place?.port ?? (await freePort());
   const name = `${place?.address ?? '127.0.0.1'}:${port}`;

@@ -48,7 +48,7 @@ const SERVER = ['CHOWN', ...ROOT, 'NET_BIND_SERVICE', 'SETGID', 'SETUID'];
 /** For nodes that run a script or command from the lab file. */
 const COMMANDED = [...SERVER, 'FOWNER', 'KILL'];
 
-type Allowed = readonly [
+type PrivilegeCase = readonly [
   what: string,
   lab: string,
   node: string | undefined,
@@ -57,7 +57,7 @@ type Allowed = readonly [
 ];
 
 /** One container of each kind, with its exact capabilities and its memory limit in MB. */
-const ALLOWED: readonly Allowed[] = [
+const ALLOWED: readonly PrivilegeCase[] = [
   ['the fabric', 'fnat-ospf', undefined, WIRES, 1024],
   ['a client', 'fnat-ospf', 'client', ROOT, 512],
   ['a switch with FRR', 'fnat-ospf', 'switch', ROOT, 512],

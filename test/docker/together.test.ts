@@ -1,6 +1,6 @@
 import { hostname } from 'node:os';
 import { afterEach, describe, expect, it } from 'vitest';
-import { lab, labOk, type Outcome, startLab, writeLab } from '../lab.ts';
+import { type CliResult, lab, labOk, startLab, writeLab } from '../lab.ts';
 import { containersOf, docker, leavesNothing } from './state.ts';
 
 const NAME = 'together';
@@ -43,7 +43,7 @@ async function atStep(nth: number, act: () => void): Promise<{ seen: () => boole
   return { seen: () => seen >= nth, close: () => (events as unknown as { destroy(): void }).destroy() };
 }
 
-const says = (outcome: Outcome, what: string) => outcome.stderr.includes(`${NAME} ${what}`);
+const says = (outcome: CliResult, what: string) => outcome.stderr.includes(`${NAME} ${what}`);
 const STEPS = [1, 2, 3, 4, 5, 6, 7, 8];
 
 describe('two concurrent lab test commands', () => {
@@ -99,7 +99,7 @@ describe('concurrent lab up commands', () => {
     async (signal) => {
       for (const step of STEPS) {
         let first: ReturnType<typeof startLab> | undefined;
-        let second: Promise<Outcome> | undefined;
+        let second: Promise<CliResult> | undefined;
         const begun = await atStep(1, () => {
           second = lab(UP);
         });
@@ -145,7 +145,7 @@ describe('concurrent lab up commands', () => {
 
 describe('lab up concurrent with other commands', () => {
   it.each(STEPS)('exits with an explanation if lab down runs at step %i', async (step) => {
-    let down: Promise<Outcome> | undefined;
+    let down: Promise<CliResult> | undefined;
     const at = await atStep(step, () => {
       down = lab(['down', NAME]);
     });

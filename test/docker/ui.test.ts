@@ -20,7 +20,7 @@ const PICTURES = process.env['LAB_PICTURES'] !== undefined;
 const folder = leavesNothing('ui', (name) => name === LAB);
 
 /** A proxy for the engine socket. Stopping and starting it looks like an engine restart to clients. */
-class Gate {
+class EngineProxy {
   readonly path = join(folder, 'engine.sock');
   #server: Server | undefined;
   readonly #open = new Set<Socket>();
@@ -51,7 +51,7 @@ class Gate {
 }
 
 describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () => {
-  const gate = new Gate();
+  const gate = new EngineProxy();
   let browser: Browser;
   let ui: ReturnType<typeof startLab>;
   let address = '';

@@ -3,16 +3,16 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { dockerEngine } from '../../src/engine/docker.ts';
-import type { Emit } from '../../src/events.ts';
+import type { EventSink } from '../../src/events.ts';
 import { eventually } from '../../src/eventually.ts';
 import { readLab } from '../../src/lab/read.ts';
 import { testLab } from '../../src/scenario/test-lab.ts';
 import {
+  type CliResult,
   eachCommand,
   fnatFile,
   type LabFile,
   labOk,
-  type Outcome,
   startLab,
   TELLS_COMMANDS,
   writeLab,
@@ -45,7 +45,7 @@ async function interrupt(
   args: readonly string[],
   signal: NodeJS.Signals,
   patterns: readonly RegExp[],
-): Promise<Outcome> {
+): Promise<CliResult> {
   const { child, done } = startLab(args, { env: TELLS_COMMANDS });
   const open = [...patterns];
   eachCommand(child, (command) => {
@@ -220,7 +220,7 @@ describe('a failure while writing the report', () => {
       bail: false,
       bootDeadline: 60_000,
     };
-    const emit: Emit = (event) => {
+    const emit: EventSink = (event) => {
       over ||= event.type === 'check';
     };
     const { failure } = await testLab(mute, run, emit, new AbortController().signal);

@@ -7,7 +7,7 @@ import { adviceReference } from '../../src/advice/index.ts';
 import { formatDiagnostic } from '../../src/lab/diagnostic.ts';
 import { labNames } from '../../src/lab/names.ts';
 import { findLabFile, readLabFile } from '../../src/lab/read.ts';
-import { ADVICE, type AdviceId } from '../../src/model/words.ts';
+import { ADVICE, type LintRuleId } from '../../src/model/words.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-advice-'));
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -252,7 +252,7 @@ services:
 /** For each rule: inputs that trigger it, with the expected location, and similar inputs that do not. */
 const CASES: Readonly<
   Record<
-    AdviceId,
+    LintRuleId,
     { speaks: readonly (readonly [() => readonly string[], string])[]; silent: readonly (() => readonly string[])[] }
   >
 > = {
@@ -801,6 +801,6 @@ describe.each(labNames())('lab %s', (name) => {
   it('has no unused suppressions', () => {
     const { advice = {}, ...rest } = lab;
     const spoken = new Set(adviceOn({ ...read.value, lab: rest }).map((a) => a.id));
-    expect(Object.keys(advice).filter((id) => !spoken.has(id as AdviceId))).toEqual([]);
+    expect(Object.keys(advice).filter((id) => !spoken.has(id as LintRuleId))).toEqual([]);
   });
 });

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { Request } from '../../src/checks/requests.ts';
+import type { RequestResult } from '../../src/checks/requests.ts';
 import { namedByWire } from '../../src/checks/traffic.ts';
 import { parseFault } from '../../src/faults/parse.ts';
 import type { Lab } from '../../src/model/lab.ts';
@@ -75,6 +75,6 @@ it('identifies the real server from captured packets when the response does not 
     ...[opening(4002, 'client', 'lb'), opening(4002, 'lb', 'db1')],
     opening(4003, 'client', 'lb'),
   ];
-  const requests = [4001, 4002, 4003].map((port) => ({ port, source: '10.0.0.9', server: '' }) as Request);
+  const requests = [4001, 4002, 4003].map((port) => ({ port, source: '10.0.0.9', server: '' }) as RequestResult);
   expect(namedByWire(lab, db, requests, wire).map((r) => r.server)).toEqual(['db2', 'db1', '']);
 });

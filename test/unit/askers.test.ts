@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Bed } from '../../src/checks/bed.ts';
+import type { Testbed } from '../../src/checks/bed.ts';
 import type { Expectation } from '../../src/model/step.ts';
 import { expectationCheck } from '../../src/scenario/expect.ts';
 import { labOf, mistakesOf } from './lab.ts';
@@ -38,7 +38,7 @@ async function looked(step: string, servers: readonly string[], ops = '', file =
         return JSON.stringify({ status: 200, port: 9, source: '10.0.0.1', ms: 1, bytes: 9, unsent: 0, answer });
       }).join('\n');
     },
-  } as unknown as Bed;
+  } as unknown as Testbed;
   const check = expectationCheck(lab, expectation, 'x');
   return { ...(await check.look(bed)), promise: check.promise, command: command.join(' ') };
 }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Bed } from '../../src/checks/bed.ts';
+import type { Testbed } from '../../src/checks/bed.ts';
 import { bfdChecks } from '../../src/checks/routes.ts';
 import { readLab } from '../../src/lab/read.ts';
 import { nodeOf } from '../../src/model/lookup.ts';
@@ -30,7 +30,7 @@ describe('BFD with BGP', () => {
       return JSON.stringify(['172.20.0.2', '172.20.0.6'].map((peer) => ({ peer, status: 'up', ...timers })));
     };
     const look = (receive: number) =>
-      bfdChecks(read.value, domain)[0]?.look({ lab: read.value, run: of(receive) } as unknown as Bed);
+      bfdChecks(read.value, domain)[0]?.look({ lab: read.value, run: of(receive) } as unknown as Testbed);
     expect(await look(600)).toMatchObject({
       ok: true,
       seen: 'lb1: every 600 ms, 2 misses; lb2: every 600 ms, 2 misses',

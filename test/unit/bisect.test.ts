@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { judgedBy, upTo } from '../../src/commands/bisect.ts';
-import { endOf, Repository } from '../../src/commands/git.ts';
+import { endOf, GitRepository } from '../../src/commands/git.ts';
 import type { CheckResult, Verdict } from '../../src/events.ts';
 import { runsOwn } from '../../src/plan/choose-kernels.ts';
 import { fnatLab } from './lab.ts';
@@ -68,7 +68,7 @@ describe('Repository', () => {
       git('add', '.');
       git('commit', '-q', '-m', `number ${i}`);
     }
-    const repository = new Repository(folder);
+    const repository = new GitRepository(folder);
     let printed = repository.start('HEAD~7', 'main');
     const tried: string[] = [];
     for (let end = endOf(printed); !end; end = endOf(printed)) {
@@ -83,16 +83,16 @@ describe('Repository', () => {
     expect(git('rev-parse', '--abbrev-ref', 'HEAD')).toBe('main\n');
   });
   it('finishes when only skipped commits remain', () => {
-    const repository = new Repository(folder);
+    const repository = new GitRepository(folder);
     let printed = repository.start('HEAD~3', 'main');
     while (!endOf(printed)) printed = repository.say('skip');
     expect(endOf(printed)).toEqual({ first: undefined });
     repository.reset();
   });
   it('rejects an unknown revision, uncommitted changes and a missing repository', () => {
-    expect(() => new Repository(folder).start('nowhere', 'main')).toThrow(/git cannot bisect \S+: .*nowhere/s);
+    expect(() => new GitRepository(folder).start('nowhere', 'main')).toThrow(/git cannot bisect \S+: .*nowhere/s);
     writeFileSync(join(folder, 'number'), 'changed\n');
-    expect(() => new Repository(folder)).toThrow(/has changes: M number/);
-    expect(() => new Repository(join(folder, 'none'))).toThrow(/is no git repository/);
+    expect(() => new GitRepository(folder)).toThrow(/has changes: M number/);
+    expect(() => new GitRepository(join(folder, 'none'))).toThrow(/is no git repository/);
   });
 });

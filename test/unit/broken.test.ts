@@ -3,7 +3,7 @@ import type { Container } from '../../src/engine/engine.ts';
 import { containerName } from '../../src/engine/labels.ts';
 import { LABEL } from '../../src/model/docker-labels.ts';
 import { brokenOf } from '../../src/plan/broken.ts';
-import type { Running } from '../../src/plan/lab-state.ts';
+import type { LabDeployment } from '../../src/plan/lab-state.ts';
 import { fnatLab } from './lab.ts';
 
 const lab = fnatLab();
@@ -21,7 +21,7 @@ function container(node: string | undefined, state: Container['state'] = 'runnin
 }
 
 /** An intact running lab with the given overrides. */
-function running(change: Partial<Running> = {}): Running {
+function running(change: Partial<LabDeployment> = {}): LabDeployment {
   const nodes = new Map(lab.nodes.map((n) => [n.name, container(n.name)]));
   const fabric = container(undefined);
   return {
@@ -36,8 +36,10 @@ function running(change: Partial<Running> = {}): Running {
 }
 
 /** A running lab with the given properties omitted. */
-function without<K extends keyof Running>(...names: readonly K[]): Running {
-  return Object.fromEntries(Object.entries(running()).filter(([k]) => !names.includes(k as K))) as unknown as Running;
+function without<K extends keyof LabDeployment>(...names: readonly K[]): LabDeployment {
+  return Object.fromEntries(
+    Object.entries(running()).filter(([k]) => !names.includes(k as K)),
+  ) as unknown as LabDeployment;
 }
 
 describe('broken lab detection', () => {

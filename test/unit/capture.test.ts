@@ -1,7 +1,7 @@
 import { PassThrough } from 'node:stream';
 import { describe, expect, it } from 'vitest';
 import type { Engine, ExecStream } from '../../src/engine/engine.ts';
-import { openWire, type Wire } from '../../src/fabric/capture.ts';
+import { openWire, type PacketCapture } from '../../src/fabric/capture.ts';
 
 /** The number of packets at which these captures stop. */
 const MOST = 6000;
@@ -41,7 +41,7 @@ async function wireOf(
   segments: readonly string[],
   marked: (number: number, streams: ReadonlyMap<string, PassThrough>) => number,
   last = '',
-): Promise<{ wire: Wire; streams: ReadonlyMap<string, PassThrough>; engine: Engine }> {
+): Promise<{ wire: PacketCapture; streams: ReadonlyMap<string, PassThrough>; engine: Engine }> {
   const streams = new Map<string, PassThrough>();
   const engine = {
     execStream: async (_id: string, command: readonly string[]) => {

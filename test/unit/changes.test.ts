@@ -2,12 +2,12 @@ import { describe, expect, it } from 'vitest';
 import type { Engine, ExecOptions } from '../../src/engine/engine.ts';
 import { Failure } from '../../src/failure.ts';
 import { byCommand, notPutBack } from '../../src/plan/changes.ts';
-import { Hand, type HandOptions } from '../../src/plan/hand.ts';
+import { LabExecutor, type LabExecutorOptions } from '../../src/plan/hand.ts';
 import { lineOf, noted } from '../../src/plan/journal.ts';
 import type { RunningLab } from '../../src/plan/lab-state.ts';
 
 /** Creates a one-node lab with an in-memory journal and an ordered log of operations. */
-function bench(options: HandOptions = {}) {
+function bench(options: LabExecutorOptions = {}) {
   const journal: string[] = [];
   const done: string[] = [];
   const broken = new Set<string>();
@@ -32,7 +32,7 @@ function bench(options: HandOptions = {}) {
     fabric: { id: 'fabric' },
     nodes: new Map([['n', { id: 'node' }]]),
   } as unknown as RunningLab;
-  const hand = new Hand({ exec } as unknown as Engine, running, run.signal, options);
+  const hand = new LabExecutor({ exec } as unknown as Engine, running, run.signal, options);
   return { journal, done, broken, run, hand };
 }
 
@@ -42,7 +42,7 @@ describe('changes to a running lab', () => {
   it('journals a change before applying it, then undoes it and removes the entry', async () => {
     const { hand, done, journal } = bench();
     const [a, b] = [change('a'), change('b')];
-    const make = async (steady: Hand) => {
+    const make = async (steady: LabExecutor) => {
       await steady.run('n', ['make']);
     };
     const work = async () => {
@@ -107,7 +107,7 @@ describe('changes to a running lab', () => {
     const { hand } = bench({ undoWithin: 20 });
     const stuck = {
       ...change('a'),
-      undo: (late: Hand) => new Promise((_, no) => late.signal.addEventListener('abort', no)),
+      undo: (late: LabExecutor) => new Promise((_, no) => late.signal.addEventListener('abort', no)),
     };
     await hand.changes.make([stuck], async () => undefined);
     expect(await hand.changes.undoAll()).toEqual(['a done (a done could not be undone in time)']);

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { Channel } from '../../src/library/channel.ts';
+import { EventChannel } from '../../src/library/channel.ts';
 
 async function all<T>(heard: AsyncIterable<T>): Promise<readonly T[]> {
   const values: T[] = [];
@@ -9,7 +9,7 @@ async function all<T>(heard: AsyncIterable<T>): Promise<readonly T[]> {
 
 describe('Channel', () => {
   it('delivers values to each listener at its own pace until it ends', async () => {
-    const channel = new Channel<number>();
+    const channel = new EventChannel<number>();
     const [one, other] = [channel.listen(), channel.listen()];
     channel.send(1);
     channel.send(2);
@@ -20,7 +20,7 @@ describe('Channel', () => {
     expect(await all(other)).toEqual([1, 2, 3]);
   });
   it('delivers nothing from before a listener subscribed or after the end', async () => {
-    const channel = new Channel<number>();
+    const channel = new EventChannel<number>();
     channel.send(1);
     const heard = channel.listen();
     channel.send(2);
@@ -29,7 +29,7 @@ describe('Channel', () => {
     expect(await all(channel.listen())).toEqual([]);
   });
   it('wakes a waiting listener', async () => {
-    const channel = new Channel<string>();
+    const channel = new EventChannel<string>();
     const heard = channel.listen();
     const next = heard.next();
     channel.send('late');
@@ -38,7 +38,7 @@ describe('Channel', () => {
   });
   it('passes every value, but not the end, to the constructor callback', () => {
     const received: number[] = [];
-    const channel = new Channel<number>((value) => received.push(value));
+    const channel = new EventChannel<number>((value) => received.push(value));
     channel.send(1);
     channel.end();
     expect(received).toEqual([1]);

@@ -1,13 +1,16 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import type { Bed } from '../../src/checks/bed.ts';
+import type { Testbed } from '../../src/checks/bed.ts';
 import { runCheck } from '../../src/checks/check.ts';
 import type { Observation } from '../../src/checks/observation.ts';
-import { CannotObserve, Outpaced } from '../../src/plan/hand.ts';
+import { MissedObservationError, ObservationError } from '../../src/plan/hand.ts';
 
 /** The number of captured packets. Late packets are read before the verdict is decided. */
 let packets = 0;
-const bed = { signal: new AbortController().signal, newestPacket: async () => ++packets } as Partial<Bed> as Bed;
+const bed = {
+  signal: new AbortController().signal,
+  newestPacket: async () => ++packets,
+} as Partial<Testbed> as Testbed;
 
 /** Runs a check whose polls return `outcomes` in order, repeating the last one. */
 async function judged(within: number, takes: number, seen: readonly (boolean | 'nothing' | 'late' | 'final')[]) {
@@ -15,8 +18,8 @@ async function judged(within: number, takes: number, seen: readonly (boolean | '
   const look = async (): Promise<Observation> => {
     const given = seen[Math.min(looks++, seen.length - 1)];
     await delay(takes);
-    if (given === 'nothing') throw new CannotObserve('the node is gone');
-    if (given === 'late') throw new Outpaced('the look took too long');
+    if (given === 'nothing') throw new ObservationError('the node is gone');
+    if (given === 'late') throw new MissedObservationError('the look took too long');
     return { ok: given === true, seen: `look ${looks}`, ...(given === 'final' ? { final: true } : {}) };
   };
   const spec = { id: 'it', subject: 'web', promise: 'it holds', within, every: 10, look };

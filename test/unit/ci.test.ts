@@ -12,14 +12,14 @@ import { stepLines } from '../../src/scenario/step-lines.ts';
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-ci-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-interface Step {
+interface ActionStep {
   readonly run?: string;
   readonly shell?: string;
   readonly env?: Readonly<Record<string, string>>;
 }
 const action = parse(readFileSync('action.yml', 'utf8')) as {
   readonly inputs: Readonly<Record<string, { readonly description: string; readonly default: string }>>;
-  readonly runs: { readonly using: string; readonly steps: readonly Step[] };
+  readonly runs: { readonly using: string; readonly steps: readonly ActionStep[] };
 };
 const recipes = [...readFileSync('docs/ci.md', 'utf8').matchAll(/```yaml\n([\s\S]*?)```/g)].map((m) => m[1] ?? '');
 

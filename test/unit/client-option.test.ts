@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import type { Bed } from '../../src/checks/bed.ts';
+import type { Testbed } from '../../src/checks/bed.ts';
 import type { CheckSpec } from '../../src/checks/check.ts';
 import { modeChecks } from '../../src/checks/mode.ts';
-import type { Request } from '../../src/checks/requests.ts';
+import type { RequestResult } from '../../src/checks/requests.ts';
 import type { Traffic } from '../../src/checks/traffic.ts';
 import type { ClientOption } from '../../src/drivers/driver.ts';
 import { drivers } from '../../src/drivers/index.ts';
@@ -33,7 +33,7 @@ function checksWith(lab: Lab, service: Service, option: ClientOption | undefined
 }
 
 /** The packet options and the response of one connection. */
-interface Going {
+interface ConnectionSpec {
   /** The client address in the options of the SYN, the handshake ACK, the first data segment and later segments. */
   readonly on?: Partial<Record<'syn' | 'ack' | 'data' | 'later', ClientAddress>>;
   /** The client that its real server reads, if it reads options. */
@@ -43,12 +43,12 @@ interface Going {
 }
 
 /** Builds traffic for the given connections, alternating between rs1 and rs2. `client` is the client's address. */
-function traffic(lab: Lab, protocol: 'tcp' | 'udp', goings: readonly Going[], client: string): Traffic {
+function traffic(lab: Lab, protocol: 'tcp' | 'udp', goings: readonly ConnectionSpec[], client: string): Traffic {
   const [service] = lab.services as [Service];
   const lb = nodeOf(lab, 'lb');
   const lip = lb.lips[0]?.address ?? '';
   const packets: Packet[] = [];
-  const requests = goings.map((going, i): Request => {
+  const requests = goings.map((going, i): RequestResult => {
     const real = service.reals[i % service.reals.length] as Service['reals'][number];
     const card = nodeOf(lab, real.node).interfaces[0];
     const common = {
@@ -105,21 +105,22 @@ const CLIENT6 = addressesOf(clientOf(V6, found(V6.services[0], 'service')))[0] ?
 const own = (i: number, address = CLIENT): ClientAddress => ({ address, port: 40_000 + i });
 
 /** Builds four similar connections. */
-const all = (going: (i: number) => Going) => [0, 1, 2, 3].map(going);
+const all = (going: (i: number) => ConnectionSpec) => [0, 1, 2, 3].map(going);
 /** Builds four connections and replaces the one at `index`. */
-const but = (at: number, other: Going, going: (i: number) => Going) => all((i) => (i === at ? other : going(i)));
-const onAck = (i: number): Going => ({ on: { ack: own(i) } });
-const onBoth = (i: number): Going => ({ on: { ack: own(i), data: own(i) } });
+const but = (at: number, other: ConnectionSpec, going: (i: number) => ConnectionSpec) =>
+  all((i) => (i === at ? other : going(i)));
+const onAck = (i: number): ConnectionSpec => ({ on: { ack: own(i) } });
+const onBoth = (i: number): ConnectionSpec => ({ on: { ack: own(i), data: own(i) } });
 
 async function judge(
-  goings: readonly Going[],
+  goings: readonly ConnectionSpec[],
   { lab = V4, client = CLIENT, protocol = 'tcp' as 'tcp' | 'udp' } = {},
 ): Promise<{ id: string; promise: string; ok: boolean; seen: string }> {
   const service: Service = { ...(lab.services[0] as Service), protocol };
   const option = protocol === 'tcp' ? 'toa' : 'uoa';
   const checks = checksWith(lab, service, option, traffic(lab, protocol, goings, client));
   const check = checks.find((c) => c.id.endsWith(`.${option}`)) as CheckSpec;
-  const bed = { lab, nameOfMac: (mac: string) => nameOfMac(lab, mac) } as unknown as Bed;
+  const bed = { lab, nameOfMac: (mac: string) => nameOfMac(lab, mac) } as unknown as Testbed;
   const { ok, seen } = await check.look(bed);
   return { id: check.id, promise: check.promise, ok, seen };
 }
@@ -161,7 +162,7 @@ describe('TOA', () => {
   const lacks = '3 of 4 name their client; without the option: 192.168.100.200:1026 at rs2';
   const other = (named: string) =>
     `3 of 4 name their client; with another client: 192.168.100.200:1026 at rs2 (${named})`;
-  it.each<[string, readonly Going[], string]>([
+  it.each<[string, readonly ConnectionSpec[], string]>([
     ['is missing from one connection', but(1, {}, onBoth), lacks],
     ['is only on the SYN of one connection', but(1, { on: { syn: own(1) } }, onBoth), lacks],
     ['arrives late on one connection', but(1, { on: { later: own(1) } }, onBoth), lacks],
@@ -215,7 +216,7 @@ describe('TOA', () => {
 
 describe('TOA over IPv6', () => {
   const six = { lab: V6, client: CLIENT6 };
-  const going = (i: number): Going => ({ on: { ack: own(i, CLIENT6), data: own(i, CLIENT6) } });
+  const going = (i: number): ConnectionSpec => ({ on: { ack: own(i, CLIENT6), data: own(i, CLIENT6) } });
   it('passes if every connection carries it', async () =>
     expect(await judge(all(going), six)).toMatchObject({ id: 'fnat.toa', ok: true, seen: '4 of 4 name their client' }));
   it('fails if it is missing or wrong on one connection', async () => {
@@ -234,7 +235,7 @@ describe('TOA over IPv6', () => {
 });
 
 describe('UOA', () => {
-  const going = (i: number): Going => ({ on: { data: own(i) }, reads: endpoint(CLIENT, 40_000 + i) });
+  const going = (i: number): ConnectionSpec => ({ on: { data: own(i) }, reads: endpoint(CLIENT, 40_000 + i) });
   const udp = { protocol: 'udp' as const };
   it('passes if every datagram carries it', async () =>
     expect(await judge(all(going), udp)).toMatchObject({

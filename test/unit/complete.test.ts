@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { wantedAt } from '../../src/commands/complete-line.ts';
 import { commandOf, faultsOf, placesOf } from '../../src/commands/complete-things.ts';
-import type { Verb } from '../../src/commands/verb.ts';
+import type { CliCommand } from '../../src/commands/verb.ts';
 import { verbs } from '../../src/commands/verbs.ts';
 import { faults } from '../../src/faults/index.ts';
 import { parseFault } from '../../src/faults/parse.ts';
@@ -20,7 +20,7 @@ describe('command-line completion', () => {
     expect(new Set(words(''))).toHaveProperty('size', verbs.length);
   });
 
-  const all: readonly { readonly path: string[]; readonly verb: Verb }[] = verbs.flatMap((each) =>
+  const all: readonly { readonly path: string[]; readonly verb: CliCommand }[] = verbs.flatMap((each) =>
     'run' in each
       ? [{ path: [each.name], verb: each }]
       : each.verbs.map((verb) => ({ path: [each.name, verb.name], verb })),

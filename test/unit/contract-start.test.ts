@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { Bed } from '../../src/checks/bed.ts';
+import type { Testbed } from '../../src/checks/bed.ts';
 import type { CheckSpec } from '../../src/checks/check.ts';
 import type { StepContext } from '../../src/scenario/context.ts';
 import { contract } from '../../src/scenario/contract.ts';
@@ -32,7 +32,7 @@ bgp:
       const gateways = looks < 5 ? ['10.1.0.2'] : ['10.1.0.2', '10.2.0.2'];
       return JSON.stringify([{ nexthops: gateways.map((gateway) => ({ gateway })) }]);
     },
-  } as unknown as Bed;
+  } as unknown as Testbed;
   const seen: boolean[] = [];
   const over = new Error('the first checks are enough');
   const context = {

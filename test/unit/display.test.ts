@@ -1,7 +1,7 @@
 import xterm from '@xterm/headless';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { CheckResult, Event, Verdict } from '../../src/events.ts';
-import { displayOn, type Shown } from '../../src/output/display.ts';
+import { type DisplayOptions, displayOn } from '../../src/output/display.ts';
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ['setInterval', 'performance'] });
@@ -37,7 +37,7 @@ const EVENTS: readonly Event[] = [
 ];
 const FULL = ['       promised  much', '       seen      little'];
 
-async function shown(given: Shown, isTTY = true) {
+async function shown(given: DisplayOptions, isTTY = true) {
   const { stream, shows } = terminal(isTTY);
   const display = displayOn(stream, given);
   for (const event of EVENTS) display.emit(event);

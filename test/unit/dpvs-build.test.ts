@@ -13,7 +13,7 @@ import type { Event } from '../../src/events.ts';
 import { EXIT } from '../../src/failure.ts';
 import { readLab } from '../../src/lab/read.ts';
 import type { Lab } from '../../src/model/lab.ts';
-import { CannotRun, chooseKernels, imagesOf } from '../../src/plan/choose-kernels.ts';
+import { chooseKernels, imagesOf, UnsupportedLabError } from '../../src/plan/choose-kernels.ts';
 import { promisesOf } from '../../src/scenario/run.ts';
 import { testLab } from '../../src/scenario/test-lab.ts';
 
@@ -195,7 +195,7 @@ describe('kernel selection with DPVS', () => {
   it("fails with DPVS's error if DPVS does not start", async () => {
     const { engine } = engineWith(() => false);
     const chosen = chooseKernels(engine, labOf('fnat-two-arm'));
-    await expect(chosen).rejects.toThrow(CannotRun);
+    await expect(chosen).rejects.toThrow(UnsupportedLabError);
     await expect(chosen).rejects.toThrow(/it does not start/);
   });
 });
@@ -204,7 +204,7 @@ describe('lab without a DPVS build', () => {
   beforeEach(() => rmSync(build, { recursive: true }));
 
   it('fails to resolve its images', () => {
-    expect(() => imagesOf(labOf('fnat-two-arm'))).toThrow(CannotRun);
+    expect(() => imagesOf(labOf('fnat-two-arm'))).toThrow(UnsupportedLabError);
     expect(() => imagesOf(labOf('fnat-two-arm'))).toThrow(/driver dpvs is not available: there is no build of DPVS/);
   });
 
@@ -230,7 +230,7 @@ describe('lab without a DPVS build', () => {
       expect(seen).toBe(
         `driver dpvs is not available: there is no build of DPVS: LAB_DPVS or --dpvs names ${build}, which is no folder; set LAB_DPVS or --dpvs to the bin folder of your own build, or to an image that has it`,
       );
-    expect(tested.failure).toBeInstanceOf(CannotRun);
+    expect(tested.failure).toBeInstanceOf(UnsupportedLabError);
     expect(tested.failure).toMatchObject({ reason: 'no-driver', hint: expect.stringContaining('lab doctor') });
     expect(exitCode([tested])).toBe(EXIT.environment);
     expect(tried).toEqual([]);

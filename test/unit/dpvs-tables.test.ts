@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { CannotObserve } from '../../src/cannot-observe.ts';
+import { ObservationError } from '../../src/cannot-observe.ts';
 import {
   missedPorts,
   parseAddresses,
@@ -119,7 +119,7 @@ TCP  [2001::201]:80 rr
     ['connection count', TABLE.replace(/FullNat 1 .*/, 'FullNat 1'), /"" where a whole number/],
     ['timeout', TABLE.replace('80 rr', '80 rr persistent soon'), /"soon" where a whole number/],
   ])('throws on an invalid %s', (_what, output, expected) => {
-    expect(() => parseTable(output)).toThrow(CannotObserve);
+    expect(() => parseTable(output)).toThrow(ObservationError);
     expect(() => parseTable(output)).toThrow(expected);
   });
 
@@ -175,7 +175,7 @@ MATCH udp,from=192.168.100.0-192.168.100.254:0-0,oif=dpdk1        2        2    
     expect(service?.reals[0]).not.toHaveProperty('upper');
   });
   it('throws on a non-numeric value', () =>
-    expect(() => parseReals(STATS.replace('668', '668K'), readCounters)).toThrow(CannotObserve));
+    expect(() => parseReals(STATS.replace('668', '668K'), readCounters)).toThrow(ObservationError));
 });
 
 describe('DPVS ipvsadm -lnc', () => {
@@ -193,7 +193,7 @@ describe('DPVS ipvsadm -lnc', () => {
   it('ignores headers and empty lines', () =>
     expect(parseConnections('\nIPVS connection entries\npro expire state source virtual destination\n')).toEqual([]));
   it('throws on an invalid endpoint', () =>
-    expect(() => parseConnections('[1]tcp 7s TIME_WAIT here there')).toThrow(CannotObserve));
+    expect(() => parseConnections('[1]tcp 7s TIME_WAIT here there')).toThrow(ObservationError));
 });
 
 describe('ipvsadm -G', () => {
@@ -244,7 +244,7 @@ inet 192.168.100.200/32 scope global dpdk0
     expect(missedPorts(parseAddresses(`${shown.replace('sa_miss 0', 'sa_miss 3')}inet ${second} 4\n`))).toBe(7);
   });
   it('throws instead of returning 0 when no address has a counter', () => {
-    expect(() => missedPorts(parseAddresses(shown.replace(/ sa_used.*/, '')))).toThrow(CannotObserve);
+    expect(() => missedPorts(parseAddresses(shown.replace(/ sa_used.*/, '')))).toThrow(ObservationError);
     expect(() => missedPorts(parseAddresses(''))).toThrow(/no LIP/);
   });
   it("does not attribute one address's counter to another", () => {

@@ -11,7 +11,7 @@ import { checkLab } from '../../src/lab/resolve.ts';
 import { readSource } from '../../src/lab/source.ts';
 import type { Lab } from '../../src/model/lab.ts';
 import { nodeOf } from '../../src/model/lookup.ts';
-import type { NodePart } from '../../src/nodes/part.ts';
+import type { NodeConfig } from '../../src/nodes/part.ts';
 import type { Result } from '../../src/result.ts';
 import { mistakesOf, NO_FILES } from './lab.ts';
 
@@ -45,7 +45,7 @@ ${more}
 
 /** Returns the lines of dpvs.commands. */
 const commandsOf = (lab: Lab, node = 'lb') => setupCommands(lab, nodeOf(lab, node)).map((words) => words.join(' '));
-const partOf = (lab: Lab, node = 'lb'): NodePart => dpvs.director(lab, nodeOf(lab, node));
+const partOf = (lab: Lab, node = 'lb'): NodeConfig => dpvs.director(lab, nodeOf(lab, node));
 const fileOf = (lab: Lab, node: string, path: string) => String(partOf(lab, node).files[path]);
 
 describe('dpvs.conf', () => {

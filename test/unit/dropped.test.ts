@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Bed } from '../../src/checks/bed.ts';
+import type { Testbed } from '../../src/checks/bed.ts';
 import { droppedBy } from '../../src/checks/dropped.ts';
 import { answersCheck } from '../../src/checks/path.ts';
 import type { Traffic } from '../../src/checks/traffic.ts';
@@ -39,7 +39,7 @@ async function asked(
       if (program === 'ip') return { code: 0, stdout: route };
       return { code: 0, stdout: netstat(node === 'lb' ? 4 : 0) };
     },
-  } as unknown as Bed;
+  } as unknown as Testbed;
   const each = await Promise.all(bed.lab.nodes.map((node) => droppedBy(bed, node, '10.0.0.48')));
   return each.flat();
 }
@@ -76,7 +76,7 @@ it('reports a client without a route', async () => {
       stdout: program === 'ip' ? 'local 0.0.0.0 dev lo src 127.0.0.1 uid 0' : '',
     }),
   };
-  expect(await check.why?.(bed as unknown as Bed)).toBe('pc has no route to 10.20.0.100');
+  expect(await check.why?.(bed as unknown as Testbed)).toBe('pc has no route to 10.20.0.100');
 });
 
 it('suggests another kernel when a script needs a missing kernel feature', () => {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { masterCheck } from '../../src/checks/adverts.ts';
-import type { Bed } from '../../src/checks/bed.ts';
+import type { Testbed } from '../../src/checks/bed.ts';
 import { keepsCheck, takeoverCheck } from '../../src/checks/takeover.ts';
 import { DIALECT } from '../../src/drivers/ipvs/dialect.ts';
 import { keepalivedConf } from '../../src/drivers/keepalived-conf.ts';
@@ -220,23 +220,23 @@ describe('equal priorities', () => {
   });
 });
 
-type Sent = readonly [by: string, ms: number];
+type AdvertSpec = readonly [by: string, ms: number];
 
 /** Creates a testbed whose capture contains the given adverts and ends at `untilMs`. */
-function bedOf(lab: Lab, upTo: number, adverts: readonly Sent[]): Bed {
+function bedOf(lab: Lab, upTo: number, adverts: readonly AdvertSpec[]): Testbed {
   const vrrp = found(lab.vrrp[0], 'VI');
   const packets = adverts.map(([name, ms]) => {
     const srcMac = macsOf(nodeOf(lab, name))[0];
     return { kind: 'vrrp', at: ms * 1000, segment: 'lan', srcMac, src: '10.20.0.11', id: vrrp.id, priority: 100 };
   });
-  return { wire: { newest: upTo * 1000, since: () => packets } } as unknown as Bed;
+  return { wire: { newest: upTo * 1000, since: () => packets } } as unknown as Testbed;
 }
 
 describe('former master after a takeover', () => {
   const fault = parseFault('kill:lb2', two);
   if (!fault.ok) throw new Error(fault.error);
   const check = keepsCheck('return.nopreempt', found(movesOf(two, fault.value)[0], 'move'), { at: 0, done: 2000 });
-  const look = async (upTo: number, ...adverts: readonly Sent[]) => check.look(bedOf(two, upTo, adverts));
+  const look = async (upTo: number, ...adverts: readonly AdvertSpec[]) => check.look(bedOf(two, upTo, adverts));
 
   it('must stay a backup for as long as an election takes', async () => {
     expect(await look(1000, ['lb1', 900])).toMatchObject({ ok: false });
@@ -260,7 +260,7 @@ describe('takeover with several candidates', () => {
   if (!fault.ok) throw new Error(fault.error);
   const move = found(movesOf(three, fault.value)[0], 'move');
   const check = takeoverCheck('it', move, { at: 0, done: 0 }, { ms: 3000, words: 'three adverts' }, { silences: true });
-  const look = async (upTo: number, ...adverts: readonly Sent[]) => check.look(bedOf(three, upTo, adverts));
+  const look = async (upTo: number, ...adverts: readonly AdvertSpec[]) => check.look(bedOf(three, upTo, adverts));
 
   it('accepts any candidate', async () => {
     expect(check.promise).toMatch(/^lb3 or lb1 becomes the only master/);

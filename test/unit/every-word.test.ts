@@ -11,7 +11,7 @@ import { ok } from '../../src/result.ts';
 import { optionalKeys } from './optional-keys.ts';
 
 /** YAML fragments to insert into a base lab that has every section. */
-interface Parts {
+interface LabFragments {
   readonly lab?: string;
   readonly lan?: string;
   readonly rs?: string;
@@ -30,7 +30,7 @@ interface Parts {
  * Builds the lab file. With keepalived and OSPF, DPVS requires Full-NAT and no SNAT, so both sides of a driver
  * comparison are adjusted that way.
  */
-function text(p: Parts): string {
+function text(p: LabFragments): string {
   if (p.whole !== undefined) return p.whole;
   const whole = everything(p);
   return whole.includes('driver:')
@@ -38,7 +38,7 @@ function text(p: Parts): string {
     : whole;
 }
 
-function everything(p: Parts): string {
+function everything(p: LabFragments): string {
   return `lab: x
 segments: { lan: ${p.lan ?? '10.0.0.0/24'}, wan: 172.16.0.0/24, dmz: 172.17.0.0/24, bare: none }
 nodes:
@@ -92,14 +92,14 @@ function generated(lab: Lab): unknown {
   return [lab.segments, nodes];
 }
 
-type Pair = readonly [part: keyof Parts, baseline: string | undefined, variant: string];
+type KeyCase = readonly [part: keyof LabFragments, baseline: string | undefined, variant: string];
 const LIPS = ', lips: [10.0.0.200]';
-const health = (without: string, wanted: string): Pair => [
+const health = (without: string, wanted: string): KeyCase => [
   'service',
   `reals: { rs: 1, rs2: 1 }, health: { interval: 1s, ${without} }`,
   `reals: { rs: 1, rs2: 1 }, health: { interval: 1s, ${wanted} }`,
 ];
-const service = (wanted: string, without = 'reals: { rs: 1, rs2: 1 }'): Pair => [
+const service = (wanted: string, without = 'reals: { rs: 1, rs2: 1 }'): KeyCase => [
   'service',
   without,
   `${without}, ${wanted}`,
@@ -125,8 +125,8 @@ snat:
   out: { from: 10.0.0.0/24, to: 172.16.0.1, out: wan, ${rule} }
 `;
 const CHECKED = 'health: { misc: "true", interval: 1s }';
-const keeping = (wanted: string, without = CHECKED): Pair => ['whole', kept(without), kept(`${without}, ${wanted}`)];
-const checking = (wanted: string): Pair => [
+const keeping = (wanted: string, without = CHECKED): KeyCase => ['whole', kept(without), kept(`${without}, ${wanted}`)];
+const checking = (wanted: string): KeyCase => [
   'whole',
   kept(CHECKED),
   kept(CHECKED.replace('interval: 1s', `interval: 1s, ${wanted}`)),
@@ -144,7 +144,7 @@ services:
 `;
 
 /** For each optional key that affects generated output: the YAML without and with it. */
-const MADE: Readonly<Record<string, Pair>> = {
+const MADE: Readonly<Record<string, KeyCase>> = {
   driver: ['lab', 'driver: ipvs\n', 'driver: dpvs\n'],
   'nodes.*.interfaces': ['rs', '', ', interfaces: [{ on: lan }]'],
   'nodes.*.interfaces[].name': ['rs', ', interfaces: [{ on: lan }]', ', interfaces: [{ on: lan, name: ens9 }]'],
@@ -333,7 +333,7 @@ const MADE: Readonly<Record<string, Pair>> = {
   'ospf.*.throttle': ['ospf', '', ', throttle: 1s'],
 };
 
-const fault = (more: string): Pair => [
+const fault = (more: string): KeyCase => [
   'steps',
   '{ fault: { inject: kill:lb } }',
   `{ fault: { inject: kill:lb, ${more} } }`,
@@ -386,7 +386,7 @@ const SHOWS: Readonly<Record<string, string>> = {
 };
 
 /** Optional keys that affect what is tested, and therefore the resolved model. */
-const PROMISED: Readonly<Record<string, Pair>> = {
+const PROMISED: Readonly<Record<string, KeyCase>> = {
   source: ['lab', '', 'source: here\n'],
   kernel: ['lab', '', 'kernel: host\n'],
   untested: ['lab', '', 'untested: [fwm 9]\n'],
@@ -401,7 +401,7 @@ const PROMISED: Readonly<Record<string, Pair>> = {
   'snat.*.outside': ['snat', '', ', outside: www2'],
   lint_ignore: ['lab', '', 'lint_ignore: {}\n'],
   ...Object.fromEntries(
-    ADVICE.map((id): [string, Pair] => [
+    ADVICE.map((id): [string, KeyCase] => [
       `lint_ignore.${id}`,
       ['lab', 'lint_ignore: {}\n', `lint_ignore: { ${id}: why }\n`],
     ]),
@@ -448,15 +448,15 @@ const PROMISED: Readonly<Record<string, Pair>> = {
         ['scenario[].fault.healed[]', (e: string) => `{ fault: { inject: kill:lb, healed: [{ ${e} }] } }`],
       ] as const
     ).flatMap(([prefix, step]) => [
-      ...Object.entries(EXPECTED).map(([key, [without, wanted]]): [string, Pair] => [
+      ...Object.entries(EXPECTED).map(([key, [without, wanted]]): [string, KeyCase] => [
         `${prefix}.${key}`,
         ['steps', step(without), step(wanted)],
       ]),
-      ...Object.entries(RUN).map(([key, wanted]): [string, Pair] => [
+      ...Object.entries(RUN).map(([key, wanted]): [string, KeyCase] => [
         `${prefix}.run.${key}`,
         ['steps', step('run: { on: c, command: x }'), step(`run: { on: c, command: x, ${wanted} }`)],
       ]),
-      ...Object.entries(SHOWS).map(([key, wanted]): [string, Pair] => [
+      ...Object.entries(SHOWS).map(([key, wanted]): [string, KeyCase] => [
         `${prefix}.output.${key}`,
         [
           'steps',
@@ -467,7 +467,7 @@ const PROMISED: Readonly<Record<string, Pair>> = {
     ]),
   ),
   ...Object.fromEntries(
-    Object.entries(RUN).map(([key, wanted]): [string, Pair] => [
+    Object.entries(RUN).map(([key, wanted]): [string, KeyCase] => [
       `scenario[].run.${key}`,
       ['steps', '{ run: { on: c, command: x } }', `{ run: { on: c, command: x, ${wanted} } }`],
     ]),
@@ -475,7 +475,7 @@ const PROMISED: Readonly<Record<string, Pair>> = {
 };
 
 /** Builds a lab with the given fragment, or without that section if the fragment is undefined. */
-function labOf(part: keyof Parts, more: string | undefined): Lab {
+function labOf(part: keyof LabFragments, more: string | undefined): Lab {
   const SECTIONS: Readonly<Record<string, RegExp>> = {
     service: /services:\n( {2}.*\n)+/,
     snat: /snat:\n( {2}.*\n)+/,

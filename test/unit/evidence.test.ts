@@ -1,6 +1,6 @@
 /** Tests the evidence for a contract: keepalived log messages and captured health checks. */
 import { describe, expect, it } from 'vitest';
-import { Bed } from '../../src/checks/bed.ts';
+import { Testbed } from '../../src/checks/bed.ts';
 import { healthTrafficChecks, returning, settleBudget } from '../../src/checks/health.ts';
 import { questionIn, sentBy } from '../../src/checks/health-packets.ts';
 import { tableChecks } from '../../src/checks/table.ts';
@@ -159,13 +159,13 @@ describe('disruptions in logs', () => {
   });
   it('returns only lines after a given time', async () => {
     const stamped = ['26.983638305', '28.062118332'].map((s, i) => `2026-12-19T22:26:${s}Z ${i}: said\r\n`);
-    const bed = { containerOf: () => 'id', engine: { logs: async () => stamped }, logOf: Bed.prototype.logOf };
+    const bed = { containerOf: () => 'id', engine: { logs: async () => stamped }, logOf: Testbed.prototype.logOf };
     const since = Date.parse('2026-12-19T22:26:27Z') * 1000;
-    expect(await Bed.prototype.linesSince.call(bed as unknown as Bed, 'lb', since)).toEqual(['1: said']);
+    expect(await Testbed.prototype.linesSince.call(bed as unknown as Testbed, 'lb', since)).toEqual(['1: said']);
   });
 });
 
-const shared: Bed['shared'] = (_what, look) => look();
+const shared: Testbed['shared'] = (_what, look) => look();
 
 describe('table that differs from the lab', () => {
   it('reports extra and missing entries', async () => {
@@ -177,7 +177,7 @@ describe('table that differs from the lab', () => {
     }));
     const entry = { protocol: 'tcp', address: '192.168.100.254', port: 80, scheduler: 'rr', flags: [], reals };
     const table: ServiceTable = { services: [entry, { ...entry, port: 81, persistence: 300, reals: [] }] };
-    const bed = { table: async () => table, shared } as unknown as Bed;
+    const bed = { table: async () => table, shared } as unknown as Testbed;
     const looks = tableChecks(made.value, found(made.value.services[0], 'service'), 0);
     const seen = async (id: string) => looks.find((c) => c.id === id)?.look(bed);
     expect(await seen('table.services')).toMatchObject({
@@ -201,7 +201,7 @@ describe('table that differs from the lab', () => {
     }));
     const marked = { protocol: 'fwm', address: '7', port: 0, scheduler: 'rr', flags: [], reals };
     const seen = async (services: ServiceTable['services']) => {
-      const bed = { table: async () => ({ services }), shared } as unknown as Bed;
+      const bed = { table: async () => ({ services }), shared } as unknown as Testbed;
       const looks = tableChecks(made.value, found(made.value.services[0], 'service'), 0);
       return looks.find((c) => c.id === 'table.services')?.look(bed);
     };

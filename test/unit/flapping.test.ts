@@ -1,15 +1,15 @@
 import { PassThrough } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it, vi } from 'vitest';
-import type { Bed } from '../../src/checks/bed.ts';
+import type { Testbed } from '../../src/checks/bed.ts';
 import { courses, readSaved, TableWatch } from '../../src/scenario/flapping.ts';
 
 const WEB = ['-A -t 10.0.0.100:80 -s rr', '-a -t 10.0.0.100:80 -r 10.0.0.2:80 -g -w 1'];
 const MORE = ['-A -t 10.0.0.100:81 -s rr -p 60'];
-type At = readonly [ms: number, lines: readonly string[]];
-const tables = (all: readonly At[]) =>
+type TimedRules = readonly [ms: number, lines: readonly string[]];
+const tables = (all: readonly TimedRules[]) =>
   readSaved(all.flatMap(([at, lines]) => [String(at * 1000), ...lines, '--lvslab--']));
-const coursesOf = (...all: readonly At[]) =>
+const coursesOf = (...all: readonly TimedRules[]) =>
   courses(tables(all), 9_000_000).map((c) => `${c.service}: ${c.end}, ${c.flapped}`);
 
 describe('service history across IPVS table snapshots', () => {
@@ -57,7 +57,7 @@ describe('IPVS table watcher', () => {
       run: async () => '',
       control: () => ({ save: [] }),
       spawn: async () => ({ stdout, stderr, stdin }),
-    } as unknown as Bed;
+    } as unknown as Testbed;
     stdout.write(`1000\n${WEB.join('\n')}\n--lvslab--\n`);
     const watch = await TableWatch.start(bed, 'lb');
     for (const [second, text] of printed) {

@@ -7,11 +7,11 @@ import { afterAll, describe, expect, it, vi } from 'vitest';
 import { type JobSpec, SECRET, type Swarm, type SwarmSecret } from '../../src/engine/swarm.ts';
 import { countResults } from '../../src/events.ts';
 import { capturesOn, placeIn } from '../../src/fleet/captures.ts';
-import { Collector } from '../../src/fleet/collect.ts';
+import { TaskResultCollector } from '../../src/fleet/collect.ts';
 import { namedFrames } from '../../src/fleet/evidence.ts';
-import { copyName, type Job, jobOf, longestFirst, packJob, parseJob, tasksOf } from '../../src/fleet/job.ts';
+import { copyName, type FleetJob, jobOf, longestFirst, packJob, parseJob, tasksOf } from '../../src/fleet/job.ts';
 import { firstPod, indexedJob, movedJob, storeSecret, sweepPod, tasksIn } from '../../src/fleet/kubernetes.ts';
-import { LineReader, lineWriter, type Message, packFile } from '../../src/fleet/lines.ts';
+import { lineWriter, packFile, type TaskMessage, TaskMessageReader } from '../../src/fleet/lines.ts';
 import { roomFor, SwarmRun } from '../../src/fleet/on-swarm.ts';
 import { readOutputs } from '../../src/fleet/outputs.ts';
 import { PcapReader } from '../../src/net/pcap.ts';
@@ -21,7 +21,7 @@ import type { Report } from '../../src/report/report-types.ts';
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-fleet-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-const JOB: Job = {
+const JOB: FleetJob = {
   version: 1,
   id: 'abc23',
   tasks: ['one', 'two', 'three'].map((name) => ({ argument: name, name })),
@@ -45,14 +45,14 @@ function report(lab: string, seen = ''): Report {
 }
 
 /** Returns the output lines of one attempt at a task. */
-function lines(task: number, tried: string, messages: readonly Message[], job = JOB.id): readonly string[] {
+function lines(task: number, tried: string, messages: readonly TaskMessage[], job = JOB.id): readonly string[] {
   const all: string[] = [];
   const say = lineWriter({ job, task, try: tried }, (line) => all.push(line));
   for (const message of messages) say(message);
   return all;
 }
 
-const begin = (machine: string): Message => ({ type: 'begin', machine, names: NAMES });
+const begin = (machine: string): TaskMessage => ({ type: 'begin', machine, names: NAMES });
 
 describe('fleet job', () => {
   it('round-trips in packed and JSON form', () => {
@@ -115,10 +115,10 @@ describe('task selection', () => {
 
 describe('task output', () => {
   it('splits messages into lines short enough for log drivers and reassembles them despite reordering and duplicates', () => {
-    const big: Message = { type: 'unable', why: 'ä"\n'.repeat(20_000) };
+    const big: TaskMessage = { type: 'unable', why: 'ä"\n'.repeat(20_000) };
     const all = lines(1, 'x', [begin('m'), big]);
     expect(Math.max(...all.map((line) => Buffer.byteLength(line)))).toBeLessThan(16_384);
-    const reader = new LineReader();
+    const reader = new TaskMessageReader();
     const heard = [...all]
       .reverse()
       .concat(all)
@@ -128,7 +128,7 @@ describe('task output', () => {
   });
 
   it('ignores unrelated lines', () => {
-    const reader = new LineReader();
+    const reader = new TaskMessageReader();
     for (const text of ['', 'hello', '{"lvslab":1}', '{"lvslab":1,"job":"a","task":-1,"text":""}', '"lvslab":1'])
       expect(reader.read(text)).toBeUndefined();
   });
@@ -137,7 +137,7 @@ describe('task output', () => {
     'ignores the malformed message %s',
     (text) => {
       const line = JSON.stringify({ lvslab: 1, job: 'a', task: 0, try: 'x', seq: 0, part: 0, of: 1, text });
-      expect(new LineReader().read(line)).toBeUndefined();
+      expect(new TaskMessageReader().read(line)).toBeUndefined();
     },
   );
 
@@ -150,7 +150,7 @@ describe('task output', () => {
   });
 
   it('keeps the first verdict if a task runs twice', () => {
-    const collector = new Collector(join(folder, 'twice'), JOB.id);
+    const collector = new TaskResultCollector(join(folder, 'twice'), JOB.id);
     const first = lines(0, 'a', [begin('m1'), { type: 'end', report: report('one', 'first') }]);
     const second = lines(0, 'b', [begin('m2'), { type: 'end', report: report('one', 'second') }]);
     const other = lines(1, 'c', [begin('m2'), { type: 'end', report: report('two') }], 'other');
@@ -160,7 +160,7 @@ describe('task output', () => {
   });
 
   it('reports unsaved captures only for the attempt that counts', () => {
-    const collector = new Collector(join(folder, 'unkept'));
+    const collector = new TaskResultCollector(join(folder, 'unkept'));
     const unkept = (tried: string) =>
       lines(0, tried, [begin(tried), { type: 'end', report: report('one'), unkept: `not kept by ${tried}` }]);
     for (const line of [...unkept('a'), ...unkept('b')]) collector.line(line);
@@ -168,10 +168,10 @@ describe('task output', () => {
   });
 
   it('writes a report and skips unsafe file names', () => {
-    const collector = new Collector(join(folder, 'files'));
-    const file = (name: string): Message => ({ type: 'file', name, gz: packFile(Buffer.from(name)) });
-    const end: Message = { type: 'end', report: report('three') };
-    const event: Message = { type: 'event', at: '2026-01-01T00:00:00Z', event: { type: 'note', text: 'hi' } };
+    const collector = new TaskResultCollector(join(folder, 'files'));
+    const file = (name: string): TaskMessage => ({ type: 'file', name, gz: packFile(Buffer.from(name)) });
+    const end: TaskMessage = { type: 'end', report: report('three') };
+    const event: TaskMessage = { type: 'event', at: '2026-01-01T00:00:00Z', event: { type: 'note', text: 'hi' } };
     for (const line of lines(2, 'a', [begin('m'), event, file('log.txt'), file('../x'), file('.y'), end]))
       collector.line(line);
     const at = collector.settled.get(2)?.folder ?? '';
@@ -183,7 +183,7 @@ describe('task output', () => {
   });
 
   it('rejects a lab name that escapes the report folder', () => {
-    const collector = new Collector(join(folder, 'outside'), JOB.id);
+    const collector = new TaskResultCollector(join(folder, 'outside'), JOB.id);
     for (const line of lines(0, 'a', [begin('m'), { type: 'end', report: report('../../etc') }])) collector.line(line);
     expect(collector.settled.size).toBe(0);
   });
@@ -209,7 +209,7 @@ describe('capture transfer', () => {
 
 describe('Swarm machine inspection', () => {
   /** Creates a fake two-machine swarm whose tasks print the given messages. */
-  const swarmOf = (...said: [string, Message][]) =>
+  const swarmOf = (...said: [string, TaskMessage][]) =>
     ({
       nodes: async () => ['a', 'b'].map((name) => ({ id: name, name, ready: true, down: false })),
       jobs: async () => [],
@@ -220,7 +220,7 @@ describe('Swarm machine inspection', () => {
         for (const [from, message] of said) lineWriter({ job: JOB.id, task: 0, try: from }, onLine)(message);
       },
     }) as unknown as Swarm;
-  const machine = (name: string, lacks: string[] = []): Message => ({
+  const machine = (name: string, lacks: string[] = []): TaskMessage => ({
     type: 'machine',
     machine: name,
     version: '',
@@ -322,7 +322,7 @@ describe('a lab that a machine cannot run', () => {
    * Creates a fake swarm of machines a and b. Each task goes to the first eligible one; `simulateTask` supplies the
    * result.
    */
-  const swarmWhere = (runs: (machine: string, task: number) => Message) => {
+  const swarmWhere = (runs: (machine: string, task: number) => TaskMessage) => {
     const services: { machine: string; tasks: readonly number[]; env: JobSpec['env']; labels: JobSpec['labels'] }[] =
       [];
     return {
@@ -366,7 +366,7 @@ describe('a lab that a machine cannot run', () => {
     const nodes = vi.spyOn(swarm, 'nodes').mockRejectedValueOnce(new Error('the engine restarts'));
     const run = new SwarmRun(swarm, JOB, (text) => told.push(text));
     await run.start(3, { cpus: 1, memoryMb: 1 });
-    const collector = new Collector(join(folder, 'cannot'), JOB.id);
+    const collector = new TaskResultCollector(join(folder, 'cannot'), JOB.id);
     const given = await run.follow(collector, new AbortController().signal);
     expect(nodes.mock.calls.length).toBeGreaterThan(1);
     expect([...given]).toEqual([]);
@@ -381,7 +381,7 @@ describe('a lab that a machine cannot run', () => {
       const refuses = machine === 'a';
       return { type: 'end', report: report(NAMES[task] ?? ''), ...(refuses ? { cannot: true } : {}) };
     });
-    const collectorOf = (name: string) => new Collector(join(folder, name), JOB.id);
+    const collectorOf = (name: string) => new TaskResultCollector(join(folder, name), JOB.id);
     const { signal } = new AbortController();
     const run = new SwarmRun(swarm, JOB, () => undefined);
     await run.start(3, { cpus: 1, memoryMb: 1 });
@@ -459,10 +459,10 @@ describe('Kubernetes manifests', () => {
   });
 
   it.each(['sidecar', 'socket'] as const)('conforms to the API schemas: %s', (engine) => {
-    type Data = ConstructorParameters<typeof IndexedJob>[0];
+    type JobManifest = ConstructorParameters<typeof IndexedJob>[0];
     const first = indexedJob(JOB, { ...how, engine });
     for (const made of [first, movedJob(first, { tasks: [1], without: ['a'] }, 2)])
-      new IndexedJob(made as unknown as Data).validate();
+      new IndexedJob(made as unknown as JobManifest).validate();
     const captures = { store: { LAB_CAPTURES: 's3://captures' } };
     const kept = [captures, { volume: 'kept' }].map((to) =>
       firstPod(indexedJob(JOB, { ...how, engine, captures: to })),
@@ -470,7 +470,7 @@ describe('Kubernetes manifests', () => {
     new Secret(storeSecret(first, 'an-id', captures.store) as ConstructorParameters<typeof Secret>[0]).validate();
     for (const made of [firstPod(first), sweepPod(first, 'a', 0), ...kept])
       new Pod(made as unknown as ConstructorParameters<typeof Pod>[0]).validate();
-    const wrong = { ...first, spec: { ...first.spec, completions: 'three' } } as unknown as Data;
+    const wrong = { ...first, spec: { ...first.spec, completions: 'three' } } as unknown as JobManifest;
     expect(() => new IndexedJob(wrong).validate()).toThrow(/completions/);
   });
 });

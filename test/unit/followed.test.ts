@@ -2,8 +2,8 @@ import { PassThrough } from 'node:stream';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { ipvs } from '../../src/drivers/ipvs/driver.ts';
 import type { ServiceTable } from '../../src/drivers/service-table.ts';
-import { FollowedTables } from '../../src/live/followed.ts';
-import type { Hand } from '../../src/plan/hand.ts';
+import { ServiceTableStreams } from '../../src/live/followed.ts';
+import type { LabExecutor } from '../../src/plan/hand.ts';
 
 /** What `table` prints (images/node/src/table/table.c). */
 const printed = (weight: number) => `TCP 10.0.0.100:80 wrr persistent 50
@@ -33,8 +33,8 @@ it('parses rates, tunnels, persistence and firewall marks from a streamed table'
 describe('table streaming', () => {
   let told: (number | undefined)[];
   let runs: { readonly stdout: PassThrough; readonly end: (code: number) => void }[];
-  let hand: Hand;
-  let tables: FollowedTables;
+  let hand: LabExecutor;
+  let tables: ServiceTableStreams;
   const weight = (table: ServiceTable | undefined) => table?.services[0]?.reals[0]?.weight;
   const ask = () => tables.table(hand, 'lb1', followed);
 
@@ -47,8 +47,8 @@ describe('table streaming', () => {
       const exit = new Promise<number>((end) => runs.push({ stdout, end }));
       return Promise.resolve({ stdin: new PassThrough(), stdout, stderr: new PassThrough(), exit });
     };
-    hand = { spawn } as unknown as Hand;
-    tables = new FollowedTables((_, table) => told.push(weight(table)));
+    hand = { spawn } as unknown as LabExecutor;
+    tables = new ServiceTableStreams((_, table) => told.push(weight(table)));
   });
   afterEach(() => {
     tables.close();
@@ -70,13 +70,13 @@ describe('table streaming', () => {
     const { spawn } = hand;
     const ended = vi.fn();
     hand = {
-      spawn: async (...args: Parameters<Hand['spawn']>) => {
+      spawn: async (...args: Parameters<LabExecutor['spawn']>) => {
         await new Promise((resolve) => setTimeout(resolve, 5));
         const run = await spawn(...args);
         run.stdin.once('finish', ended);
         return run;
       },
-    } as unknown as Hand;
+    } as unknown as LabExecutor;
     void ask();
     tables.close();
     await vi.advanceTimersByTimeAsync(10);

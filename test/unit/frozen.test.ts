@@ -2,10 +2,10 @@ import { describe, expect, it } from 'vitest';
 import { refusal } from '../../src/engine/refusal.ts';
 import { faultInjectors } from '../../src/faults/injectors/index.ts';
 import type { Fault } from '../../src/model/fault.ts';
-import { CannotObserve, type Hand } from '../../src/plan/hand.ts';
+import { type LabExecutor, ObservationError } from '../../src/plan/hand.ts';
 
 /** Creates an executor whose engine fails to pause or throttle containers, with the given HTTP status and message. */
-function handOf(status: number, said: string): Hand {
+function handOf(status: number, said: string): LabExecutor {
   const refuses = async () => {
     throw refusal(status, `(HTTP code ${status}) server error - ${said}`, { node: 'c2', lab: 'mine' });
   };
@@ -14,7 +14,7 @@ function handOf(status: number, said: string): Hand {
     containerOf: () => 'c2',
     now: async () => 1,
     signal: new AbortController().signal,
-  } as unknown as Hand;
+  } as unknown as LabExecutor;
 }
 
 describe('an engine that cannot pause or throttle containers', () => {
@@ -23,7 +23,7 @@ describe('an engine that cannot pause or throttle containers', () => {
   it.each(['pause', 'starve'] as const)('makes %s inconclusive and reports the reason', async (kind) => {
     const fault = { kind, node: 'c2', segments: [], text: `${kind}:c2`, amount: '5%' } as unknown as Fault;
     const injected = faultInjectors[kind].inject(handOf(500, said), fault, []);
-    await expect(injected).rejects.toThrow(CannotObserve);
+    await expect(injected).rejects.toThrow(ObservationError);
     await expect(injected).rejects.toThrow(said);
   });
   it('has nothing to heal', async () => {
@@ -33,6 +33,6 @@ describe('an engine that cannot pause or throttle containers', () => {
   it('is distinguished from a missing container', async () => {
     const fault = { kind: 'pause', node: 'c2', segments: [], text: 'pause:c2' } as unknown as Fault;
     const injected = faultInjectors.pause.inject(handOf(404, 'no such container: c2'), fault, []);
-    await expect(injected).rejects.not.toThrow(CannotObserve);
+    await expect(injected).rejects.not.toThrow(ObservationError);
   });
 });

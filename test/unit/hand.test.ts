@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import type { Engine } from '../../src/engine/engine.ts';
-import { Hand } from '../../src/plan/hand.ts';
+import { LabExecutor } from '../../src/plan/hand.ts';
 import type { RunningLab } from '../../src/plan/lab-state.ts';
 
 /** Creates a fake engine that runs commands locally after a delay. */
@@ -18,7 +18,7 @@ function slowEngine(ms: number): Engine {
 
 describe('a timed command', () => {
   const running = { fabric: { id: 'fabric' } } as unknown as RunningLab;
-  const hand = new Hand(slowEngine(300), running, new AbortController().signal);
+  const hand = new LabExecutor(slowEngine(300), running, new AbortController().signal);
 
   it('records when it started, not when it was requested', async () => {
     const asked = Date.now();

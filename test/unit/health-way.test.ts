@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { Bed } from '../../src/checks/bed.ts';
+import type { Testbed } from '../../src/checks/bed.ts';
 import { healthTrafficChecks } from '../../src/checks/health.ts';
 import { nodeOf, serviceOf } from '../../src/model/lookup.ts';
 import { labOf } from './lab.ts';
@@ -30,6 +30,6 @@ services:
     lab,
     wire: { newest: 5e6, since: () => packets },
     nameOfMac: () => 'lb',
-  } as unknown as Bed;
+  } as unknown as Testbed;
   expect(await healthTrafficChecks(lab, serviceOf(lab, 'web'))[0]?.look(bed)).toMatchObject({ ok: true });
 });

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { jsonSchema } from '../../src/lab/schema.ts';
-import { aboutPath, hintsAt, placeOf, type Schema } from '../../web/live/hints.ts';
+import { aboutPath, type EditorSchema, hintsAt, placeOf } from '../../web/live/hints.ts';
 
-const schema = jsonSchema() as Schema;
+const schema = jsonSchema() as EditorSchema;
 
 it.each([
   ['', [], 'key', 'services'],

@@ -7,7 +7,7 @@ import type { Lab } from '../../src/model/lab.ts';
 import { directors } from '../../src/model/lookup.ts';
 import type { Service } from '../../src/model/service.ts';
 import { endpoint } from '../../src/net/cidr.ts';
-import { imported, type Made, made } from './imported.ts';
+import { type ImportedFixture, imported, made } from './imported.ts';
 
 /** Returns the part of a health check that survives an import, which comments out page digests and missing scripts. */
 function healthSaid({ health }: Service): unknown {
@@ -59,7 +59,7 @@ const labs = readdirSync('labs').flatMap((name) => {
 
 describe('importing a generated configuration', () => {
   it.each(labs)('reproduces $name and reports omissions', ({ lab, confs }) => {
-    const again: Made = made(confs);
+    const again: ImportedFixture = made(confs);
     for (const service of lab.services) {
       const same = again.lab.services.find((s) => nameOf(s) === nameOf(service));
       if (same) expect(serviceSaid(same)).toEqual(serviceSaid(service));

@@ -2,9 +2,9 @@
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { IMPORT_LIMITS } from '../../src/import/limits.ts';
-import { Notes } from '../../src/import/notes.ts';
+import { ImportNotes } from '../../src/import/notes.ts';
 import { readConf } from '../../src/import/reader.ts';
-import type { Statement } from '../../src/import/syntax-tree.ts';
+import type { ConfigStatement } from '../../src/import/syntax-tree.ts';
 import { treeOf } from '../../src/import/tree.ts';
 import { tokensOf, withoutComment } from '../../src/import/words.ts';
 import { formatDiagnostic } from '../../src/lab/diagnostic.ts';
@@ -13,11 +13,11 @@ import { folderOf } from './imported.ts';
 /** Parses files from a temporary folder, starting with the first. Returns the syntax tree and diagnostics as text. */
 function read(files: Readonly<Record<string, string | Buffer>>, host?: string) {
   const folder = folderOf(files);
-  const notes = new Notes();
+  const notes = new ImportNotes();
   const conf = readConf(join(folder, Object.keys(files)[0] ?? ''), { allowOutside: false, host, omissions: [] }, notes);
   const tree = treeOf(conf.lines, notes);
   const plain = (text: string) => text.replaceAll(`${folder}/`, '');
-  const text = (all: readonly Statement[]): string =>
+  const text = (all: readonly ConfigStatement[]): string =>
     all.map((s) => `${s.words.join(' ')}${s.block ? ` { ${text(s.block)} }` : ''}`).join('; ');
   return {
     tree: text(tree),

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach } from 'vitest';
-import { type Imported, importLab } from '../../src/import/import.ts';
+import { type ImportResult, importLab } from '../../src/import/import.ts';
 import { placeText } from '../../src/import/notes.ts';
 import { type Diagnostic, formatDiagnostic } from '../../src/lab/diagnostic.ts';
 import { checkLab } from '../../src/lab/resolve.ts';
@@ -34,7 +34,7 @@ function checked(yaml: string): readonly Diagnostic[] | Lab {
 }
 
 /** A successful import: the lab as YAML and resolved, and the warnings with paths relative to the folder. */
-export interface Made extends Omit<Imported, 'lost'> {
+export interface ImportedFixture extends Omit<ImportResult, 'lost'> {
   readonly lab: Lab;
   readonly lost: readonly string[];
 }
@@ -43,7 +43,7 @@ export interface Made extends Omit<Imported, 'lost'> {
 export function imported(
   files: Readonly<Record<string, string | Buffer>>,
   { confs = Object.keys(files), facts = false }: { readonly confs?: readonly string[]; readonly facts?: boolean } = {},
-): Made | string {
+): ImportedFixture | string {
   const folder = folderOf(files);
   const made = importLab(
     {
@@ -69,7 +69,7 @@ export function imported(
 export function made(
   files: Readonly<Record<string, string | Buffer>>,
   options?: { readonly confs?: readonly string[]; readonly facts?: boolean },
-): Made {
+): ImportedFixture {
   const result = imported(files, options);
   if (typeof result === 'string') throw new Error(result);
   return result;

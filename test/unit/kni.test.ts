@@ -7,10 +7,10 @@ import type { Engine } from '../../src/engine/engine.ts';
 import { readLab } from '../../src/lab/read.ts';
 import { checkLab } from '../../src/lab/resolve.ts';
 import { readSource } from '../../src/lab/source.ts';
-import type { ContainerNeeds } from '../../src/model/container.ts';
+import type { ContainerRequirements } from '../../src/model/container.ts';
 import type { Lab } from '../../src/model/lab.ts';
 import { nodeOf } from '../../src/model/lookup.ts';
-import { CannotRun, chooseKernels } from '../../src/plan/choose-kernels.ts';
+import { chooseKernels, UnsupportedLabError } from '../../src/plan/choose-kernels.ts';
 import { namesBuild } from './dpvs-named.ts';
 import { mistakesOf, NO_FILES } from './lab.ts';
 
@@ -111,7 +111,7 @@ describe('a lab with KNI on packet sockets', () => {
     const tried: string[] = [];
     const engine = {
       info: async () => ({ id: 'none', kernel: '1.0', version: '1', apiVersion: '1', address: 'nowhere' }),
-      runOnce: async (_image: string, command: readonly string[], needs: ContainerNeeds) => {
+      runOnce: async (_image: string, command: readonly string[], needs: ContainerRequirements) => {
         const lacking = needs.devices.find((device) => !devices.includes(device));
         if (lacking !== undefined)
           throw new Error(
@@ -126,7 +126,7 @@ describe('a lab with KNI on packet sockets', () => {
 
   it('fails and names the device if the host has no vhost-net', async () => {
     const chosen = chooseKernels(engineWith(['/dev/net/tun']).engine, onSockets());
-    await expect(chosen).rejects.toThrow(CannotRun);
+    await expect(chosen).rejects.toThrow(UnsupportedLabError);
     await expect(chosen).rejects.toThrow(
       'node "lb" has `kni`, which does not work on this engine: the engine’s machine has no /dev/vhost-net',
     );

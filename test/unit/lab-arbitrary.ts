@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import type { z } from 'zod';
 
 /** The parts of a zod definition needed to generate values. */
-interface Def {
+interface ZodDefinition {
   readonly type: string;
   readonly shape?: Readonly<Record<string, z.ZodType>>;
   readonly innerType?: z.ZodType;
@@ -67,7 +67,7 @@ export function shaped(schema: z.ZodType): fc.Arbitrary<unknown> {
 }
 
 function right(schema: z.ZodType): fc.Arbitrary<unknown> {
-  const def = schema.def as unknown as Def;
+  const def = schema.def as unknown as ZodDefinition;
   switch (def.type) {
     case 'optional':
       return shaped(def.innerType as z.ZodType);
@@ -98,14 +98,14 @@ function right(schema: z.ZodType): fc.Arbitrary<unknown> {
   }
 }
 
-function object({ shape = {}, catchall }: Def): fc.Arbitrary<unknown> {
+function object({ shape = {}, catchall }: ZodDefinition): fc.Arbitrary<unknown> {
   const keys = Object.keys(shape);
   const required = keys.filter((key) => (shape[key] as z.ZodType).def.type !== 'optional');
   const known = fc.record(Object.fromEntries(keys.map((key) => [key, shaped(shape[key] as z.ZodType)])), {
     requiredKeys: required,
     noNullPrototype: true,
   });
-  if ((catchall?.def as unknown as Def | undefined)?.type !== 'union') return known;
+  if ((catchall?.def as unknown as ZodDefinition | undefined)?.type !== 'union') return known;
   const more = fc.dictionary(fc.constantFrom('lan', 'wan', 'bare', 'lam'), shaped(catchall as z.ZodType), {
     maxKeys: 2,
     noNullPrototype: true,
@@ -116,7 +116,7 @@ function object({ shape = {}, catchall }: Def): fc.Arbitrary<unknown> {
 /** Returns the schemas that apply at a path. Unions yield several. */
 function schemasAt(schemas: readonly z.ZodType[], path: readonly (string | number)[]): readonly z.ZodType[] {
   const open = (s: z.ZodType): readonly z.ZodType[] => {
-    const def = s.def as unknown as Def;
+    const def = s.def as unknown as ZodDefinition;
     if (def.innerType) return open(def.innerType);
     return def.options ? def.options.flatMap(open) : [s];
   };
@@ -124,7 +124,7 @@ function schemasAt(schemas: readonly z.ZodType[], path: readonly (string | numbe
   const here = schemas.flatMap(open);
   if (key === undefined) return here;
   const below = here.flatMap((s) => {
-    const { shape, valueType, element, catchall } = s.def as unknown as Def;
+    const { shape, valueType, element, catchall } = s.def as unknown as ZodDefinition;
     return (shape ? (shape[key] ?? catchall) : (valueType ?? element)) ?? [];
   });
   return schemasAt(below, rest);

@@ -1,13 +1,13 @@
 import { formatDiagnostic } from '../../src/lab/diagnostic.ts';
 import { readLab } from '../../src/lab/read.ts';
 import { checkLab } from '../../src/lab/resolve.ts';
-import type { ReadBeside } from '../../src/lab/resolver.ts';
+import type { ReferencedFileReader } from '../../src/lab/resolver.ts';
 import { readSource } from '../../src/lab/source.ts';
 import type { Lab } from '../../src/model/lab.ts';
 import { fail } from '../../src/result.ts';
 
 /** A file reader for an empty lab folder. */
-export const NO_FILES: ReadBeside = () => fail('is not there');
+export const NO_FILES: ReferencedFileReader = () => fail('is not there');
 
 /** Loads the bundled fnat-keepalived lab. */
 export function fnatLab(): Lab {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import type { Bed } from '../../src/checks/bed.ts';
+import type { Testbed } from '../../src/checks/bed.ts';
 import type { Observation } from '../../src/checks/observation.ts';
-import type { StallsAsked } from '../../src/checks/stalls.ts';
+import type { StallThresholds } from '../../src/checks/stalls.ts';
 import type { CheckResult } from '../../src/events.ts';
 import type { Service } from '../../src/model/service.ts';
 import { StepContext } from '../../src/scenario/context.ts';
@@ -15,7 +15,7 @@ async function judged(given: {
   /** Whether the check passes once its first failure has been evaluated. */
   holdsLater?: boolean;
   final?: boolean;
-  excusable?: StallsAsked;
+  excusable?: StallThresholds;
   excuse?: () => Promise<string | undefined>;
 }): Promise<CheckResult> {
   const bed = {
@@ -25,12 +25,12 @@ async function judged(given: {
     wire: { newest: 0, forget: () => undefined },
     newestPacket: async () => 0,
     stalls: {
-      since: async (_at: number, { least = 10 }: StallsAsked = {}) => {
+      since: async (_at: number, { least = 10 }: StallThresholds = {}) => {
         isKnown = true;
         return given.stalled >= least ? `lb was stalled for ${given.stalled}` : undefined;
       },
     },
-  } as unknown as Bed;
+  } as unknown as Testbed;
   let isKnown = false;
   const results: CheckResult[] = [];
   const options = { title: 'a step', slug: '1-step', bootDeadline: 0, timed: true };
@@ -104,10 +104,10 @@ describe('a health check script that timed out', () => {
       // The CPU is idle.
       tryRun: async () => ({ code: 0, stdout: 'some avg10=0.00 avg60=0.00 avg300=0.00 total=0', stderr: '' }),
       stalls: {
-        since: async (at: number, { least = 0 }: StallsAsked = {}) =>
+        since: async (at: number, { least = 0 }: StallThresholds = {}) =>
           at === 0 && stalledMs >= least ? `lb was stalled for ${stalledMs}` : undefined,
       },
-    } as unknown as Bed;
+    } as unknown as Testbed;
     const context = new StepContext(
       bed,
       () => undefined,

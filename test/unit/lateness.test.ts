@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import type { Bed } from '../../src/checks/bed.ts';
+import type { Testbed } from '../../src/checks/bed.ts';
 import { lateKeepalived } from '../../src/checks/lateness.ts';
 import { readLab } from '../../src/lab/read.ts';
-import { CannotObserve } from '../../src/plan/hand.ts';
+import { ObservationError } from '../../src/plan/hand.ts';
 
 const made = readLab('labs/fnat-keepalived/lab.yaml');
 if (!made.ok) throw new Error('labs/fnat-keepalived is invalid');
@@ -12,7 +12,7 @@ const lab = made.value;
  * Creates a testbed in which lb2 logs late timers and reports the given CPU pressure. `undefined` means the node is
  * gone.
  */
-function bedOf(pressure: string | undefined): Bed {
+function bedOf(pressure: string | undefined): Testbed {
   const lines = [3.308539, 7.62148].map(
     (s) => `keepalived: Thu Dec 24 08:59:45 2026: A thread timer expired ${s} seconds ago`,
   );
@@ -20,10 +20,10 @@ function bedOf(pressure: string | undefined): Bed {
     lab,
     linesSince: async (node: string) => (node === 'lb2' ? lines : []),
     tryRun: async () => {
-      if (pressure === undefined) throw new CannotObserve('lb2 is gone');
+      if (pressure === undefined) throw new ObservationError('lb2 is gone');
       return { code: 0, stdout: pressure, stderr: '' };
     },
-  } as unknown as Bed;
+  } as unknown as Testbed;
 }
 const some = (avg60: string) =>
   `some avg10=90.98 avg60=${avg60} avg300=87.06 total=45976449773\nfull avg10=0.00 avg60=99.00 avg300=0.00 total=0\n`;
@@ -34,7 +34,7 @@ describe('late keepalived timers', () => {
       'lb2 was short of processor time: its keepalived was late by 7.62 s',
     ));
   it('are not inferred from CPU pressure alone', async () => {
-    const silent = { ...bedOf(some('99.00')), linesSince: async () => [] } as unknown as Bed;
+    const silent = { ...bedOf(some('99.00')), linesSince: async () => [] } as unknown as Testbed;
     expect(await lateKeepalived(silent, 0, 0)).toBeUndefined();
   });
   it.each<[string, string | undefined, number]>([

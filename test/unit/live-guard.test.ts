@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
-import { type Guarded, refused } from '../../src/live/guard.ts';
+import { type GuardedRequest, refused } from '../../src/live/guard.ts';
 
 const TOKEN = 'a-token-of-the-right-length';
 const HOST = '127.0.0.1:8080';
 const ORIGIN = `http://${HOST}`;
-const page = (headers: Guarded['headers'], more: Partial<Guarded> = {}) =>
+const page = (headers: GuardedRequest['headers'], more: Partial<GuardedRequest> = {}) =>
   refused({ method: 'GET', path: '/', headers: { host: HOST, ...headers }, socket: false, ...more }, 8080, TOKEN);
-const socket = (headers: Guarded['headers'], path = '/live') =>
+const socket = (headers: GuardedRequest['headers'], path = '/live') =>
   page({ origin: ORIGIN, 'sec-websocket-protocol': `lvslab, ${TOKEN}`, ...headers }, { path, socket: true });
 
 describe('HTTP access', () => {

@@ -1,7 +1,7 @@
 import { expect, it, vi } from 'vitest';
 import type { ContainerEvent, Engine } from '../../src/engine/engine.ts';
 import type { PageMessage } from '../../src/live/data.ts';
-import { Hub, type HubOptions } from '../../src/live/hub.ts';
+import { UiHub, type UiHubOptions } from '../../src/live/hub.ts';
 import { LABEL } from '../../src/model/docker-labels.ts';
 
 it('lists a lab started by another process on the engine event, without waiting for the next poll', async () => {
@@ -14,7 +14,7 @@ it('lists a lab started by another process on the engine event, without waiting 
   };
   const told: PageMessage[] = [];
   const engine = { list, follow } as unknown as Engine;
-  const hub = new Hub({ engine, files: { names: [] }, probe: true } as unknown as HubOptions);
+  const hub = new UiHub({ engine, files: { names: [] }, probe: true } as unknown as UiHubOptions);
   hub.join({ tell: (message) => told.push(message) });
   const within = { timeout: 5000, interval: 10 }; // Half the polling interval.
   await vi.waitFor(() => expect(told).toMatchObject([{ type: 'labs', labs: [] }]), within);

@@ -1,11 +1,11 @@
 import { PassThrough } from 'node:stream';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { LiveProbe } from '../../src/live/probe.ts';
-import type { Hand } from '../../src/plan/hand.ts';
+import type { LabExecutor } from '../../src/plan/hand.ts';
 import { fnatLab, labOf } from './lab.ts';
 
 let runs: { readonly command: readonly string[]; readonly stdout: PassThrough; ended: boolean }[];
-let hand: Hand;
+let hand: LabExecutor;
 let probe: LiveProbe;
 const heard = vi.fn();
 const late = vi.fn();
@@ -39,7 +39,7 @@ beforeEach(async () => {
     lab,
     engine: { commands: async () => [] },
     running: { nodes, fabric: { id: 'x' } },
-  } as unknown as Hand;
+  } as unknown as LabExecutor;
   probe = new LiveProbe({ sample: heard, late });
   await probe.keep(hand, undefined);
   await passed(10);
@@ -86,10 +86,10 @@ services:
     running: { fabric: { id: 'x' }, nodes: new Map(names.map((name) => [name, { running: true }])) },
   });
   const other = new LiveProbe({ sample: heard, late });
-  await other.keep(running(['a', 'b']) as unknown as Hand, undefined);
+  await other.keep(running(['a', 'b']) as unknown as LabExecutor, undefined);
   expect(other.client).toBe('b');
   other.stop('over');
-  await other.keep(running(['a']) as unknown as Hand, undefined);
+  await other.keep(running(['a']) as unknown as LabExecutor, undefined);
   expect(other.words).toBe('no client of web runs');
 });
 

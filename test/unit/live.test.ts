@@ -4,7 +4,7 @@ import { graphOf } from '../../src/graph/graph.ts';
 import { readAsked } from '../../src/live/asked.ts';
 import { changesBetween } from '../../src/live/changes.ts';
 import type { LiveState } from '../../src/live/data.ts';
-import { Gaps } from '../../src/live/gaps.ts';
+import { GapDetector } from '../../src/live/gaps.ts';
 import { flowsOf, signsOf } from '../../src/live/signs.ts';
 import { stripText } from '../../src/live/strip-text.ts';
 import type { Timeline } from '../../src/page/data.ts';
@@ -105,7 +105,7 @@ it('makes a node box wide enough for its name and status', () => {
 
 describe('gaps', () => {
   const run = (text: string) => {
-    const gaps = new Gaps('client');
+    const gaps = new GapDetector('client');
     return [...text].flatMap((c, i) => gaps.next({ at: i * 50_000, ok: c === '.' })?.text ?? []);
   };
 

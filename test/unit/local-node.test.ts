@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import type { Bed } from '../../src/checks/bed.ts';
+import type { Testbed } from '../../src/checks/bed.ts';
 import { healthTrafficChecks } from '../../src/checks/health.ts';
 import { localChecks } from '../../src/checks/local.ts';
 import { modeChecks } from '../../src/checks/mode.ts';
 import { fromOneOf } from '../../src/checks/path.ts';
 import { isReached, kept, reachedBy, replies } from '../../src/checks/served.ts';
-import type { Segment, Traffic } from '../../src/checks/traffic.ts';
+import type { Traffic, TransportPacket } from '../../src/checks/traffic.ts';
 import { replyCheck } from '../../src/checks/way-back.ts';
 import { balanceScript } from '../../src/drivers/ipvs/local-node.ts';
 import { movesOf } from '../../src/faults/moves.ts';
@@ -49,7 +49,7 @@ const right = [
 /** lb2 sends connection 3 back. */
 const pingPong = [packet(client, lb1, 3), packet(lb1, lb2, 3), packet(lb2, lb1, 3), packet(lb1, lb2, 3)];
 
-const bed = { lab, nameOfMac: (mac: string) => nameOfMac(lab, mac) } as unknown as Bed;
+const bed = { lab, nameOfMac: (mac: string) => nameOfMac(lab, mac) } as unknown as Testbed;
 
 describe('a director that is also a real server', () => {
   it('serves the connections that it does not forward', () => {
@@ -88,7 +88,7 @@ describe('masquerading directors that are also real servers', () => {
       seen: '1 forwarded once; 1 kept by lb1',
     }));
   it('may reach each other through a router', () => {
-    const routed = { ...given, srcMac: '02:00:00:00:00:99' } as Segment;
+    const routed = { ...given, srcMac: '02:00:00:00:00:99' } as TransportPacket;
     expect([fromOneOf([lb2], routed), fromOneOf([lb1, lb2], routed)]).toEqual([true, false]);
   });
   it('translate the source for remote servers but not for local ones', async () => {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import type { Bed } from '../../src/checks/bed.ts';
+import type { Testbed } from '../../src/checks/bed.ts';
 import { modeChecks } from '../../src/checks/mode.ts';
-import type { Segment, Traffic } from '../../src/checks/traffic.ts';
+import type { Traffic, TransportPacket } from '../../src/checks/traffic.ts';
 import { readLab } from '../../src/lab/read.ts';
 import type { Lab } from '../../src/model/lab.ts';
 import { clientOf, nameOfMac, nodeOf } from '../../src/model/lookup.ts';
@@ -17,7 +17,7 @@ const LAB = labNamed('nat-masquerade');
 const [SERVICE] = LAB.services as [Service];
 
 /** Builds the packets of a connection that reaches a real server from `sourceAddress`, including the reply. */
-function connection(n: number, seenFrom: string, options: { checked?: true } = {}): Segment[] {
+function connection(n: number, seenFrom: string, options: { checked?: true } = {}): TransportPacket[] {
   const real = SERVICE.reals[n % 2] as Service['reals'][number];
   const mac = (node: string, segment: string) =>
     nodeOf(LAB, node).interfaces.find((i) => i.segment === segment)?.mac ?? '';
@@ -38,7 +38,7 @@ function connection(n: number, seenFrom: string, options: { checked?: true } = {
 }
 
 /** Returns whether each packet check passes, by check ID. */
-async function judge(packets: readonly Segment[]) {
+async function judge(packets: readonly TransportPacket[]) {
   const traffic: Traffic = {
     requests: [],
     stretches: [{ words: '', from: 0, to: 1, requests: [], directors: ['lb'] }],
@@ -48,7 +48,7 @@ async function judge(packets: readonly Segment[]) {
     sources: ['10.21.0.48'],
     evidence: [],
   } as unknown as Traffic;
-  const bed = { lab: LAB, nameOfMac: (m: string) => nameOfMac(LAB, m) } as unknown as Bed;
+  const bed = { lab: LAB, nameOfMac: (m: string) => nameOfMac(LAB, m) } as unknown as Testbed;
   const checks = modeChecks(LAB, SERVICE, async () => traffic).filter((c) =>
     ['nat.source', 'nat.return'].includes(c.id),
   );

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { Bed } from '../../src/checks/bed.ts';
+import type { Testbed } from '../../src/checks/bed.ts';
 import { askNeighbours } from '../../src/checks/neighbour.ts';
 import { linksOf, nodeOf } from '../../src/model/lookup.ts';
 import { labOf } from './lab.ts';
@@ -24,6 +24,6 @@ nodes:
     newestPacket: async () => 0,
     run: async () => '',
     packetsSince: async () => [reply],
-  } as unknown as Bed;
+  } as unknown as Testbed;
   expect((await askNeighbours(bed, client, ['10.0.0.100'])).get('10.0.0.100')?.macs).toEqual(['vip']);
 });

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import { noticed } from '../../src/scenario/noticed.ts';
-import { endsIn, type Sample } from '../../src/scenario/outage.ts';
+import { endsIn, type ProbeSample } from '../../src/scenario/outage.ts';
 
 it('ignores losses that occur while waiting for long-lived connections to report', async () => {
-  const samples: Sample[] = [{ kind: 'held', n: 0, at: 1, end: 2, lag: 0, ok: true }];
+  const samples: ProbeSample[] = [{ kind: 'held', n: 0, at: 1, end: 2, lag: 0, ok: true }];
   const connect = (ok: boolean) => {
     const n = samples.length;
     samples.push({ kind: 'new', n, at: n * 25_000, end: n * 25_000 + 500, lag: 0, ok });

@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it, vi } from 'vitest';
 import { eventually } from '../../src/eventually.ts';
-import { type Cluster, Refused } from '../../src/fleet/cluster.ts';
-import { Collector } from '../../src/fleet/collect.ts';
-import type { Job } from '../../src/fleet/job.ts';
+import { KubernetesApiError, type KubernetesClient } from '../../src/fleet/cluster.ts';
+import { TaskResultCollector } from '../../src/fleet/collect.ts';
+import type { FleetJob } from '../../src/fleet/job.ts';
 import { type IndexedJob, indexedJob, tasksIn } from '../../src/fleet/kubernetes.ts';
-import { lineWriter, type Message } from '../../src/fleet/lines.ts';
+import { lineWriter, type TaskMessage } from '../../src/fleet/lines.ts';
 import { KubernetesRun } from '../../src/fleet/on-kubernetes.ts';
 import { indexesIn, isStranded, type Pod } from '../../src/fleet/pods.ts';
 import { unreported } from '../../src/report/merge.ts';
@@ -18,7 +18,7 @@ const TASK_STATUS = { name: 'task', image: 'lab', imageID: '', ready: false, res
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-on-kubernetes-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-const JOB: Job = {
+const JOB: FleetJob = {
   ...{ version: 1, id: 'abc23', how: { timeout: 60_000 } },
   tasks: ['one', 'two'].map((name) => ({ argument: name, name })),
 };
@@ -26,13 +26,13 @@ const image = { arch: 'amd64', image: 'registry.example.org/lvslab/lab@sha256:0'
 const FIRST = indexedJob(JOB, { image, engine: 'sidecar', room: { cpus: 1, memoryMb: 1 }, atOnce: 2 });
 
 /** The message that a pod's task prints, and the pod status that the cluster reports. */
-interface Course {
-  readonly says?: Message;
+interface PodOutcome {
+  readonly says?: TaskMessage;
   readonly status?: Partial<Pod['status']>;
 }
 
 /** Creates a fake cluster of machines a and b. Each index runs on the first eligible one, with up to two attempts. */
-function clusterWhere(comes: (machine: string, task: number, tried: number) => Course, seesMachines = true) {
+function clusterWhere(comes: (machine: string, task: number, tried: number) => PodOutcome, seesMachines = true) {
   const jobs: IndexedJob[] = [];
   const pods = new Map<string, { readonly pod: Pod; readonly lines: readonly string[] }>();
   const make = (job: IndexedJob) => {
@@ -77,15 +77,15 @@ function clusterWhere(comes: (machine: string, task: number, tried: number) => C
     },
     machines: async () => (seesMachines ? ['a', 'b'] : undefined),
     follow: async (name: string, _: string, onLine: (line: string) => void) => pods.get(name)?.lines.forEach(onLine),
-  } as unknown as Cluster;
+  } as unknown as KubernetesClient;
 }
 
-const verdict = (task: number, error?: string): Message => {
+const verdict = (task: number, error?: string): TaskMessage => {
   const report = unreported(JOB.tasks[task]?.name ?? '', error ?? '');
   return { type: 'end', report, ...(error === undefined ? {} : { cannot: true }) };
 };
 
-async function followed(cluster: Cluster, name: string, onNote: (text: string) => void = () => undefined) {
+async function followed(cluster: KubernetesClient, name: string, onNote: (text: string) => void = () => undefined) {
   const said: string[] = [];
   const note = (text: string) => {
     said.push(text);
@@ -93,7 +93,7 @@ async function followed(cluster: Cluster, name: string, onNote: (text: string) =
   };
   const run = new KubernetesRun(cluster, JOB, FIRST, note, { poll: 5, settle: 20, part: 40 });
   await run.start();
-  const collector = new Collector(join(folder, name), JOB.id);
+  const collector = new TaskResultCollector(join(folder, name), JOB.id);
   const given = await run.follow(collector, new AbortController().signal);
   const settled = [...collector.settled.values()].map((s) => `${s.report.lab} on ${s.machine}: ${s.report.error}`);
   return { given: [...given], said, settled: settled.sort() };
@@ -112,7 +112,7 @@ describe('a task on Kubernetes', () => {
     const cluster = clusterWhere((machine, task) => ({
       says: verdict(task, task === 1 || machine === 'a' ? `${machine} has no ip_vs` : undefined),
     }));
-    vi.spyOn(cluster, 'machines').mockRejectedValueOnce(new Refused(0, 'the connection broke'));
+    vi.spyOn(cluster, 'machines').mockRejectedValueOnce(new KubernetesApiError(0, 'the connection broke'));
     const { given, said, settled } = await followed(cluster, 'cannot');
     expect([given, settled]).toEqual([[], ['one on b: ', 'two on b: a: a has no ip_vs\nb: b has no ip_vs']]);
     expect(said).toEqual(['one', 'two'].map((name) => `${name} goes to another machine: a: a has no ip_vs`));
@@ -133,9 +133,9 @@ describe('a task on Kubernetes', () => {
         kind === 'pods' && isMoved(o.metadata.name) && looks < 50 ? { ...o, status: running } : o,
       );
     };
-    const attached = { ...cluster, create, list } as unknown as Cluster;
+    const attached = { ...cluster, create, list } as unknown as KubernetesClient;
     const run = new KubernetesRun(attached, JOB, FIRST, () => undefined, { poll: 5, settle: 20, part: 40 });
-    const collector = new Collector(join(folder, 'taken up'), JOB.id);
+    const collector = new TaskResultCollector(join(folder, 'taken up'), JOB.id);
     await run.follow(collector, new AbortController().signal);
     expect([[...collector.settled.values()].map((s) => s.machine), create.mock.calls]).toEqual([['b', 'b'], []]);
   });
@@ -173,7 +173,7 @@ describe('a task on Kubernetes', () => {
       const found = await cluster.list<object>(kind, '');
       return kind === 'pods' || counts ? found : found.map((job) => ({ ...job, status: {} }));
     };
-    const { given, said } = await followed({ ...cluster, list } as unknown as Cluster, 'late', (text) => {
+    const { given, said } = await followed({ ...cluster, list } as unknown as KubernetesClient, 'late', (text) => {
       counts ||= text.startsWith('two is tried again');
     });
     expect([given, said.at(-1)]).toEqual([
@@ -185,7 +185,7 @@ describe('a task on Kubernetes', () => {
   it('gets its verdict even if the log stream was interrupted', async () => {
     const cluster = clusterWhere((_, task) => ({ says: verdict(task) }));
     const read = new Set<string>();
-    const follow: Cluster['follow'] = async (pod, ...rest) => {
+    const follow: KubernetesClient['follow'] = async (pod, ...rest) => {
       if (read.has(pod)) await cluster.follow(pod, ...rest);
       read.add(pod);
     };
@@ -194,7 +194,10 @@ describe('a task on Kubernetes', () => {
       (await cluster.list<Pod>(kind, '')).map((o) =>
         kind === 'jobs' || read.has(o.metadata.name) ? o : { ...o, status: running },
       );
-    const { given, settled } = await followed({ ...cluster, follow, list } as unknown as Cluster, 'broken off');
+    const { given, settled } = await followed(
+      { ...cluster, follow, list } as unknown as KubernetesClient,
+      'broken off',
+    );
     expect([given, settled]).toEqual([[], ['one on a: ', 'two on a: ']]);
   });
 
@@ -204,7 +207,7 @@ describe('a task on Kubernetes', () => {
     const passed = new Set<string>();
     const until = (what: string) =>
       eventually(() => (passed.has(what) ? true : undefined), { within: 10_000, every: 1 });
-    const follow: Cluster['follow'] = async (pod, ...rest) => {
+    const follow: KubernetesClient['follow'] = async (pod, ...rest) => {
       await until(pod === two ? 'two is lost' : 'two has its verdict');
       await cluster.follow(pod, ...rest);
       passed.add('two has its verdict');
@@ -215,23 +218,25 @@ describe('a task on Kubernetes', () => {
           ? { ...o, status: { ...o.status, phase: 'Running' } }
           : o,
       );
-    const { given, said, settled } = await followed({ ...cluster, follow, list } as unknown as Cluster, 'after', () =>
-      passed.add('two is lost'),
+    const { given, said, settled } = await followed(
+      { ...cluster, follow, list } as unknown as KubernetesClient,
+      'after',
+      () => passed.add('two is lost'),
     );
     expect(said).toEqual(['two has no verdict: a: its task ended without a verdict']);
     expect([given, settled]).toEqual([[], ['one on a: ', 'two on a: ']]);
   });
 
   it('fails instead of waiting if the job was deleted', async () => {
-    const cluster = { ...clusterWhere(() => ({})), list: async () => [] } as unknown as Cluster;
+    const cluster = { ...clusterWhere(() => ({})), list: async () => [] } as unknown as KubernetesClient;
     await expect(followed(cluster, 'gone')).rejects.toThrow('job abc23 was removed');
   });
 });
 
 describe('a job that the cluster rejects', () => {
   it('is not started', async () => {
-    const create = async () => Promise.reject(new Refused(403, 'violates PodSecurity'));
-    const cluster = { ...clusterWhere(() => ({})), create } as unknown as Cluster;
+    const create = async () => Promise.reject(new KubernetesApiError(403, 'violates PodSecurity'));
+    const cluster = { ...clusterWhere(() => ({})), create } as unknown as KubernetesClient;
     await expect(followed(cluster, 'refused')).rejects.toThrow(/nothing was started: violates PodSecurity/);
   });
 });

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { Bed } from '../../src/checks/bed.ts';
+import type { Testbed } from '../../src/checks/bed.ts';
 import { outOfTurn, schedulerChecks } from '../../src/checks/scheduler.ts';
 import type { Traffic } from '../../src/checks/traffic.ts';
 import { readLab } from '../../src/lab/read.ts';
@@ -29,7 +29,7 @@ it('expects an even distribution with multiple workers, allowing one incomplete 
     const requests = [...order].map((c) => ({ server: c === 'a' ? 'rs1' : 'rs2', status: 200 }));
     const traffic = { stretches: [{ requests }], directors: [{}], evidence: [] } as unknown as Traffic;
     const [check] = schedulerChecks(lab, service, async () => traffic);
-    return (await check?.look({ lab } as unknown as Bed))?.ok;
+    return (await check?.look({ lab } as unknown as Testbed))?.ok;
   };
   expect(await passes('abababababababababab', 1)).toBe(true);
   expect(await passes('aabbaabbabaababababa', 1)).toBe(false);

@@ -2,11 +2,11 @@ import { describe, expect, it } from 'vitest';
 import { masterDownInterval } from '../../src/model/vrrp-timers.ts';
 import { junit } from '../../src/report/report.ts';
 import type { Report } from '../../src/report/report-types.ts';
-import { endsIn, measure, parseSample, type Sample } from '../../src/scenario/outage.ts';
+import { endsIn, measure, type ProbeSample, parseSample } from '../../src/scenario/outage.ts';
 import { fnatLab } from './lab.ts';
 
 /** Builds one connection attempt every 25 ms from time 0. Attempts in the given ranges are lost. */
-function samples(...lost: readonly [number, number][]): Sample[] {
+function samples(...lost: readonly [number, number][]): ProbeSample[] {
   return Array.from({ length: 400 }, (_, i) => {
     const at = i * 25;
     const ok = !lost.some(([from, to]) => at >= from && at < to);
@@ -68,7 +68,7 @@ describe('outage measurement', () => {
     expect(endsIn(samples([0, 9775]), 0, (s) => s.ok)).toBe(false);
   });
   it('records when a long-lived connection broke', () => {
-    const held: Sample = { kind: 'held', n: 0, at: 1_000_000, end: 4_000_000, lag: 0, ok: false, why: 'reset' };
+    const held: ProbeSample = { kind: 'held', n: 0, at: 1_000_000, end: 4_000_000, lag: 0, ok: false, why: 'reset' };
     const { flows } = measure([...samples(), held], 990_000);
     expect(flows).toEqual({ open: 1, survived: 0, broken: 1, first: { after: 3010, why: 'reset' } });
     expect(measure(samples(), 0)).toMatchObject({ flows: { open: 0 }, stream: undefined });
@@ -76,7 +76,7 @@ describe('outage measurement', () => {
     expect(measure([...samples([1000, 4250]), answered], 990_000).flows).toMatchObject({ open: 1, survived: 1 });
   });
   it('counts surviving, broken and silent long-lived connections', () => {
-    const held = (n: number, end: number, ok: boolean): Sample => ({ kind: 'held', n, at: end, end, lag: 0, ok });
+    const held = (n: number, end: number, ok: boolean): ProbeSample => ({ kind: 'held', n, at: end, end, lag: 0, ok });
     const flows = [
       ...[0, 1, 2, 3].map((n) => held(n, 900_000, true)),
       held(0, 5_000_000, true),
@@ -91,11 +91,11 @@ describe('outage measurement', () => {
     });
   });
   it('counts lost and duplicated datagrams of a stream', () => {
-    const stream = Array.from({ length: 40 }, (_, i): Sample => {
+    const stream = Array.from({ length: 40 }, (_, i): ProbeSample => {
       const at = i * 25_000;
       return { kind: 'stream', n: i + 1, at, end: at + 500, lag: 0, ok: i < 10 || i >= 14 };
     });
-    const again: Sample = { kind: 'again', n: 3, at: 50_000, end: 51_000, lag: 0, ok: true };
+    const again: ProbeSample = { kind: 'again', n: 3, at: 50_000, end: 51_000, lag: 0, ok: true };
     expect(measure([...stream, again], 0).stream).toEqual({ sent: 40, lost: 4, again: 1, gap: 125 });
     // A stream that ends during the gap still reports it.
     expect(measure(stream.slice(0, 14), 0).stream).toMatchObject({ sent: 14, lost: 4, gap: 100 });

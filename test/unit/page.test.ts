@@ -9,7 +9,7 @@ import { Failure } from '../../src/failure.ts';
 import { labNames } from '../../src/lab/names.ts';
 import { readLab } from '../../src/lab/read.ts';
 import { found } from '../../src/model/lookup.ts';
-import type { PageData, Picture } from '../../src/page/data.ts';
+import type { Diagram, PageData } from '../../src/page/data.ts';
 import { hrefOf } from '../../src/page/files.ts';
 import { pageOf } from '../../src/page/folder.ts';
 import { pictureOf } from '../../src/page/picture.ts';
@@ -241,7 +241,7 @@ describe('fault timeline', () => {
 });
 
 describe('lab diagram', () => {
-  const pictures = labNames().map((name): [string, Picture] => {
+  const pictures = labNames().map((name): [string, Diagram] => {
     const made = readLab(join('labs', name, 'lab.yaml'));
     if (!made.ok) throw new Error(name);
     return [name, pictureOf(made.value)];

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Bed } from '../../src/checks/bed.ts';
+import type { Testbed } from '../../src/checks/bed.ts';
 import { readLab } from '../../src/lab/read.ts';
 import { found, macsOf, nodeOf } from '../../src/model/lookup.ts';
 import { caseOf } from '../../src/scenario/fault-run.ts';
@@ -27,7 +27,7 @@ const replied = (dstPort: number) => ({
   ...{ kind: 'tcp', segment: 'wan', srcMac: macOf('lb2', 'wan'), dstMac: macOf('client', 'wan') },
   ...{ src: '222.33.180.62', srcPort: 80, dst: CLIENT, dstPort, syn: true, ack: true },
 });
-const look = (...packets: readonly object[]) => check.look({ wire: { since: () => packets } } as unknown as Bed);
+const look = (...packets: readonly object[]) => check.look({ wire: { since: () => packets } } as unknown as Testbed);
 
 describe('replies after a NAT failover', () => {
   const [rs1, rs2] = [['rs1', '172.16.0.12'] as const, ['rs2', '172.16.0.13'] as const];

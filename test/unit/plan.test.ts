@@ -3,7 +3,7 @@ import type { Container } from '../../src/engine/engine.ts';
 import { containerName } from '../../src/engine/labels.ts';
 import { linkBatch, verifyWiring } from '../../src/fabric/wiring.ts';
 import { LABEL } from '../../src/model/docker-labels.ts';
-import type { Running } from '../../src/plan/lab-state.ts';
+import type { LabDeployment } from '../../src/plan/lab-state.ts';
 import { differences, formatPlan, reconcile, removal } from '../../src/plan/reconcile.ts';
 import { fnatLab } from './lab.ts';
 
@@ -25,7 +25,7 @@ function container(node: string | undefined, running = true): Container {
 function running(
   nodes: readonly string[],
   options: { ended?: readonly string[]; fabric?: boolean; fabricEnded?: boolean } = {},
-): Running {
+): LabDeployment {
   const fabric = options.fabric === false ? undefined : container(undefined, !options.fabricEnded);
   const list = nodes.map((n) => [n, container(n, !options.ended?.includes(n))] as const);
   return {

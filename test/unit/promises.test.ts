@@ -1,11 +1,11 @@
 import { readdirSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import type { Bed } from '../../src/checks/bed.ts';
+import type { Testbed } from '../../src/checks/bed.ts';
 import type { CheckResult } from '../../src/events.ts';
 import { readLab } from '../../src/lab/read.ts';
-import type { Promised } from '../../src/model/check-summary.ts';
+import type { CheckExpectation } from '../../src/model/check-summary.ts';
 import type { Lab } from '../../src/model/lab.ts';
-import { CannotObserve, Outpaced } from '../../src/plan/hand.ts';
+import { MissedObservationError, ObservationError } from '../../src/plan/hand.ts';
 import { StepContext } from '../../src/scenario/context.ts';
 import { promisesOf } from '../../src/scenario/run.ts';
 import { labOf } from './lab.ts';
@@ -16,7 +16,7 @@ function labNamed(name: string): Lab {
   return read.value;
 }
 
-const names = (promises: readonly Promised[]) => promises.map((p) => `${p.id} ${p.subject}`);
+const names = (promises: readonly CheckExpectation[]) => promises.map((p) => `${p.id} ${p.subject}`);
 
 describe('step expectations', () => {
   it.each(readdirSync('labs'))('are known for every step of %s before it runs', (name) => {
@@ -85,13 +85,13 @@ scenario: [${step}]
 });
 
 describe('part of a step', () => {
-  const promise = (id: string): Promised => ({ id, subject: 'web', expected: `${id} holds` });
+  const promise = (id: string): CheckExpectation => ({ id, subject: 'web', expected: `${id} holds` });
   const both = [promise('first'), promise('second')];
 
   /** Runs a part that reports the given checks and then calls `finish`, which may throw. */
   async function part(tells: readonly string[], ends: () => void = () => undefined): Promise<readonly CheckResult[]> {
     const wire = { newest: 0, forget: () => undefined };
-    const bed = { lab: { vrrp: [] }, wire, running: { name: 'lab' } } as unknown as Bed;
+    const bed = { lab: { vrrp: [] }, wire, running: { name: 'lab' } } as unknown as Testbed;
     const results: CheckResult[] = [];
     const context = new StepContext(
       bed,
@@ -113,12 +113,12 @@ describe('part of a step', () => {
   });
   it('marks the remaining checks inconclusive, with the reason, if it cannot continue', async () => {
     const stopped = await part(['first'], () => {
-      throw new CannotObserve('the node is gone');
+      throw new ObservationError('the node is gone');
     });
     expect(verdicts(stopped)).toEqual(['first passed: so it is', 'second inconclusive: the node is gone']);
     expect(stopped[1]?.stalled).toBeUndefined();
     const late = await part(['first'], () => {
-      throw new Outpaced('asking took too long');
+      throw new MissedObservationError('asking took too long');
     });
     expect(late[1]).toMatchObject({ verdict: 'inconclusive', stalled: true });
   });
@@ -135,7 +135,7 @@ describe('packet retention across steps and repetitions', () => {
     const wire = { newest: 100e6, forget: (before: number) => void forgot.push(before / 1e6) };
     const options = { title: 'a step', slug: 'slug', bootDeadline: 0, timed: false };
     const of = (vrrp: readonly object[]) =>
-      new StepContext({ lab: { vrrp }, wire } as unknown as Bed, () => undefined, options, []);
+      new StepContext({ lab: { vrrp }, wire } as unknown as Testbed, () => undefined, options, []);
     of([]).again();
     const slow = { version: 2, advert: 20_000, members: [{ node: 'lb1', priority: 256 }] };
     of([slow]);

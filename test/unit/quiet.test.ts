@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import type { Bed } from '../../src/checks/bed.ts';
+import type { Testbed } from '../../src/checks/bed.ts';
 import { quietChecks } from '../../src/checks/quiet.ts';
 import { readLab } from '../../src/lab/read.ts';
 import { nameOfMac } from '../../src/model/lookup.ts';
@@ -23,7 +23,7 @@ it.each([
     lab: made.value,
     nameOfMac: (mac: string) => nameOfMac(made.value, mac),
     packetsSince: async () => all,
-  } as unknown as Bed;
+  } as unknown as Testbed;
   expect(await errors?.look(bed)).toMatchObject({
     ok,
     ...(ok ? {} : { seen: expect.stringContaining('ICMP redirect from lb') }),

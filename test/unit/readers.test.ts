@@ -22,7 +22,7 @@ import { parseDuration } from '../../src/net/duration.ts';
 import type { Packet } from '../../src/net/packet.ts';
 import { parsePacket } from '../../src/net/parse-packet.ts';
 import { PcapReader } from '../../src/net/pcap.ts';
-import { CannotObserve } from '../../src/plan/hand.ts';
+import { ObservationError } from '../../src/plan/hand.ts';
 import { parseSample } from '../../src/scenario/outage.ts';
 import { hostile } from './hostile.ts';
 import { fnatLab } from './lab.ts';
@@ -208,7 +208,7 @@ describe('ipvsadm output parser', () => {
           });
           expect(numbers.filter((n) => !Number.isSafeInteger(n))).toEqual([]);
         } catch (error) {
-          expect(error).toBeInstanceOf(CannotObserve);
+          expect(error).toBeInstanceOf(ObservationError);
         }
         parseTimeouts(t);
       }),

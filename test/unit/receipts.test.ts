@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import type { Bed } from '../../src/checks/bed.ts';
+import type { Testbed } from '../../src/checks/bed.ts';
 import { readLab } from '../../src/lab/read.ts';
 import { macsOf, nodeOf, serviceOf } from '../../src/model/lookup.ts';
 import type { Packet } from '../../src/net/packet.ts';
-import { Receipts } from '../../src/scenario/receipts.ts';
+import { ReceiptTracker } from '../../src/scenario/receipts.ts';
 
 const made = readLab('labs/applications/lab.yaml');
 if (!made.ok) throw new Error('the lab is invalid');
@@ -31,7 +31,7 @@ function read(packets: readonly Packet[], halfway: number) {
     newest: 0,
     since: (at: number) => packets.filter((p) => p.at >= at && p.at <= wire.newest),
   };
-  const receipts = new Receipts({ lab, wire } as unknown as Pick<Bed, 'lab' | 'wire'>, logs, 'client', 800);
+  const receipts = new ReceiptTracker({ lab, wire } as unknown as Pick<Testbed, 'lab' | 'wire'>, logs, 'client', 800);
   return [halfway, 10_000].map((until) => {
     wire.newest = until * 1000;
     return receipts.next().map((s) => [s.kind, s.n, s.ok ? (s.end - s.at) / 1000 : s.why]);
@@ -66,7 +66,7 @@ describe('receipts for one-way datagrams', () => {
     const behind = line(100, 'client', 'lb', 'new 1');
     const packets = [line(400, 'client', 'lb', 'new 2'), receipt(401, 'rs1', 'new 2'), receipt(1300, 'rs1', 'new 3')];
     const early = { newest: 0, since: (at: number) => packets.filter((p) => p.at >= at && p.at <= early.newest) };
-    const own = new Receipts({ lab, wire: early } as never, logs, 'client', 800);
+    const own = new ReceiptTracker({ lab, wire: early } as never, logs, 'client', 800);
     early.newest = 410_000;
     expect(own.next().map((s) => [s.n, s.ok])).toEqual([[2, true]]);
     packets.push(behind, receipt(101, 'rs2', 'new 1'), line(450, 'client', 'lb', 'new 3'));

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { Bed } from '../../src/checks/bed.ts';
+import type { Testbed } from '../../src/checks/bed.ts';
 import { nextHopsCheck } from '../../src/checks/routes.ts';
 import { readLab } from '../../src/lab/read.ts';
 import { domainsIn, nodeOf } from '../../src/model/lookup.ts';
@@ -13,13 +13,16 @@ const domain = domainsIn(lab).find((d) => d.family === 6) ?? expect.unreachable(
 const TIMERS = { 'receive-interval': 300, 'remote-transmit-interval': 300, 'remote-detect-multiplier': 3 };
 
 /** Fakes a switch whose BFD sessions with the given peers are up. */
-function routerWith(up: readonly string[]): Bed {
+function routerWith(up: readonly string[]): Testbed {
   const hops = ['2001:db8:2::2', '2001:db8:4::2'].map((gateway) => ({ gateway }));
   const said = (command: readonly string[]) =>
     command[0] === 'ip'
       ? [{ dst: '2001:db8:7::7', nexthops: hops }]
       : up.map((peer) => ({ peer, status: 'up', ...TIMERS }));
-  return { lab, run: async (_: string, command: readonly string[]) => JSON.stringify(said(command)) } as unknown as Bed;
+  return {
+    lab,
+    run: async (_: string, command: readonly string[]) => JSON.stringify(said(command)),
+  } as unknown as Testbed;
 }
 
 /** Returns the source address of a director's OSPFv3 packets to the switch. */

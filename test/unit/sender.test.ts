@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { advertsCheck, reigns, strangers, twoMasters } from '../../src/checks/adverts.ts';
-import type { Bed } from '../../src/checks/bed.ts';
+import type { Testbed } from '../../src/checks/bed.ts';
 import { isFrom, senders, sends } from '../../src/checks/sender.ts';
 import { announcements, misled } from '../../src/checks/takeover.ts';
 import { DIALECT } from '../../src/drivers/ipvs/dialect.ts';
@@ -62,7 +62,7 @@ describe('advert check', () => {
     advertsCheck(of).look({
       lab,
       wire: { newest: 0, since: () => [{ ...advert('lb1', 0), ...group, ...sent }] },
-    } as unknown as Bed);
+    } as unknown as Testbed);
   const address = found(lb2.interfaces[0]?.addresses[0], 'address').address;
 
   it('passes when adverts match the lab file', async () => expect(await look({})).toMatchObject({ ok: true }));

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it, vi } from 'vitest';
-import { Bed } from '../../src/checks/bed.ts';
-import type { Control } from '../../src/drivers/driver.ts';
+import { Testbed } from '../../src/checks/bed.ts';
+import type { BalancerAdmin } from '../../src/drivers/driver.ts';
 import type { ServiceTable } from '../../src/drivers/service-table.ts';
 
 let now = 0;
@@ -14,13 +14,13 @@ beforeEach(() => {
 function bedOf() {
   let read = 0;
   const evidence = { write: () => undefined };
-  const bed = new Bed({} as never, {} as never, { wire: {}, evidence } as never, new AbortController().signal);
+  const bed = new Testbed({} as never, {} as never, { wire: {}, evidence } as never, new AbortController().signal);
   const table = async (): Promise<ServiceTable> => {
     now += 100;
     read += 1;
     return { services: [], director: `reading ${read}` };
   };
-  vi.spyOn(bed, 'control').mockReturnValue({ table } as unknown as Control);
+  vi.spyOn(bed, 'control').mockReturnValue({ table } as unknown as BalancerAdmin);
   const look = (ok: boolean) => async () => {
     now += 100;
     return { ok, seen: `at ${now}` };

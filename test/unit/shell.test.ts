@@ -35,9 +35,9 @@ vrrp:
   NAMEV: { on: NAMEseg, id: 1, priorities: { NAMElb: 100 }, addresses: [NAMEweb], track: [{ script: COMMAND }] }
 `;
 
-type Words = Readonly<Record<'NAME' | 'PATH' | 'PLACE' | 'COMMAND' | 'VALUE', string>>;
+type Substitutions = Readonly<Record<'NAME' | 'PATH' | 'PLACE' | 'COMMAND' | 'VALUE', string>>;
 
-function labOf(words: Words): Lab {
+function labOf(words: Substitutions): Lab {
   const put = (v: unknown): unknown => {
     if (typeof v === 'string')
       return Object.entries(words).reduce((text, [word, by]) => text.replaceAll(word, () => by), v);

@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { afterAll, beforeEach, describe, expect, it } from 'vitest';
-import { Stalls } from '../../src/checks/stalls.ts';
+import { StallMonitor } from '../../src/checks/stalls.ts';
 import type { ExecStream } from '../../src/engine/engine.ts';
-import type { Hand } from '../../src/plan/hand.ts';
+import type { LabExecutor } from '../../src/plan/hand.ts';
 import { Evidence } from '../../src/report/evidence.ts';
 import { fnatLab } from './lab.ts';
 
@@ -14,8 +14,8 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 /** Heartbeat streams by node, which the tests write to. lb2 is not running. */
 let pulses: Map<string, PassThrough>;
-let hand: Hand;
-let stalls: Stalls;
+let hand: LabExecutor;
+let stalls: StallMonitor;
 let now: number;
 beforeEach(async () => {
   now = 1;
@@ -30,8 +30,8 @@ beforeEach(async () => {
       pulses.set(node, stdout);
       return { stdin: new PassThrough(), stdout, stderr: new PassThrough() } as unknown as ExecStream;
     },
-  } as unknown as Hand;
-  stalls = new Stalls(hand, new Evidence(folder));
+  } as unknown as LabExecutor;
+  stalls = new StallMonitor(hand, new Evidence(folder));
   await stalls.watch();
 });
 
@@ -79,7 +79,7 @@ describe('stalls', () => {
     expect(await stalls.since(0)).toBeUndefined();
   });
   it('are reported when the node does not resume', async () => {
-    const patient = new Stalls(hand, new Evidence(folder), 30);
+    const patient = new StallMonitor(hand, new Evidence(folder), 30);
     await patient.watch();
     now = 5_000_000;
     for (const node of pulses.keys()) if (node !== 'rs2') await beat(node, 5_100_000, 0);

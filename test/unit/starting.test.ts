@@ -2,7 +2,7 @@ import { Readable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
 import { keepalivedStarts } from '../../src/checks/starting.ts';
 import { startOver } from '../../src/drivers/keepalived-words.ts';
-import type { Hand } from '../../src/plan/hand.ts';
+import type { LabExecutor } from '../../src/plan/hand.ts';
 
 const said = (words: string) => `keepalived: Thu Dec 24 11:35:21 2026: ${words}`;
 const FIRST = said('Starting Keepalived v2.3.3 (03/30,2025)');
@@ -38,7 +38,7 @@ describe('waiting for directors to start', () => {
           return Readable.from(log.map((line, i) => `2026-12-24T11:35:2${i}.5Z ${line}\r\n`));
         },
       },
-    }) as unknown as Hand;
+    }) as unknown as LabExecutor;
 
   it('returns the time at which the last director finished starting', async () => {
     const hand = handOf({ lb1: [[FIRST], [FIRST, DEVICE], [FIRST, DEVICE, DONE]], lb2: [[FIRST], [FIRST, DONE]] });

@@ -11,7 +11,7 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { eventually } from '../../src/eventually.ts';
 import { Failure } from '../../src/failure.ts';
 import { keepCaptures, placeIn } from '../../src/fleet/captures.ts';
-import { Store, storeEnvironment } from '../../src/fleet/store.ts';
+import { S3Store, storeEnvironment } from '../../src/fleet/store.ts';
 import { fromConda } from '../conda.ts';
 import { freePort } from '../port.ts';
 
@@ -38,7 +38,7 @@ async function keep(env: Readonly<Record<string, string>>, within?: number, sign
 
 describe('store URL', () => {
   const urls = (where: string, env: Readonly<Record<string, string>> = {}) =>
-    Store.named(where, { ...USER, ...env })?.urlOf('lan.pcap');
+    S3Store.named(where, { ...USER, ...env })?.urlOf('lan.pcap');
 
   it('uses virtual-hosted style for AWS and path style for other stores', () => {
     expect(urls('s3://captures/a/b/')).toBe('https://captures.s3.us-east-1.amazonaws.com/a/b/lan.pcap');

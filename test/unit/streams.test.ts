@@ -1,6 +1,6 @@
 import { PassThrough, Readable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
-import { Overrun } from '../../src/engine/engine.ts';
+import { CommandLimitError } from '../../src/engine/engine.ts';
 import { eachLine } from '../../src/engine/line-reader.ts';
 import { collect } from '../../src/engine/streams.ts';
 
@@ -19,7 +19,7 @@ describe('command output', () => {
         for (;;) yield Buffer.alloc(65536, 'x\n');
       })(),
     );
-    await expect(collect(endless)).rejects.toThrow(Overrun);
+    await expect(collect(endless)).rejects.toThrow(CommandLimitError);
   });
 
   it('is closed when a line exceeds the length limit', async () => {

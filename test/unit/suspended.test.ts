@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Bed } from '../../src/checks/bed.ts';
+import type { Testbed } from '../../src/checks/bed.ts';
 import { healthTrafficChecks } from '../../src/checks/health.ts';
 import { tableChecks } from '../../src/checks/table.ts';
 import { DIALECT } from '../../src/drivers/ipvs/dialect.ts';
@@ -46,7 +46,7 @@ function checked(name: string, ms: number) {
 }
 
 /** Fakes a capture with five seconds of adverts from lb1, plus the given packets. */
-function bedOf(...others: readonly object[]): Bed {
+function bedOf(...others: readonly object[]): Testbed {
   const adverts = [0, 1, 2, 3, 4, 5].map((s) => ({
     kind: 'vrrp',
     at: s * 1e6,
@@ -64,7 +64,7 @@ function bedOf(...others: readonly object[]): Bed {
     // lb2 has not checked anything yet.
     table: async (name: string) => ({ services: [{ ...entry, reals: name === 'lb1' ? reals : [] }] }),
     shared: (_what: string, look: () => unknown) => look(),
-  } as unknown as Bed;
+  } as unknown as Testbed;
 }
 
 /** Evaluates the health check traffic in those five seconds. */
@@ -87,7 +87,9 @@ describe('a service that notify scripts load only on the master', () => {
     if (!read.ok) throw new Error(read.error.map(formatDiagnostic).join());
     const bed = { ...bedOf(), lab: read.value, table: async (name: string) => ({ services: tables[name] }) };
     const checks = tableChecks(read.value, serviceOf(read.value, 'web'), 0).filter((c) => c.id !== 'table.timeouts');
-    const looks = await Promise.all(checks.map(async (c) => ({ id: c.id, ...(await c.look(bed as unknown as Bed)) })));
+    const looks = await Promise.all(
+      checks.map(async (c) => ({ id: c.id, ...(await c.look(bed as unknown as Testbed)) })),
+    );
     return looks.filter((l) => !l.ok).map((l) => l.id);
   };
   const whole = { ...entry, reals: [{ ...reals[0], upper: 0, lower: 0 }] };
@@ -158,7 +160,7 @@ describe('ha_suspend', () => {
       },
     });
     const { signal } = new AbortController();
-    await serverIsIn({ ...bed, wire, control, running: { nodes }, signal } as unknown as Bed, web, 'rs');
+    await serverIsIn({ ...bed, wire, control, running: { nodes }, signal } as unknown as Testbed, web, 'rs');
     expect(looked).toEqual(['lb1']);
   });
 

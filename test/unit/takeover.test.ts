@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Bed } from '../../src/checks/bed.ts';
+import type { Testbed } from '../../src/checks/bed.ts';
 import { crossed, takeoverCheck } from '../../src/checks/takeover.ts';
 import { macsOf, nodeOf } from '../../src/model/lookup.ts';
 import type { Packet } from '../../src/net/packet.ts';
@@ -9,10 +9,10 @@ const lab = fnatLab();
 const [vrrp] = lab.vrrp;
 const [lb1, lb2] = [nodeOf(lab, 'lb1'), nodeOf(lab, 'lb2')];
 
-type Announced = readonly [by: 'lb1' | 'lb2', ms: number, priority?: number];
+type Transmission = readonly [by: 'lb1' | 'lb2', ms: number, priority?: number];
 
 /** Builds gratuitous ARP packets for the VIP from [director, time in ms] pairs. */
-function announced(all: readonly Announced[]): readonly Packet[] {
+function announced(all: readonly Transmission[]): readonly Packet[] {
   const vip = vrrp?.addresses[0]?.address ?? '';
   return all.map(([name, ms]) => {
     const mac = macsOf(nodeOf(lab, name))[0] ?? '';
@@ -22,7 +22,7 @@ function announced(all: readonly Announced[]): readonly Packet[] {
 }
 
 describe('gratuitous ARP race', () => {
-  const lastWord = (...all: readonly Announced[]) => crossed(vrrp as never, lb2, lb1, announced(all));
+  const lastWord = (...all: readonly Transmission[]) => crossed(vrrp as never, lb2, lb1, announced(all));
   it('occurs when the yielding director announces last', () =>
     expect(lastWord(['lb1', 1000], ['lb1', 1001], ['lb2', 1045])).toBe(true));
   it('occurs when the new master announces again only after garp_master_delay', () =>
@@ -42,7 +42,7 @@ describe('takeover check', () => {
    * Runs the takeover check on the adverts captured up to `untilMs`. The fault is injected at time 0 and takes effect
    * by `faultDelayMs`. `silences` says whether it stops the old master's adverts.
    */
-  async function slow(done: number, silences: boolean, upTo: number, ...adverts: readonly Announced[]) {
+  async function slow(done: number, silences: boolean, upTo: number, ...adverts: readonly Transmission[]) {
     const packets = adverts.map(([name, ms, priority = 100]) => {
       const mac = macsOf(nodeOf(lab, name))[0];
       const from = { segment: vrrp?.segment, srcMac: mac, src: '192.168.100.11' };
@@ -52,10 +52,10 @@ describe('takeover check', () => {
     const budget = { ms: 3000, words: 'three adverts' };
     const span = { at: 0, done: done * 1000 };
     const check = takeoverCheck('it', { vrrp: vrrp as never, to: lb1, from: lb2 }, span, budget, { silences });
-    const { ok, final, stall, seen: words } = await check.look({ wire } as Partial<Bed> as Bed);
+    const { ok, final, stall, seen: words } = await check.look({ wire } as Partial<Testbed> as Testbed);
     return `${ok ? 'holds' : stall ? `unknown (${stall})` : final ? 'never' : 'not yet'}: ${words}`;
   }
-  const seen = (upTo: number, ...adverts: readonly Announced[]) => slow(0, false, upTo, ...adverts);
+  const seen = (upTo: number, ...adverts: readonly Transmission[]) => slow(0, false, upTo, ...adverts);
   it('passes at the first advert if the old master is silent', async () => {
     expect(await seen(2100, ['lb2', 500], ['lb1', 2000])).toBe('holds: first advert of lb1 after 2.00 s');
     expect(await seen(2200, ['lb1', 2000], ['lb2', 2090])).toBe('holds: first advert of lb1 after 2.00 s');

@@ -9,13 +9,13 @@ import { checkLab } from '../../src/lab/resolve.ts';
 import { readSource } from '../../src/lab/source.ts';
 import {
   fromTemplate,
+  type LabTemplate,
   refusal,
   TEMPLATE_ARMS,
   TEMPLATE_FAMILIES,
   TEMPLATE_HA,
   TEMPLATE_MODES,
   TEMPLATE_PROTOCOLS,
-  type Template,
 } from '../../src/lab/template.ts';
 import type { Lab } from '../../src/model/lab.ts';
 import { inParallel, needOf, takenBy } from '../../src/plan/pool.ts';
@@ -28,7 +28,7 @@ function read(text: string): Lab {
   return lab.value;
 }
 
-const all: Template[] = TEMPLATE_MODES.flatMap((mode) =>
+const all: LabTemplate[] = TEMPLATE_MODES.flatMap((mode) =>
   TEMPLATE_ARMS.flatMap((arm) =>
     TEMPLATE_FAMILIES.flatMap((family) =>
       TEMPLATE_PROTOCOLS.flatMap((protocol) =>
@@ -56,7 +56,7 @@ describe('lab init', () => {
   });
 });
 
-const two: Template = { name: 'pic', mode: 'dr', arm: 'two', family: '4', protocol: 'tcp', ha: 'none' };
+const two: LabTemplate = { name: 'pic', mode: 'dr', arm: 'two', family: '4', protocol: 'tcp', ha: 'none' };
 
 describe('topology diagram', () => {
   const picture = graphOf(read(fromTemplate(two)));

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import type { Verb } from '../../src/commands/verb.ts';
+import type { CliCommand } from '../../src/commands/verb.ts';
 import { verbs } from '../../src/commands/verbs.ts';
 
-const ALL: readonly Verb[] = verbs.flatMap((each) => ('run' in each ? [each] : each.verbs));
+const ALL: readonly CliCommand[] = verbs.flatMap((each) => ('run' in each ? [each] : each.verbs));
 
 describe.each(ALL)('command $name', (verb) => {
   it('declares each flag under its parsed option name', () => {

@@ -6,11 +6,11 @@ import { kernels } from '../../src/kernels/index.ts';
 import { formatDiagnostic } from '../../src/lab/diagnostic.ts';
 import { readLab } from '../../src/lab/read.ts';
 import { nodeFiles } from '../../src/layout/files.ts';
-import type { ContainerNeeds } from '../../src/model/container.ts';
+import type { ContainerRequirements } from '../../src/model/container.ts';
 import type { Lab } from '../../src/model/lab.ts';
 import { nodeOf } from '../../src/model/lookup.ts';
-import type { Ports } from '../../src/model/words.ts';
-import { CannotRun, explainKernels } from '../../src/plan/choose-kernels.ts';
+import type { PortBackend } from '../../src/model/words.ts';
+import { explainKernels, UnsupportedLabError } from '../../src/plan/choose-kernels.ts';
 import { preemption, takeover } from '../../src/scenario/budget.ts';
 import { namesBuild } from './dpvs-named.ts';
 import { mistakesOf } from './lab.ts';
@@ -91,14 +91,14 @@ dpip route add 192.168.100.11/32 dev dpdk0 scope kni_host
 });
 
 describe('keepalived tracking DPVS', () => {
-  const moves = (given: string, dpvsPorts: Ports) => {
+  const moves = (given: string, dpvsPorts: PortBackend) => {
     const lab = readLab('labs/fnat-keepalived/lab.yaml', { driver: 'dpvs', dpvsPorts });
     if (!lab.ok) throw new Error('the lab file is invalid');
     const fault = parseFault(given, lab.value);
     if (!fault.ok) throw new Error(fault.error);
     return movesOf(lab.value, fault.value);
   };
-  const killed = (dpvsPorts: Ports) =>
+  const killed = (dpvsPorts: PortBackend) =>
     moves('kill:lb1/dpvs', dpvsPorts).map((move) => [move.resigned, takeover(move).words]);
   it('resigns when DPVS is killed', () =>
     expect(killed('af_packet')).toEqual([
@@ -107,7 +107,7 @@ describe('keepalived tracking DPVS', () => {
   it('goes silent when a DPVS with virtio ports is killed', () =>
     expect(killed('virtio')).toEqual([[false, expect.stringMatching(/^3 × 1\.00 s \+ /)]]));
   it('recovers from a cut link once its check sees the DPVS port up', () => {
-    const back = (dpvsPorts: Ports) => moves('cut:lb1', dpvsPorts).map((move) => preemption(move).words);
+    const back = (dpvsPorts: PortBackend) => moves('cut:lb1', dpvsPorts).map((move) => preemption(move).words);
     expect(back('af_packet')).toEqual([expect.stringMatching(/^check of DPVS every 1 s, timeout 1 s \+ 3 × 1\.00 s/)]);
     expect(back('virtio')).toEqual([expect.stringMatching(/^3 × 1\.00 s/)]);
   });
@@ -154,7 +154,7 @@ describe('kernel selection for virtio ports', () => {
   const engineOn = (works: boolean) =>
     ({
       info: async () => ({ id: String(works), kernel: '1.0', version: '1', apiVersion: '1', address: 'nowhere' }),
-      runOnce: async (_image: string, command: readonly string[], _needs: ContainerNeeds) =>
+      runOnce: async (_image: string, command: readonly string[], _needs: ContainerRequirements) =>
         !works && command.includes('1088,704')
           ? { code: 1, stdout: '6.12\nDPVS does not start', stderr: '' }
           : { code: 0, stdout: '6.12\nDPVS 1.10.2', stderr: '' },
@@ -169,7 +169,7 @@ describe('kernel selection for virtio ports', () => {
   });
   it('fails with the reason if the probe fails', async () => {
     const chosen = explainKernels(engineOn(false), labOf('fnat-two-arm'), async () => undefined);
-    await expect(chosen).rejects.toThrow(CannotRun);
+    await expect(chosen).rejects.toThrow(UnsupportedLabError);
     await expect(chosen).rejects.toThrow(
       'node "lb" has `ports: virtio`, which does not work on this engine: DPVS does not start',
     );

@@ -1,7 +1,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import type { Walk } from '../../src/graph/packet-path.ts';
+import type { PacketWalkthrough } from '../../src/graph/packet-path.ts';
 import { snatWalk, walksOf } from '../../src/graph/walk.ts';
 import { walkText } from '../../src/graph/walk-text.ts';
 import { labNames } from '../../src/lab/names.ts';
@@ -17,7 +17,7 @@ function lab(file: string): Lab {
   return read.ok ? read.value : expect.fail(`${file} is invalid`);
 }
 
-function walksIn(of: Lab): readonly Walk[] {
+function walksIn(of: Lab): readonly PacketWalkthrough[] {
   return [...of.services.flatMap((s) => walksOf(of, s)), ...of.snat.map((rule) => snatWalk(of, rule))];
 }
 
@@ -26,7 +26,7 @@ const ALL = labNames().map((name) => ({ name, walks: walksIn(lab(findLabFile(nam
 const BY_SCRIPT = ['dr-host-route'];
 
 /** Summarizes a trace with one line per leg: its nodes, segments, encapsulation and checks. */
-function short({ title: head, legs, similarNodes: alike }: Walk): string {
+function short({ title: head, legs, similarNodes: alike }: PacketWalkthrough): string {
   const way = legs.map(({ name, hops, checks: proved }) => {
     const each = hops.map(
       (h) => `${h.from.node} ${h.segment} ${h.to.node}${h.packet.outer ? ` (${h.packet.outer.kind})` : ''}`,

@@ -3,14 +3,14 @@ import { spanOf } from '../../src/faults/standing.ts';
 import { wires } from '../../src/faults/wires.ts';
 import { readLab } from '../../src/lab/read.ts';
 import { LABEL } from '../../src/model/docker-labels.ts';
-import type { Hand } from '../../src/plan/hand.ts';
+import type { LabExecutor } from '../../src/plan/hand.ts';
 
 const made = readLab('labs/dr-keepalived/lab.yaml');
 if (!made.ok) throw new Error('labs/dr-keepalived is invalid');
 const lab = made.value;
 
 /** Fakes an executor whose fabric commands start at 1 s and whose guest-side plugs change state at the given times. */
-function handOf(kernel: 'uml' | 'host', flags: string, plugs: Readonly<Record<string, number>>): Hand {
+function handOf(kernel: 'uml' | 'host', flags: string, plugs: Readonly<Record<string, number>>): LabExecutor {
   const nodes = new Map(lab.nodes.map((n) => [n.name, { running: true, labels: { [LABEL.kernel]: kernel } }]));
   return {
     lab,
@@ -20,7 +20,7 @@ function handOf(kernel: 'uml' | 'host', flags: string, plugs: Readonly<Record<st
     run: async () => '',
     runInFabric: async () => `${flags}\n${flags}\n`,
     now: async () => 9e6,
-  } as unknown as Hand;
+  } as unknown as LabExecutor;
 }
 
 describe('link state timing', () => {

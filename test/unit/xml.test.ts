@@ -8,10 +8,10 @@ import { junit } from '../../src/report/report.ts';
 import type { Report } from '../../src/report/report-types.ts';
 import { hostile } from './hostile.ts';
 
-interface Parsed {
+interface ParsedElement {
   readonly name: string;
   readonly attributes: Readonly<Record<string, string>>;
-  readonly children: Parsed[];
+  readonly children: ParsedElement[];
   text: string;
 }
 
@@ -19,15 +19,15 @@ interface Parsed {
  * Parses XML with an independent parser.
  * @throws Error if the XML is not well-formed.
  */
-function parse(xml: string): Parsed {
-  const top: Parsed = { name: '', attributes: {}, children: [], text: '' };
+function parse(xml: string): ParsedElement {
+  const top: ParsedElement = { name: '', attributes: {}, children: [], text: '' };
   const open = [top];
   const parser = new SaxesParser();
   parser.on('error', (error) => {
     throw error;
   });
   parser.on('opentag', ({ name, attributes }) => {
-    const made: Parsed = { name, attributes: attributes as Record<string, string>, children: [], text: '' };
+    const made: ParsedElement = { name, attributes: attributes as Record<string, string>, children: [], text: '' };
     open.at(-1)?.children.push(made);
     open.push(made);
   });
@@ -39,7 +39,7 @@ function parse(xml: string): Parsed {
   return top.children[0] ?? expect.fail('no element');
 }
 
-function all(parsed: Parsed, name: string): Parsed[] {
+function all(parsed: ParsedElement, name: string): ParsedElement[] {
   return [...(parsed.name === name ? [parsed] : []), ...parsed.children.flatMap((c) => all(c, name))];
 }
 

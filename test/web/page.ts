@@ -8,7 +8,7 @@ const shell = await pageShell();
 const SHOWS_MS = 10_000;
 
 /** A report page loaded in jsdom. */
-export interface Page {
+export interface JsdomPage {
   readonly window: JSDOM['window'];
   readonly document: Document;
   /** Navigates to a URL fragment and waits for the page to update. */
@@ -21,7 +21,7 @@ export interface Page {
 }
 
 /** Loads the built report page and runs its script. */
-export async function open(data: PageData, fragment = ''): Promise<Page> {
+export async function open(data: PageData, fragment = ''): Promise<JsdomPage> {
   const html = pageHtml(data, shell);
   const virtualConsole = new VirtualConsole();
   const errors: string[] = [];

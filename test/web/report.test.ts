@@ -4,26 +4,26 @@ import { afterEach, describe, expect, it } from 'vitest';
 import type { PageData } from '../../src/page/data.ts';
 import { pageOf } from '../../src/page/folder.ts';
 import { mapStrings, visible } from '../../src/visible.ts';
-import { open as opened, type Page } from './page.ts';
+import { type JsdomPage, open as opened } from './page.ts';
 
 const data = pageOf('test/report', '2026-11-30T12:00:00.000Z', { fileBytes: 64 * 1024, samples: 2000 });
 const alone: PageData = { ...data, labs: data.labs.filter((l) => l.name === 'fnat-keepalived') };
 
-const textOf = (page: Page, selector: string) =>
+const textOf = (page: JsdomPage, selector: string) =>
   [...page.document.querySelectorAll(selector)].map((e) => e.textContent.replace(/\s+/g, ' ').trim());
 
-const pages: Page[] = [];
+const pages: JsdomPage[] = [];
 afterEach(() => expect(pages.splice(0).flatMap((page) => page.errors)).toEqual([]));
 
 /** Opens a page and checks it for script errors after the test. */
-async function open(...args: Parameters<typeof opened>): Promise<Page> {
+async function open(...args: Parameters<typeof opened>): Promise<JsdomPage> {
   const page = await opened(...args);
   pages.push(page);
   return page;
 }
 
 /** Expands every <details> element. */
-function unfold({ document }: Page): void {
+function unfold({ document }: JsdomPage): void {
   for (const details of document.querySelectorAll('details')) details.open = true;
 }
 
@@ -189,7 +189,7 @@ it('the test harness detects page errors', async () => {
 
 describe('axe', () => {
   const rules = { 'color-contrast': { enabled: false } }; // jsdom has no layout
-  const violations = async (page: Page) => {
+  const violations = async (page: JsdomPage) => {
     unfold(page);
     await page.settled();
     page.window.eval(axe.source);

@@ -1,10 +1,10 @@
-export interface Fact {
+export interface EnvironmentEntry {
   readonly what: string;
   readonly values: readonly string[];
 }
 
 /** The test environment: engine, kernels, load balancers and software versions. */
-export function Environment({ facts, software }: { facts: readonly Fact[]; software: readonly string[] }) {
+export function Environment({ facts, software }: { facts: readonly EnvironmentEntry[]; software: readonly string[] }) {
   return (
     <section aria-labelledby="environment">
       <h2 id="environment">Environment</h2>

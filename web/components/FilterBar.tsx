@@ -2,16 +2,16 @@ import type { Counts, Verdict } from '../../src/events.ts';
 import { VERDICTS } from './format.ts';
 import { VerdictMark } from './VerdictMark.tsx';
 
-export interface Filter {
+export interface CheckFilter {
   /** Undefined shows all verdicts. */
   readonly verdict: Verdict | undefined;
   readonly text: string;
 }
 
 export interface FilterBarProps {
-  readonly filter: Filter;
+  readonly filter: CheckFilter;
   readonly counts: Counts;
-  readonly onChange: (filter: Filter) => void;
+  readonly onChange: (filter: CheckFilter) => void;
 }
 
 /** Filters checks by verdict and search text. */

@@ -4,7 +4,7 @@ import { formatMs } from './format.ts';
 import { Scroll } from './Scroll.tsx';
 import { VerdictMark } from './VerdictMark.tsx';
 
-export interface LabRow {
+export interface LabResultRow {
   readonly name: string;
   readonly href: string;
   readonly verdict: Verdict;
@@ -15,7 +15,7 @@ export interface LabRow {
 }
 
 /** A table of the labs in a report and their verdicts. */
-export function LabList({ labs }: { labs: readonly LabRow[] }) {
+export function LabList({ labs }: { labs: readonly LabResultRow[] }) {
   return (
     <Scroll label="Labs">
       <table class="labs">

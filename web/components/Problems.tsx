@@ -1,7 +1,7 @@
 import type { Verdict } from '../../src/events.ts';
 import { VerdictMark } from './VerdictMark.tsx';
 
-export interface Problem {
+export interface ReportProblem {
   readonly verdict: Verdict;
   readonly lab: string;
   readonly name: string;
@@ -14,7 +14,7 @@ export interface Problem {
 export interface ProblemsProps {
   readonly id: string;
   readonly title: string;
-  readonly problems: readonly Problem[];
+  readonly problems: readonly ReportProblem[];
   readonly several: boolean;
 }
 

@@ -1,9 +1,9 @@
-import type { Lane } from '../../src/page/data.ts';
+import type { LaneData } from '../../src/page/data.ts';
 import { px, type Scale } from './scale.ts';
 import { strokes } from './timeline-path.ts';
 
 export interface TimelineLaneProps {
-  readonly lane: Lane;
+  readonly lane: LaneData;
   readonly x: Scale;
   readonly top: number;
   readonly right: number;

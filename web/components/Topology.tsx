@@ -1,15 +1,15 @@
 import { useState } from 'preact/hooks';
-import type { Picture, PictureLabel, PictureWay, Sign } from '../../src/page/data.ts';
+import type { Diagram, DiagramLabel, DiagramPath, NodeBadge } from '../../src/page/data.ts';
 import { Scroll } from './Scroll.tsx';
 import { px } from './scale.ts';
 
-type Line = PictureWay['requests'][number];
+type Polyline = DiagramPath['requests'][number];
 
 export interface TopologyProps {
-  readonly picture: Picture;
+  readonly picture: Diagram;
   readonly name: string;
   /** Status badges by node name. */
-  readonly signs?: Readonly<Record<string, Sign>>;
+  readonly signs?: Readonly<Record<string, NodeBadge>>;
   /** Descriptions of current traffic by service name. */
   readonly flows?: Readonly<Record<string, readonly string[]>>;
   /** Index of the initially selected path. */
@@ -114,7 +114,7 @@ export function Topology({ picture, name, signs = {}, flows = {}, chosen }: Topo
   );
 }
 
-function Label({ label, x, y }: { label: PictureLabel; x: number; y: number }) {
+function Label({ label, x, y }: { label: DiagramLabel; x: number; y: number }) {
   return (
     <text class={`label label-${label.kind}`} x={x} y={y}>
       {label.text}
@@ -123,13 +123,13 @@ function Label({ label, x, y }: { label: PictureLabel; x: number; y: number }) {
 }
 
 /** The offset keeps request and reply paths from overlapping. */
-function pathOf(line: Line, aside: number): string {
+function pathOf(line: Polyline, aside: number): string {
   return line.map(([x, y], i) => `${i === 0 ? 'M' : 'L'}${px(x + aside)} ${px(y + aside)}`).join('');
 }
 
-function wordsOf({ boxes, wires, stems }: Picture, signs: Readonly<Record<string, Sign>>): string {
+function wordsOf({ boxes, wires, stems }: Diagram, signs: Readonly<Record<string, NodeBadge>>): string {
   const on = (segment: string) => stems.filter((s) => s.segment === segment).map((s) => s.node);
-  const verb = (sign: Sign) => (sign.text.startsWith('weight') ? 'has' : 'is');
+  const verb = (sign: NodeBadge) => (sign.text.startsWith('weight') ? 'has' : 'is');
   return [
     `${boxes.length} nodes`,
     ...boxes.flatMap(({ name }) => {

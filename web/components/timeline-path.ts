@@ -1,14 +1,14 @@
-import type { Samples } from '../../src/page/data.ts';
+import type { PackedSamples } from '../../src/page/data.ts';
 import { px, type Scale } from './scale.ts';
 
 /** One probe request on a timeline. */
-export interface Attempt {
+export interface TimelineAttempt {
   readonly at: number;
   readonly took: number;
   readonly ok: boolean;
 }
 
-export function attempts({ at, took, lost }: Samples): readonly Attempt[] {
+export function attempts({ at, took, lost }: PackedSamples): readonly TimelineAttempt[] {
   const failed = new Set(lost);
   let now = 0;
   return at.map((step, i) => {
@@ -21,7 +21,7 @@ export function attempts({ at, took, lost }: Samples): readonly Attempt[] {
 const SLOWEST = 1000;
 
 /** Returns an SVG path of latency bars on a logarithmic scale. */
-export function latencyBars(all: readonly Attempt[], x: Scale, base: number, height: number): string {
+export function latencyBars(all: readonly TimelineAttempt[], x: Scale, base: number, height: number): string {
   return all
     .map(({ at, took }) => {
       const share = Math.min(1, Math.log10(1 + took * 9) / Math.log10(1 + SLOWEST * 9));

@@ -1,13 +1,13 @@
 import { useCallback, useEffect, useReducer, useRef, useState } from 'preact/hooks';
 import type { PageMessage } from '../../src/live/data.ts';
 import { Logo } from '../components/Logo.tsx';
-import { type Connection, connect } from './connection.ts';
+import { connect, type LiveConnection } from './connection.ts';
 import { Dock } from './Dock.tsx';
 import { download } from './download.ts';
 import { learn } from './known.ts';
 import { LabList } from './LabList.tsx';
 import { LiveLab } from './LiveLab.tsx';
-import type { Page } from './page-props.ts';
+import type { PageActions } from './page-props.ts';
 import { type OpenShell, Terminals } from './shells.ts';
 
 /** Parses the URL fragment `#TOKEN/LAB`. */
@@ -21,7 +21,7 @@ export function App() {
   const [{ token, lab }, setAddressed] = useState(addressed);
   const [known, tell] = useReducer(learn, {});
   const [there, setThere] = useState<boolean>();
-  const connection = useRef<Connection>(undefined);
+  const connection = useRef<LiveConnection>(undefined);
   const [terminals] = useState(() => new Terminals());
   const [shells, setShells] = useState<readonly OpenShell[]>([]);
   const opened = useRef(0);
@@ -53,8 +53,8 @@ export function App() {
 
   const trouble =
     there === false ? 'disconnected: check that `lab ui` is running and that this URL is correct' : known.labs?.trouble;
-  const ask = useCallback<Connection['ask']>((request) => connection.current?.ask(request) ?? -1, []);
-  const page: Page = {
+  const ask = useCallback<LiveConnection['ask']>((request) => connection.current?.ask(request) ?? -1, []);
+  const page: PageActions = {
     ask,
     download: (path, name) => void download(token, path, name, tell),
     openShell: (node) => lab !== undefined && setShells([...shells, { shell: ++opened.current, lab, node }]),

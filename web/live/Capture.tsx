@@ -1,15 +1,15 @@
 import { useState } from 'preact/hooks';
 import { Frames } from '../components/Frames.tsx';
-import type { KnownLab } from './known.ts';
-import type { Page } from './page-props.ts';
+import type { LabViewState } from './known.ts';
+import type { PageActions } from './page-props.ts';
 
 export interface CaptureProps {
   readonly lab: string;
   readonly segments: readonly string[];
-  readonly packets: KnownLab['packets'];
+  readonly packets: LabViewState['packets'];
   /** Whether a capture can be started. */
   readonly can: boolean;
-  readonly page: Page;
+  readonly page: PageActions;
 }
 
 /** Shows a segment's packets as they arrive, newest last. */

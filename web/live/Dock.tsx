@@ -1,12 +1,12 @@
 import { useEffect, useState } from 'preact/hooks';
-import type { Connection } from './connection.ts';
+import type { LiveConnection } from './connection.ts';
 import type { OpenShell, Terminals } from './shells.ts';
 import { Terminal } from './Terminal.tsx';
 
 export interface DockProps {
   readonly shells: readonly OpenShell[];
   readonly terminals: Terminals;
-  readonly ask: Connection['ask'];
+  readonly ask: LiveConnection['ask'];
   readonly close: (shell: number) => void;
 }
 

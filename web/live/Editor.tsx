@@ -4,8 +4,8 @@ import { EditorState } from '@codemirror/state';
 import { keymap } from '@codemirror/view';
 import { basicSetup, EditorView } from 'codemirror';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { FileView, Remark } from '../../src/live/data.ts';
-import type { Connection } from './connection.ts';
+import type { EditorDiagnostic, FileView } from '../../src/live/data.ts';
+import type { LiveConnection } from './connection.ts';
 import { coloured } from './highlight.ts';
 import { diagnosticsOf, offsetOf } from './remarks.ts';
 import { suggestions } from './suggest.ts';
@@ -14,10 +14,10 @@ export interface EditorProps {
   readonly lab: string;
   readonly file: FileView;
   /** The latest validation result and the ID of the request that produced it. */
-  readonly checked: { readonly text: number; readonly remarks: readonly Remark[] } | undefined;
+  readonly checked: { readonly text: number; readonly remarks: readonly EditorDiagnostic[] } | undefined;
   /** True if the lab is not running. */
   readonly idle: boolean;
-  readonly ask: Connection['ask'];
+  readonly ask: LiveConnection['ask'];
   readonly close: () => void;
 }
 
@@ -71,7 +71,7 @@ export function Editor({ lab, file, checked, idle, ask, close }: EditorProps) {
     if (editor) editor.dispatch(setDiagnostics(editor.state, diagnosticsOf(editor.state.doc, remarks)));
   }, [remarks]);
 
-  const show = (remark: Remark) => {
+  const show = (remark: EditorDiagnostic) => {
     const editor = view.current;
     if (!editor) return;
     editor.dispatch({ selection: { anchor: offsetOf(editor.state.doc, remark) }, scrollIntoView: true });

@@ -1,12 +1,12 @@
 import { useState } from 'preact/hooks';
-import type { Connection } from './connection.ts';
+import type { LiveConnection } from './connection.ts';
 
 export interface FaultsProps {
   readonly lab: string;
   /** All faults that can be injected into the lab. */
   readonly faults: readonly string[];
   readonly active: readonly string[];
-  readonly ask: Connection['ask'];
+  readonly ask: LiveConnection['ask'];
 }
 
 /** Lists active faults, with controls to heal them or inject another. */

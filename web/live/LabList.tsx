@@ -1,13 +1,13 @@
 import { useState } from 'preact/hooks';
 import type { LabRow } from '../../src/live/data.ts';
-import type { Connection } from './connection.ts';
+import type { LiveConnection } from './connection.ts';
 
 export interface LabListProps {
   readonly labs: readonly LabRow[];
   readonly known: readonly string[];
   readonly current: string | undefined;
   readonly token: string;
-  readonly ask: Connection['ask'];
+  readonly ask: LiveConnection['ask'];
 }
 
 /** Lists running labs, with a form to start or view another one. */

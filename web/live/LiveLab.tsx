@@ -4,18 +4,18 @@ import { Topology } from '../components/Topology.tsx';
 import { Capture } from './Capture.tsx';
 import { Editor } from './Editor.tsx';
 import { Faults } from './Faults.tsx';
-import type { KnownLab } from './known.ts';
+import type { LabViewState } from './known.ts';
 import { Log } from './Log.tsx';
 import { Nodes } from './Nodes.tsx';
-import type { Page } from './page-props.ts';
+import type { PageActions } from './page-props.ts';
 import { Tables } from './Tables.tsx';
 import { TestPanel } from './TestPanel.tsx';
 
 export interface LiveLabProps {
-  readonly lab: KnownLab;
+  readonly lab: LabViewState;
   /** Whether the lab's file can be edited and started from this page. */
   readonly known: boolean;
-  readonly page: Page;
+  readonly page: PageActions;
 }
 
 /** The live view of a lab: topology, client traffic, service tables, faults, events, tests and the file editor. */

@@ -1,14 +1,14 @@
 import type { LiveNode } from '../../src/live/data.ts';
 import { Scroll } from '../components/Scroll.tsx';
-import type { Connection } from './connection.ts';
-import type { Page } from './page-props.ts';
+import type { LiveConnection } from './connection.ts';
+import type { PageActions } from './page-props.ts';
 
 export interface NodesProps {
   readonly lab: string;
   readonly nodes: readonly LiveNode[];
   readonly active: readonly string[];
   readonly output: { readonly node: string; readonly text: string } | undefined;
-  readonly page: Page;
+  readonly page: PageActions;
 }
 
 /** Lists nodes and their states, with buttons to open a shell, view logs and inject node faults. */
@@ -71,13 +71,13 @@ export function Nodes({ lab, nodes, active, output, page }: NodesProps) {
   );
 }
 
-interface FaultProps extends Pick<NodesProps, 'lab' | 'active'> {
-  readonly ask: Connection['ask'];
+interface FaultButtonProps extends Pick<NodesProps, 'lab' | 'active'> {
+  readonly ask: LiveConnection['ask'];
   readonly text: string;
 }
 
 /** A button that injects a fault, or heals it while it is active. */
-function Fault({ text, active, lab, ask }: FaultProps) {
+function Fault({ text, active, lab, ask }: FaultButtonProps) {
   const is = active.includes(text);
   return (
     <button

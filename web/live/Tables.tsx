@@ -1,12 +1,12 @@
 import type { LiveTable } from '../../src/live/data.ts';
 import { ServiceTables } from '../components/ServiceTables.tsx';
-import type { Connection } from './connection.ts';
+import type { LiveConnection } from './connection.ts';
 import { Weight } from './Weight.tsx';
 
 export interface TablesProps {
   readonly lab: string;
   readonly tables: readonly LiveTable[];
-  readonly ask: Connection['ask'];
+  readonly ask: LiveConnection['ask'];
 }
 
 /** The service tables of all directors, with editable weights. */

@@ -1,12 +1,12 @@
 import { FitAddon } from '@xterm/addon-fit';
 import { Terminal as Screen } from '@xterm/xterm';
 import { useEffect, useRef } from 'preact/hooks';
-import type { Connection } from './connection.ts';
+import type { LiveConnection } from './connection.ts';
 import type { OpenShell, Terminals } from './shells.ts';
 
 export interface TerminalProps extends OpenShell {
   readonly terminals: Terminals;
-  readonly ask: Connection['ask'];
+  readonly ask: LiveConnection['ask'];
   readonly seen: boolean;
 }
 

@@ -1,13 +1,13 @@
 import type { TestView } from '../../src/live/data.ts';
 import { CheckRow } from '../components/CheckRow.tsx';
-import type { Page } from './page-props.ts';
+import type { PageActions } from './page-props.ts';
 
 export interface TestPanelProps {
   readonly lab: string;
   readonly test: TestView | undefined;
   /** Whether a test can be started. */
   readonly can: boolean;
-  readonly page: Page;
+  readonly page: PageActions;
 }
 
 /** Runs the lab's test and shows the current step and results as they arrive. */

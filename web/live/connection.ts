@@ -1,13 +1,15 @@
-import type { Asked, ShellAsked } from '../../src/live/asked.ts';
+import type { ShellRequest, UiRequest } from '../../src/live/asked.ts';
 import type { PageMessage } from '../../src/live/data.ts';
 
 /** A request before the connection assigns its ID. Shell requests use the shell ID instead. */
-export type Request = (Asked extends infer A ? (A extends Asked ? Omit<A, 'id'> : never) : never) | ShellAsked;
+export type OutgoingRequest =
+  | (UiRequest extends infer A ? (A extends UiRequest ? Omit<A, 'id'> : never) : never)
+  | ShellRequest;
 
 /** The connection to the server. */
-export interface Connection {
+export interface LiveConnection {
   /** Sends a request and returns its ID. Requests sent while disconnected are dropped. */
-  ask(request: Request): number;
+  ask(request: OutgoingRequest): number;
   close(): void;
 }
 
@@ -18,7 +20,7 @@ export function connect(
   token: string,
   tell: (message: PageMessage) => void,
   changed: (there: boolean) => void,
-): Connection {
+): LiveConnection {
   let socket: WebSocket | undefined;
   let timer: ReturnType<typeof setTimeout> | undefined;
   let asked = 0;

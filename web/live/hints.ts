@@ -1,25 +1,25 @@
 /** The subset of JSON Schema (draft 2020-12) that the lab file schema uses. */
-export interface Schema {
+export interface EditorSchema {
   readonly type?: string;
   readonly description?: string;
   readonly examples?: readonly unknown[];
   readonly enum?: readonly (string | number)[];
   readonly const?: string | number | boolean;
-  readonly properties?: Readonly<Record<string, Schema>>;
-  readonly additionalProperties?: Schema | boolean;
-  readonly items?: Schema;
-  readonly anyOf?: readonly Schema[];
-  readonly allOf?: readonly Schema[];
+  readonly properties?: Readonly<Record<string, EditorSchema>>;
+  readonly additionalProperties?: EditorSchema | boolean;
+  readonly items?: EditorSchema;
+  readonly anyOf?: readonly EditorSchema[];
+  readonly allOf?: readonly EditorSchema[];
 }
 
 /** A cursor position in YAML: the key path (`-` for a list item) and whether a key or a value comes next. */
-export interface Place {
+export interface CursorContext {
   readonly path: readonly string[];
   readonly next: 'key' | 'value';
 }
 
 /** A key or value that is valid at the cursor. */
-export interface Hint {
+export interface CompletionHint {
   readonly label: string;
   readonly about: string;
   /** Text to append, such as the colon after a key. */
@@ -31,16 +31,16 @@ const KEY = /^("[^"]*"|'[^']*'|[^\s:{}[\],#&*][^:{}[\],#]*):(?:\s+|$)/;
 const ANCHOR = /^&\S+\s*/;
 
 /** An unclosed `{` or `[`. */
-interface Open {
+interface FlowCollection {
   readonly list: boolean;
   key: string | undefined;
 }
 
 /** Finds the context at the end of `text` from indentation and brackets, since partial input may not be valid YAML. */
-export function placeOf(text: string): Place {
+export function placeOf(text: string): CursorContext {
   const lines = text.split('\n');
   const block: { readonly indent: number; readonly key: string }[] = [];
-  const open: Open[] = [];
+  const open: FlowCollection[] = [];
   let value = false;
   for (const [n, line] of lines.entries()) {
     let rest = line;
@@ -80,7 +80,7 @@ export function placeOf(text: string): Place {
 }
 
 /** Updates the stack of open collections, and the current key of each, for one line. */
-function follow(text: string, open: Open[]): void {
+function follow(text: string, open: FlowCollection[]): void {
   let rest = text;
   while (rest !== '') {
     const [part = ''] = /^(?:"[^"]*"?|'[^']*'?|\s#.*|.)/.exec(rest) ?? [];
@@ -103,15 +103,15 @@ function plain(key = ''): string {
 }
 
 /** Returns a schema and all of its `anyOf` and `allOf` subschemas. */
-function all(schema: Schema): readonly Schema[] {
+function all(schema: EditorSchema): readonly EditorSchema[] {
   return [schema, ...[...(schema.anyOf ?? []), ...(schema.allOf ?? [])].flatMap(all)];
 }
 
 /** Returns the schemas that apply to the value at a path. */
-export function schemasAt(schema: Schema, path: readonly string[]): readonly Schema[] {
-  return path.reduce<readonly Schema[]>(
+export function schemasAt(schema: EditorSchema, path: readonly string[]): readonly EditorSchema[] {
+  return path.reduce<readonly EditorSchema[]>(
     (schemas, key) =>
-      schemas.flatMap((s): readonly Schema[] => {
+      schemas.flatMap((s): readonly EditorSchema[] => {
         const { items, properties, additionalProperties: more } = s;
         const own = key === '-' ? items : (properties?.[key] ?? (typeof more === 'object' ? more : undefined));
         return own ? all(own) : [];
@@ -121,9 +121,9 @@ export function schemasAt(schema: Schema, path: readonly string[]): readonly Sch
 }
 
 /** Returns the keys or values that are valid at the cursor. */
-export function hintsAt(schema: Schema, { path, next }: Place): readonly Hint[] {
+export function hintsAt(schema: EditorSchema, { path, next }: CursorContext): readonly CompletionHint[] {
   const schemas = schemasAt(schema, path);
-  const hints = schemas.flatMap((s): readonly Hint[] => {
+  const hints = schemas.flatMap((s): readonly CompletionHint[] => {
     if (next === 'key')
       return Object.entries(s.properties ?? {}).map(([label, own]) => ({
         ...{ label, about: own.description ?? '' },
@@ -136,7 +136,7 @@ export function hintsAt(schema: Schema, { path, next }: Place): readonly Hint[] 
 }
 
 /** Returns the description of the value at a path, followed by one line per example. */
-export function aboutPath(schema: Schema, path: readonly string[]): readonly string[] {
+export function aboutPath(schema: EditorSchema, path: readonly string[]): readonly string[] {
   const schemas = schemasAt(schema, path);
   const about = schemas.flatMap((s) => s.description ?? []).slice(0, 1);
   const examples = schemas.flatMap((s) => s.examples ?? []).map((e) => `${path.at(-1)}: ${flow(e)}`);

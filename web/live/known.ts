@@ -1,10 +1,18 @@
-import type { FileView, LabFacts, LiveState, LogEntry, PageMessage, Remark, TestView } from '../../src/live/data.ts';
+import type {
+  EditorDiagnostic,
+  FileView,
+  LiveState,
+  LogEntry,
+  PageMessage,
+  StaticLabInfo,
+  TestView,
+} from '../../src/live/data.ts';
 import type { FramePage, Timeline } from '../../src/page/data.ts';
 
 /** Client-side state of the selected lab. */
-export interface KnownLab {
+export interface LabViewState {
   readonly name: string;
-  readonly facts?: LabFacts;
+  readonly facts?: StaticLabInfo;
   readonly state?: LiveState;
   readonly strip?: Timeline;
   readonly log: readonly LogEntry[];
@@ -13,12 +21,12 @@ export interface KnownLab {
   readonly output?: { readonly node: string; readonly text: string };
   readonly file?: FileView;
   /** The latest validation result and the ID of the request that produced it. */
-  readonly checked?: { readonly text: number; readonly remarks: readonly Remark[] };
+  readonly checked?: { readonly text: number; readonly remarks: readonly EditorDiagnostic[] };
 }
 
-export interface Known {
+export interface LivePageState {
   readonly labs?: Extract<PageMessage, { type: 'labs' }>;
-  readonly lab?: KnownLab;
+  readonly lab?: LabViewState;
   /** The result of the most recent request. */
   readonly said?: { readonly ok: boolean; readonly text: string };
 }
@@ -27,12 +35,12 @@ const MOST_LOG = 300;
 const MOST_PACKETS = 100;
 
 /** Server messages and user actions that change the page state. */
-export type Learnt =
+export type LivePageAction =
   | Exclude<PageMessage, { type: 'shell' | 'shell-ended' | 'go' }>
   | { readonly type: 'choose'; readonly lab: string }
   | { readonly type: 'close-file'; readonly lab: string };
 
-export function learn(known: Known, message: Learnt): Known {
+export function learn(known: LivePageState, message: LivePageAction): LivePageState {
   switch (message.type) {
     case 'choose':
       return { ...known, lab: { name: message.lab, log: [] } };
@@ -45,7 +53,10 @@ export function learn(known: Known, message: Learnt): Known {
   }
 }
 
-function learnOf(lab: KnownLab, message: Exclude<Learnt, { type: 'labs' | 'done' | 'choose' }>): KnownLab {
+function learnOf(
+  lab: LabViewState,
+  message: Exclude<LivePageAction, { type: 'labs' | 'done' | 'choose' }>,
+): LabViewState {
   switch (message.type) {
     case 'facts':
       return { ...lab, facts: message.facts };

@@ -1,7 +1,7 @@
-import type { Connection } from './connection.ts';
+import type { LiveConnection } from './connection.ts';
 
 /** What a lab's view can have done by the page around it. */
-export interface Page extends Pick<Connection, 'ask'> {
+export interface PageActions extends Pick<LiveConnection, 'ask'> {
   readonly download: (path: string, name: string) => void;
   readonly openShell: (node: string) => void;
   readonly closeFile: () => void;

@@ -7,19 +7,19 @@ export interface OpenShell {
   readonly node: string;
 }
 
-type OfShell = Extract<PageMessage, { shell: number }>;
+type ShellMessage = Extract<PageMessage, { shell: number }>;
 
 /** Routes shell output directly to the terminals, bypassing the page state. */
 export class Terminals {
-  readonly #terminals = new Map<number, (message: OfShell) => void>();
+  readonly #terminals = new Map<number, (message: ShellMessage) => void>();
 
   /** Subscribes to a shell's messages and returns a function that unsubscribes. */
-  join(shell: number, hear: (message: OfShell) => void): () => void {
+  join(shell: number, hear: (message: ShellMessage) => void): () => void {
     this.#terminals.set(shell, hear);
     return () => this.#terminals.delete(shell);
   }
 
-  tell(message: OfShell): void {
+  tell(message: ShellMessage): void {
     this.#terminals.get(message.shell)?.(message);
   }
 

@@ -2,7 +2,7 @@ import type { CompletionContext, CompletionResult } from '@codemirror/autocomple
 import { EditorState, type Extension } from '@codemirror/state';
 import { hoverTooltip } from '@codemirror/view';
 import schema from '../../lab.schema.json' with { type: 'json' };
-import { aboutPath, hintsAt, placeOf, type Schema } from './hints.ts';
+import { aboutPath, type EditorSchema, hintsAt, placeOf } from './hints.ts';
 
 const WORD = /[\w.-]*$/;
 
@@ -11,7 +11,7 @@ function complete(context: CompletionContext): CompletionResult | null {
   const before = context.state.sliceDoc(0, context.pos);
   const typed = WORD.exec(before)?.[0] ?? '';
   if (typed === '' && !context.explicit) return null;
-  const options = hintsAt(schema as Schema, placeOf(before)).map(({ label, about, end }) => ({
+  const options = hintsAt(schema as EditorSchema, placeOf(before)).map(({ label, about, end }) => ({
     ...{ label, apply: `${label}${end}`, type: end === '' ? 'enum' : 'property' },
     ...(about === '' ? {} : { info: about }),
   }));
@@ -24,7 +24,7 @@ const explain = hoverTooltip((view, pos) => {
   const end = pos + (/^[\w.-]*/.exec(text.slice(pos - from))?.[0].length ?? 0);
   const isKey = text[end - from] === ':';
   const { path } = placeOf(`${view.state.sliceDoc(0, end)}${isKey ? ': ' : ''}`);
-  const [about, ...examples] = aboutPath(schema as Schema, path);
+  const [about, ...examples] = aboutPath(schema as EditorSchema, path);
   if (about === undefined) return null;
   return {
     ...{ pos, end: Math.min(end, to), above: true },

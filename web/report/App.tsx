@@ -1,12 +1,12 @@
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { PageData } from '../../src/page/data.ts';
-import { type Filter, FilterBar } from '../components/FilterBar.tsx';
+import { type CheckFilter, FilterBar } from '../components/FilterBar.tsx';
 import { formatDate } from '../components/format.ts';
 import { Logo } from '../components/Logo.tsx';
 import { showsLab } from './filter.ts';
 import { LabView } from './LabView.tsx';
 import { Overview } from './Overview.tsx';
-import { fragmentOf, type Route, routeOf } from './route.ts';
+import { fragmentOf, type ReportRoute, routeOf } from './route.ts';
 import { Sidebar } from './Sidebar.tsx';
 import { sumCounts } from './sum.ts';
 
@@ -15,8 +15,8 @@ declare const VERSION: string;
 
 /** The root component of the HTML report. */
 export function App({ data }: { data: PageData }) {
-  const [filter, setFilter] = useState<Filter>({ verdict: undefined, text: '' });
-  const [route, setRoute] = useState<Route>(() => routeOf(location.hash));
+  const [filter, setFilter] = useState<CheckFilter>({ verdict: undefined, text: '' });
+  const [route, setRoute] = useState<ReportRoute>(() => routeOf(location.hash));
   const main = useRef<HTMLElement>(null);
   const several = data.labs.length > 1;
   const [only] = data.labs;
@@ -64,7 +64,7 @@ export function App({ data }: { data: PageData }) {
 }
 
 /** Scrolls to a route's target and focuses it, like native fragment navigation. */
-function show(route: Route, several: boolean): void {
+function show(route: ReportRoute, several: boolean): void {
   if (route.lab === undefined || route.step === undefined) {
     if (several) scrollTo(0, 0);
     if (several && route.lab !== undefined) document.getElementById('lab-name')?.focus({ preventScroll: true });

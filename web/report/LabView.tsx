@@ -2,19 +2,19 @@ import type { LabPage } from '../../src/page/data.ts';
 import { CountsBar } from '../components/CountsBar.tsx';
 import { Environment } from '../components/Environment.tsx';
 import { Files } from '../components/Files.tsx';
-import type { Filter } from '../components/FilterBar.tsx';
+import type { CheckFilter } from '../components/FilterBar.tsx';
 import { formatDate, formatMs } from '../components/format.ts';
 import { ServiceTables } from '../components/ServiceTables.tsx';
 import { Topology } from '../components/Topology.tsx';
 import { VerdictMark } from '../components/VerdictMark.tsx';
 import { factsOf, labVerdict } from './digest.ts';
-import type { Route } from './route.ts';
+import type { ReportRoute } from './route.ts';
 import { StepView } from './StepView.tsx';
 
 export interface LabViewProps {
   readonly lab: LabPage;
-  readonly filter: Filter;
-  readonly route: Route;
+  readonly filter: CheckFilter;
+  readonly route: ReportRoute;
   /** If true, omits the details that the report summary already shows. */
   readonly alone: boolean;
 }

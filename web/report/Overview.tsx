@@ -1,7 +1,7 @@
 import type { PageData } from '../../src/page/data.ts';
 import { DotPlot } from '../components/DotPlot.tsx';
 import { Environment } from '../components/Environment.tsx';
-import type { Filter } from '../components/FilterBar.tsx';
+import type { CheckFilter } from '../components/FilterBar.tsx';
 import { counted, VERDICTS, verdictOf } from '../components/format.ts';
 import { LabList } from '../components/LabList.tsx';
 import { Problems } from '../components/Problems.tsx';
@@ -14,7 +14,7 @@ import { sumCounts } from './sum.ts';
 const MOST_HITS = 50;
 
 /** The report overview: verdict, problems, labs, outages and environment. */
-export function Overview({ data, filter }: { data: PageData; filter: Filter }) {
+export function Overview({ data, filter }: { data: PageData; filter: CheckFilter }) {
   const { labs } = data;
   const counts = sumCounts(labs);
   const starts = labs.map((lab) => lab.started).sort();

@@ -1,20 +1,20 @@
 import type { CheckPage, LabPage, StepPage } from '../../src/page/data.ts';
 import { CheckRow } from '../components/CheckRow.tsx';
 import { DotPlot } from '../components/DotPlot.tsx';
-import type { Filter } from '../components/FilterBar.tsx';
+import type { CheckFilter } from '../components/FilterBar.tsx';
 import { countVerdicts, formatMs, verdictOf } from '../components/format.ts';
 import { TimelineView } from '../components/TimelineView.tsx';
 import { VerdictMark } from '../components/VerdictMark.tsx';
 import { outagesOfStep } from './digest.ts';
 import { isFiltering, shows } from './filter.ts';
-import { fragmentOf, type Route } from './route.ts';
+import { fragmentOf, type ReportRoute } from './route.ts';
 
 export interface StepViewProps {
   readonly lab: LabPage;
   /** Zero-based step index. */
   readonly index: number;
-  readonly filter: Filter;
-  readonly route: Route;
+  readonly filter: CheckFilter;
+  readonly route: ReportRoute;
   readonly heading: 'h2' | 'h3';
 }
 

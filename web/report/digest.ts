@@ -1,18 +1,18 @@
 import type { LabPage, PageData } from '../../src/page/data.ts';
 import type { DotRow } from '../components/DotPlot.tsx';
-import type { Fact } from '../components/Environment.tsx';
-import type { Filter } from '../components/FilterBar.tsx';
+import type { EnvironmentEntry } from '../components/Environment.tsx';
+import type { CheckFilter } from '../components/FilterBar.tsx';
 import { VERDICTS, verdictOf } from '../components/format.ts';
-import type { Problem } from '../components/Problems.tsx';
+import type { ReportProblem } from '../components/Problems.tsx';
 import { shows } from './filter.ts';
 import { fragmentOf } from './route.ts';
 
 /**
  * Lists everything that did not pass, most severe first. A lab's skipped or inconclusive checks are grouped by reason.
  */
-export function problemsOf({ labs }: PageData): readonly Problem[] {
+export function problemsOf({ labs }: PageData): readonly ReportProblem[] {
   const all = labs.flatMap((lab) => {
-    const found = new Map<string, Problem>();
+    const found = new Map<string, ReportProblem>();
     for (const [i, step] of lab.steps.entries())
       for (const check of step.checks) {
         if (check.verdict === 'passed') continue;
@@ -39,7 +39,7 @@ export function problemsOf({ labs }: PageData): readonly Problem[] {
 }
 
 /** Returns the checks that match a filter. */
-export function hitsOf(labs: readonly LabPage[], filter: Filter): readonly Problem[] {
+export function hitsOf(labs: readonly LabPage[], filter: CheckFilter): readonly ReportProblem[] {
   return labs.flatMap((lab) =>
     lab.steps.flatMap((step, i) =>
       step.checks
@@ -57,8 +57,8 @@ export function hitsOf(labs: readonly LabPage[], filter: Filter): readonly Probl
 }
 
 /** Returns problems with the run itself, as opposed to its checks. */
-function runProblems(lab: LabPage): readonly Problem[] {
-  const one = (name: string, why: string): Problem => ({
+function runProblems(lab: LabPage): readonly ReportProblem[] {
+  const one = (name: string, why: string): ReportProblem => ({
     verdict: 'inconclusive',
     lab: lab.name,
     name,
@@ -74,7 +74,7 @@ function runProblems(lab: LabPage): readonly Problem[] {
 }
 
 /** Summarizes the environment that the labs ran in. */
-export function factsOf(labs: readonly LabPage[]): readonly Fact[] {
+export function factsOf(labs: readonly LabPage[]): readonly EnvironmentEntry[] {
   const nodes = labs.flatMap((lab) => lab.nodes);
   const tallied = (values: readonly string[]) => {
     const counts = new Map<string, number>();

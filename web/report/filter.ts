@@ -1,8 +1,8 @@
 import type { CheckPage, LabPage } from '../../src/page/data.ts';
-import type { Filter } from '../components/FilterBar.tsx';
+import type { CheckFilter } from '../components/FilterBar.tsx';
 
 /** A check matches if it has the selected verdict and contains every search term. */
-export function shows(filter: Filter, lab: LabPage, step: string, check: CheckPage): boolean {
+export function shows(filter: CheckFilter, lab: LabPage, step: string, check: CheckPage): boolean {
   if (filter.verdict !== undefined && check.verdict !== filter.verdict) return false;
   const words = wordsOf(filter);
   if (words.length === 0) return true;
@@ -13,17 +13,17 @@ export function shows(filter: Filter, lab: LabPage, step: string, check: CheckPa
 }
 
 /** A lab matches if any of its checks does. */
-export function showsLab(filter: Filter, lab: LabPage): boolean {
+export function showsLab(filter: CheckFilter, lab: LabPage): boolean {
   if (!isFiltering(filter)) return true;
   return lab.steps.some((step) => step.checks.some((check) => shows(filter, lab, step.title, check)));
 }
 
 /** Returns whether a verdict or search term is set. */
-export function isFiltering(filter: Filter): boolean {
+export function isFiltering(filter: CheckFilter): boolean {
   return filter.verdict !== undefined || wordsOf(filter).length > 0;
 }
 
-function wordsOf({ text }: Filter): readonly string[] {
+function wordsOf({ text }: CheckFilter): readonly string[] {
   return text
     .toLowerCase()
     .split(/\s+/)

@@ -1,5 +1,5 @@
 /** The selected lab, step and check. An empty route is the overview. */
-export interface Route {
+export interface ReportRoute {
   readonly lab?: string;
   /** One-based step number. */
   readonly step?: number;
@@ -8,7 +8,7 @@ export interface Route {
 }
 
 /** Returns the URL fragment for a route, without the `#`. */
-export function fragmentOf({ lab, step, check }: Route): string {
+export function fragmentOf({ lab, step, check }: ReportRoute): string {
   return [lab, step?.toString(), check]
     .filter((part) => part !== undefined)
     .map(encodeURIComponent)
@@ -16,7 +16,7 @@ export function fragmentOf({ lab, step, check }: Route): string {
 }
 
 /** Parses a URL fragment, falling back to the overview. */
-export function routeOf(fragment: string): Route {
+export function routeOf(fragment: string): ReportRoute {
   const [lab, step, check] = fragment.replace(/^#/, '').split('/').map(decoded);
   if (lab === undefined || lab === '') return {};
   const number = Number(step);

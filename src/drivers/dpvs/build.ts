@@ -22,7 +22,7 @@ const LIBRARY_FOLDERS = ['/usr/local/lib', '/usr/lib', '/lib'].flatMap((folder) 
 export const RUNTIME: Image = { name: 'dpvs-runtime', on: NODE };
 
 /** The source of the user's DPVS build: a local folder or a container image. */
-export type Build =
+export type DpvsBuild =
   | { readonly kind: 'folder'; readonly folder: string }
   | { readonly kind: 'image'; readonly reference: string };
 
@@ -30,7 +30,7 @@ export type Build =
  * Returns the build specified by LAB_DPVS (default: /opt/dpvs/bin). A value that looks like a path or exists on disk is
  * a folder. Anything else is an image reference.
  */
-export function buildNamed(): Build {
+export function buildNamed(): DpvsBuild {
   const named = process.env['LAB_DPVS'] || STANDARD_FOLDER;
   return /^[./~]/.test(named) || existsSync(named)
     ? { kind: 'folder', folder: resolve(named) }

@@ -1,11 +1,11 @@
 import type { Lab } from '../../model/lab.ts';
 import { domainOf, familyOf, found, instancesOf, linksOf, linkTo, lipsOf, moverOf } from '../../model/lookup.ts';
 import type { Device, LabNode, Route } from '../../model/node.ts';
-import type { Real, Service } from '../../model/service.ts';
+import type { RealServer, Service } from '../../model/service.ts';
 import { modes } from '../../modes/index.ts';
 import { contains, endpoint, maskText, networkText, parseAddress, parseSubnet, type Subnet } from '../../net/cidr.ts';
 import { LATE } from '../../nodes/part.ts';
-import type { Parts } from '../driver.ts';
+import type { DriverLabView } from '../driver.ts';
 import { methodFor } from '../methods.ts';
 import { isVirtio, kniOf, portNamed, portOf } from './ports.ts';
 import { snatCommands } from './snat.ts';
@@ -17,7 +17,7 @@ type Command = readonly string[];
  * checks or OSPF run on the director, because they use the kernel's network stack. DPVS then has only VIPs, LIPs and
  * routes, so that exactly one stack answers ARP for each address.
  */
-export function kernelHasAddresses(lab: Parts, node: LabNode): boolean {
+export function kernelHasAddresses(lab: DriverLabView, node: LabNode): boolean {
   return (
     node.keepalived !== undefined ||
     instancesOf(lab, node).length > 0 ||
@@ -26,13 +26,13 @@ export function kernelHasAddresses(lab: Parts, node: LabNode): boolean {
 }
 
 /** keepalived configures a service if it has a floating VIP, a health check, a quorum or a sorry server. */
-export function isKept(lab: Parts, service: Service): boolean {
+export function isKept(lab: DriverLabView, service: Service): boolean {
   const { health, quorum, sorry } = service;
   return moverOf(lab, service.vip) !== undefined || health !== undefined || quorum !== undefined || sorry !== undefined;
 }
 
 /** Returns the services that keepalived sets up. */
-export function keptServices(lab: Parts): readonly Service[] {
+export function keptServices(lab: DriverLabView): readonly Service[] {
   return lab.services.filter((s) => isKept(lab, s));
 }
 
@@ -45,7 +45,7 @@ function named({ protocol, vip, port }: Service): Command {
  * Builds the ipvsadm command that adds (`-a`), edits (`-e`) or deletes (`-d`) a real server. Adding and editing need a
  * weight. The port is always included, because DPVS would default to port 0.
  */
-export function serverCommand(verb: '-a' | '-e' | '-d', service: Service, real: Real, weight?: number): Command {
+export function serverCommand(verb: '-a' | '-e' | '-d', service: Service, real: RealServer, weight?: number): Command {
   return [
     'ipvsadm',
     verb,
@@ -81,7 +81,7 @@ function serviceCommands(node: LabNode, service: Service): readonly Command[] {
 }
 
 /** An address assigned to a DPVS port. */
-interface OwnAddress {
+interface DpvsAddress {
   readonly address: string;
   readonly port: string;
   /** Whether the address has a source port pool (`sapool`) for SNAT. */
@@ -89,7 +89,7 @@ interface OwnAddress {
 }
 
 /** A DPVS route. `source` is the source address of outer tunnel headers. */
-interface OwnRoute {
+interface DpvsRoute {
   readonly to: string;
   readonly via?: string;
   readonly source?: string;
@@ -105,7 +105,7 @@ interface OwnRoute {
 export function ownNetwork(
   lab: Lab,
   node: LabNode,
-): { readonly addresses: readonly OwnAddress[]; readonly routes: readonly OwnRoute[] } {
+): { readonly addresses: readonly DpvsAddress[]; readonly routes: readonly DpvsRoute[] } {
   const foreign = kernelHasAddresses(lab, node);
   const links = linksOf(node).flatMap((link) =>
     link.addresses.map(({ address, prefix }) => ({ address, prefix, port: portOf(node, link) })),
@@ -136,7 +136,7 @@ export function ownNetwork(
 }
 
 /** Builds the host route for a kernel address on a port's KNI device. */
-function toKernel({ address, port }: { readonly address: string; readonly port: string }): OwnRoute {
+function toKernel({ address, port }: { readonly address: string; readonly port: string }): DpvsRoute {
   return { to: `${address}/32`, port, toKernel: true };
 }
 
@@ -148,7 +148,7 @@ function vipPort(lab: Lab, node: LabNode, service: Service): string {
 }
 
 /** In tunnel mode, the outer header takes its source address from the route (DPVS tutorial, Tunnel). */
-function ownRoute(lab: Lab, node: LabNode, { to, via, dev }: Route): OwnRoute {
+function ownRoute(lab: Lab, node: LabNode, { to, via, dev }: Route): DpvsRoute {
   const family = familyOf(via ?? to);
   const link = dev === undefined ? linkTo(node, via ?? to) : linksOf(node).find((l) => l.name === dev);
   const out = found(link, `link of ${node.name} towards ${via ?? to}`);
@@ -187,11 +187,11 @@ function deviceCommands(node: LabNode, device: Device): readonly Command[] {
   }
 }
 
-function addressCommand({ address, port, pool }: OwnAddress): Command {
+function addressCommand({ address, port, pool }: DpvsAddress): Command {
   return ['dpip', 'addr', 'add', address, 'dev', port, ...(pool ? ['sapool'] : [])];
 }
 
-function routeCommand({ to, via, source, port, toKernel }: OwnRoute): Command {
+function routeCommand({ to, via, source, port, toKernel }: DpvsRoute): Command {
   return [
     ...['dpip', ...(familyOf(via ?? to) === 6 ? ['-6'] : []), 'route', 'add', to],
     ...(via === undefined ? [] : ['via', via]),

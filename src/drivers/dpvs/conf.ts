@@ -1,6 +1,6 @@
 import type { Lab } from '../../model/lab.ts';
 import type { LabNode } from '../../model/node.ts';
-import { type Block, writeBlocks } from '../blocks.ts';
+import { type ConfigBlock, writeBlocks } from '../blocks.ts';
 import { kernelHasAddresses } from './commands.ts';
 import { type Bond, bondsOf, isVirtio, kniOf, openPorts, portName, portNamed } from './ports.ts';
 
@@ -13,14 +13,14 @@ function numbers(workers: number): readonly number[] {
 }
 
 /** Defines a port with one RX and one TX queue per worker. */
-function device(port: string, workers: number, kni: string | undefined): Block {
+function device(port: string, workers: number, kni: string | undefined): ConfigBlock {
   const queue = [`queue_number ${workers}`, 'descriptor_number 256'];
   const name = kni === undefined ? [] : [`kni_name ${kni}`];
   return [`<init> device ${port}`, [['rx', [...queue, 'rss all']], ['tx', queue], 'promisc_mode', ...name]];
 }
 
 /** Dedicated queues are disabled because they require multi-queue NICs. */
-function bonding(node: LabNode, { name, mode, over }: Bond): Block {
+function bonding(node: LabNode, { name, mode, over }: Bond): ConfigBlock {
   const slaves = over.map((slave) => portNamed(node, slave));
   return [
     `<init> bonding ${name}`,
@@ -34,20 +34,20 @@ function bonding(node: LabNode, { name, mode, over }: Bond): Block {
 }
 
 /** The first thread runs the control plane. Every other thread handles one queue on each port. */
-function worker(number: number, type: 'master' | 'slave', ports: readonly string[]): Block {
+function worker(number: number, type: 'master' | 'slave', ports: readonly string[]): ConfigBlock {
   const queue = number - 1;
   return [
     `<init> worker cpu${number}`,
     [
       `type ${type}`,
       `cpu_id ${number}`,
-      ...ports.map((port): Block => [`port ${port}`, [`rx_queue_ids ${queue}`, `tx_queue_ids ${queue}`]]),
+      ...ports.map((port): ConfigBlock => [`port ${port}`, [`rx_queue_ids ${queue}`, `tx_queue_ids ${queue}`]]),
     ],
   ];
 }
 
 /** Maps the lab's timeouts to DPVS connection states. DPVS's defaults apply if the lab sets none. */
-function timeouts({ timeouts: set }: Lab): { tcp: readonly Block[]; udp: readonly Block[] } {
+function timeouts({ timeouts: set }: Lab): { tcp: readonly ConfigBlock[]; udp: readonly ConfigBlock[] } {
   if (!set) return { tcp: [], udp: [] };
   const seconds = (ms: number) => Math.ceil(ms / 1000);
   const ended = ['fin_wait', 'time_wait', 'close_wait', 'last_ack'].map((state) => `${state} ${seconds(set.fin)}`);
@@ -119,7 +119,7 @@ export function dpvsConf(lab: Lab, node: LabNode): string {
         ['conn', ['<init> conn_pool_size 65536', '<init> conn_pool_cache 256', ...redirect(workers)]],
         // `ipo` puts the client's address into an IP option; the default, `opp`, is a protocol that plain servers drop.
         ['udp', ['uoa_mode ipo', ...udp]],
-        ...(tcp.length > 0 ? [['tcp', tcp] as Block] : []),
+        ...(tcp.length > 0 ? [['tcp', tcp] as ConfigBlock] : []),
       ],
     ],
     ['sa_pool', [`<init> pool_hash_size ${PORT_POOLS}`, 'flow_enable off']],

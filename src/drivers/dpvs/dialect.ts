@@ -4,9 +4,9 @@ import type { LabNode, Lip } from '../../model/node.ts';
 import type { Service } from '../../model/service.ts';
 import { modes } from '../../modes/index.ts';
 import { script } from '../../shell.ts';
-import type { Block } from '../blocks.ts';
+import type { ConfigBlock } from '../blocks.ts';
 import { addressText } from '../keepalived-conf.ts';
-import type { Dialect } from '../keepalived-dialect.ts';
+import type { KeepalivedDialect } from '../keepalived-dialect.ts';
 import { methodFor } from '../methods.ts';
 import { keptServices } from './commands.ts';
 import { isVirtio, openPorts, portNamed } from './ports.ts';
@@ -22,7 +22,7 @@ function aliveScripts(node: LabNode): readonly string[] {
   return isVirtio(node) ? [] : [ALIVE];
 }
 
-function aliveBlock(node: LabNode): Block {
+function aliveBlock(node: LabNode): ConfigBlock {
   const ports = openPorts(node);
   return [
     `vrrp_script ${ALIVE}`,
@@ -63,11 +63,11 @@ export const OWN_STATEMENTS = [
 ];
 
 /** The keepalived.conf syntax of DPVS's keepalived fork (DPVS tutorial, Full-NAT with Keepalived). */
-export const DIALECT: Dialect = {
+export const DIALECT: KeepalivedDialect = {
   globals: () => [],
   blocks: (lab, node) => [
     ...lipGroups(lab, node).map(
-      ({ name, lips }): Block => [
+      ({ name, lips }): ConfigBlock => [
         `local_address_group ${name}`,
         lips.map((lip) => `${lip.address} ${portNamed(node, lip.interface)}`),
       ],

@@ -6,12 +6,12 @@ import { modes } from '../../modes/index.ts';
 import { endpoint } from '../../net/cidr.ts';
 import { readAddresses } from '../../nodes/addresses.ts';
 import { VHOST_NET } from '../../nodes/modules.ts';
-import { type NodePart, nothing } from '../../nodes/part.ts';
+import { type NodeConfig, nothing } from '../../nodes/part.ts';
 import { script, shell } from '../../shell.ts';
-import type { Control, DataPlane, Driver, Extra, RunInNode } from '../driver.ts';
+import type { BalancerAdmin, DataPlane, DirectorRequirement, Driver, RunInNode } from '../driver.ts';
 import { joinTable, parseReals, parseTable, readCounters, readLimits } from '../ipvsadm.ts';
 import { KEEPALIVED, keepalivedPart, keepalivedPids } from '../keepalived-conf.ts';
-import type { Kept } from '../keepalived-kept.ts';
+import type { KeepalivedScope } from '../keepalived-kept.ts';
 import { methodFor } from '../methods.ts';
 import type { ServiceTable } from '../service-table.ts';
 import { buildImage, buildWords, lookForBuild, RUNTIME, whyNoBuild } from './build.ts';
@@ -53,7 +53,7 @@ async function readTable(run: RunInNode): Promise<ServiceTable> {
   ]);
 }
 
-function control(run: RunInNode, node: LabNode): Control {
+function control(run: RunInNode, node: LabNode): BalancerAdmin {
   const list = async (...which: readonly string[]) => parseConnections(await run(['ipvsadm', '-lnc', ...which]));
   return {
     table: () => readTable(run),
@@ -153,8 +153,8 @@ const BESIDE_DPVS: Readonly<Record<string, string>> = {
   'net.ipv4.conf.default.rp_filter': '0',
 };
 
-function keepalived(lab: Lab, node: LabNode): Partial<NodePart> {
-  const kept: Kept = { services: keptServices(lab), snat: keptSnat(lab.snat, node) };
+function keepalived(lab: Lab, node: LabNode): Partial<NodeConfig> {
+  const kept: KeepalivedScope = { services: keptServices(lab), snat: keptSnat(lab.snat, node) };
   const idle = kept.services.length + kept.snat.length + instancesOf(lab, node).length === 0;
   if (node.keepalived === undefined && idle) return {};
   return {
@@ -190,7 +190,7 @@ const OWN_CARDS: DataPlane = {
 };
 
 /** KNI devices are backed by the host's vhost-net (DPDK virtio-user). */
-const KNI: Extra = {
+const KNI: DirectorRequirement = {
   name: 'kni',
   devices: ['/dev/vhost-net', '/dev/net/tun'],
   trial: {
@@ -202,7 +202,7 @@ const KNI: Extra = {
 };
 
 /** DPVS owns the NICs, and the guest kernel's vhost-net provides the KNI devices. */
-function virtio(node: LabNode): Extra {
+function virtio(node: LabNode): DirectorRequirement {
   return {
     name: 'ports: virtio',
     devices: [],
@@ -243,7 +243,7 @@ export const dpvs: Driver = {
   announces: 'routes',
   stack: (lab, node) => ({ cards: !isVirtio(node), addresses: kernelHasAddresses(lab, node), devices: false }),
 
-  director(lab: Lab, node: LabNode): NodePart {
+  director(lab: Lab, node: LabNode): NodeConfig {
     const ports = openPorts(node);
     const cards = isVirtio(node) ? [] : node.interfaces.map((card) => card.name);
     const idle = process.env['LAB_DPVS_POLLS'] ? 'poll' : 'sleep';

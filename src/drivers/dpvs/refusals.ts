@@ -6,14 +6,14 @@ import type { Service } from '../../model/service.ts';
 import { snatOn } from '../../model/snat.ts';
 import type { VrrpInstance } from '../../model/vrrp.ts';
 import { modes } from '../../modes/index.ts';
-import type { Misplaced, Parts, Refused } from '../driver.ts';
+import type { DriverLabView, UnsupportedLabSetting, UnsupportedServiceFeature } from '../driver.ts';
 import { kernelHasAddresses } from './commands.ts';
 import { workersOf } from './conf.ts';
 import { isVirtio } from './ports.ts';
 import { clashingRules } from './snat.ts';
 
 /** Reports combinations of address families that DPVS cannot translate. */
-function families({ mode, vip, reals }: Service): readonly Refused[] {
+function families({ mode, vip, reals }: Service): readonly UnsupportedServiceFeature[] {
   const [outside, inside] = [familyOf(vip), ...reals.map((r) => familyOf(r.address))];
   if (inside === undefined || outside === inside) return [];
   if (outside === 4) return [{ key: 'vip', why: 'DPVS translates from IPv6 to IPv4 (NAT64), not from IPv4 to IPv6' }];
@@ -23,7 +23,7 @@ function families({ mode, vip, reals }: Service): readonly Refused[] {
 }
 
 /** Reports service features that only kernel LVS supports. */
-function entries({ entry, ops, reals, mode, tunnel }: Service): readonly Refused[] {
+function entries({ entry, ops, reals, mode, tunnel }: Service): readonly UnsupportedServiceFeature[] {
   return [
     ...(entry?.kind === 'ports'
       ? [{ key: 'port' as const, why: 'the dpvs driver does not support port 0; specify a port or use driver ipvs' }]
@@ -51,7 +51,7 @@ function entries({ entry, ops, reals, mode, tunnel }: Service): readonly Refused
 }
 
 /** Returns the features of a service that DPVS does not support. */
-export function refuses(service: Service): readonly Refused[] {
+export function refuses(service: Service): readonly UnsupportedServiceFeature[] {
   return [
     ...families(service),
     ...entries(service),
@@ -79,7 +79,7 @@ export function refuses(service: Service): readonly Refused[] {
 }
 
 /** Reports settings that conflict with running DPVS on the host kernel's packet sockets. */
-function refusesSockets({ name, kernel, needs }: LabNode): readonly Misplaced[] {
+function refusesSockets({ name, kernel, needs }: LabNode): readonly UnsupportedLabSetting[] {
   const at = (key: string, why: string) => ({ path: ['nodes', name, key], why });
   return [
     ...(kernel !== 'auto' && kernels[kernel].own
@@ -92,7 +92,7 @@ function refusesSockets({ name, kernel, needs }: LabNode): readonly Misplaced[] 
 }
 
 /** Reports settings that conflict with DPVS owning the NICs of a virtual machine. */
-function refusesVirtio(lab: Parts, node: LabNode): readonly Misplaced[] {
+function refusesVirtio(lab: DriverLabView, node: LabNode): readonly UnsupportedLabSetting[] {
   const at = (key: string, why: string) => ({ path: ['nodes', node.name, key], why });
   const watches = lab.vrrp.filter((v) => v.members.some((m) => m.node === node.name));
   return [
@@ -129,7 +129,7 @@ const DARK = "with ports: virtio, the director's kernel cannot detect a link fai
 const MOST_LIPS = 40;
 
 /** Returns the lab settings that DPVS does not support on this director. */
-export function refusesOf(lab: Parts, node: LabNode): readonly Misplaced[] {
+export function refusesOf(lab: DriverLabView, node: LabNode): readonly UnsupportedLabSetting[] {
   const at = (key: string, why: string) => ({ path: ['nodes', node.name, key], why });
   const beside = kernelHasAddresses(lab, node);
   const isMember = (v: VrrpInstance) => v.members.some((m) => m.node === node.name);

@@ -3,7 +3,7 @@ import type { LabNode } from '../../model/node.ts';
 import { SNAT_WEIGHT, type SnatRule } from '../../model/snat.ts';
 import type { SnatProtocol } from '../../model/words.ts';
 import { endpoint, hostsOf } from '../../net/cidr.ts';
-import type { Misplaced, ShownSnat } from '../driver.ts';
+import type { ExpectedSnatEntry, UnsupportedLabSetting } from '../driver.ts';
 import type { SnatServer } from '../keepalived-kept.ts';
 import { portNamed } from './ports.ts';
 
@@ -121,7 +121,7 @@ export function keptSnat(rules: readonly SnatRule[], node: LabNode): readonly Sn
 }
 
 /** Returns the table entries expected for a rule, one per protocol. */
-export function shownSnat(node: LabNode, rule: SnatRule): readonly ShownSnat[] {
+export function shownSnat(node: LabNode, rule: SnatRule): readonly ExpectedSnatEntry[] {
   return matchesOf(node, rule).map((match) => ({
     address: shownAs(match),
     scheduler: SCHEDULER,
@@ -133,7 +133,7 @@ export function shownSnat(node: LabNode, rule: SnatRule): readonly ShownSnat[] {
  * Finds rules that conflict with an earlier rule: both match the same packets but treat them differently, and
  * keepalived manages at least one of them.
  */
-export function clashingRules(rules: readonly SnatRule[], node: LabNode): readonly Misplaced[] {
+export function clashingRules(rules: readonly SnatRule[], node: LabNode): readonly UnsupportedLabSetting[] {
   const own = rulesOf(rules, node);
   return own.flatMap((rule, i) => {
     const texts = matchesOf(node, rule).map(optionOf);

@@ -1,4 +1,4 @@
-import { CannotObserve } from '../../cannot-observe.ts';
+import { ObservationError } from '../../cannot-observe.ts';
 import type { Route } from '../../model/node.ts';
 import { splitEndpoint } from '../ipvsadm.ts';
 import type { TableConnection } from '../service-table.ts';
@@ -79,6 +79,6 @@ export function parseConnections(output: string): readonly TableConnection[] {
  */
 export function missedPorts(addresses: readonly PortAddress[]): number {
   const counted = addresses.flatMap((a) => a.missed ?? []);
-  if (counted.length === 0) throw new CannotObserve('DPVS reports no port counters for any LIP');
+  if (counted.length === 0) throw new ObservationError('DPVS reports no port counters for any LIP');
   return counted.reduce((sum, n) => sum + n, 0);
 }

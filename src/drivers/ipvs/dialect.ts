@@ -5,7 +5,7 @@ import type { VrrpInstance } from '../../model/vrrp.ts';
 import { instancesBalancedTwice } from '../../nodes/realserver.ts';
 import { entryName } from '../entry.ts';
 import { addressText } from '../keepalived-conf.ts';
-import type { Dialect } from '../keepalived-dialect.ts';
+import type { KeepalivedDialect } from '../keepalived-dialect.ts';
 import { balanceScript } from './local-node.ts';
 import { hashFlags, methodOf } from './method.ts';
 
@@ -33,7 +33,7 @@ function syncDaemonLine(lab: Lab, node: LabNode): string[] {
 }
 
 /** The syntax of keepalived.conf in Debian's keepalived for kernel IPVS (keepalived.conf(5)). */
-export const DIALECT: Dialect = {
+export const DIALECT: KeepalivedDialect = {
   globals: (lab, node) => [...syncDaemonLine(lab, node), ...timeoutLine(lab)],
   blocks: () => [],
   tracks: () => [],

@@ -1,4 +1,4 @@
-import { CannotObserve } from '../../cannot-observe.ts';
+import { ObservationError } from '../../cannot-observe.ts';
 import type { Lab } from '../../model/lab.ts';
 import {
   byMode,
@@ -12,15 +12,22 @@ import {
   turnsOn,
 } from '../../model/lookup.ts';
 import type { LabNode } from '../../model/node.ts';
-import type { Real, Service } from '../../model/service.ts';
+import type { RealServer, Service } from '../../model/service.ts';
 import { snatOn } from '../../model/snat.ts';
 import type { Protocol } from '../../model/words.ts';
 import { modes, modesThat } from '../../modes/index.ts';
 import { endpoint } from '../../net/cidr.ts';
 import { readAddresses, TELL_ADDRESSES } from '../../nodes/addresses.ts';
-import { addHostAddress, FORWARDING, join, type NodePart, nothing, ONE_WAY } from '../../nodes/part.ts';
+import { addHostAddress, FORWARDING, join, type NodeConfig, nothing, ONE_WAY } from '../../nodes/part.ts';
 import { script, shell } from '../../shell.ts';
-import type { Control, Driver, Misplaced, Parts, Refused, RunInNode } from '../driver.ts';
+import type {
+  BalancerAdmin,
+  Driver,
+  DriverLabView,
+  RunInNode,
+  UnsupportedLabSetting,
+  UnsupportedServiceFeature,
+} from '../driver.ts';
 import { entryName, listedPort, modesUsed } from '../entry.ts';
 import {
   joinTable,
@@ -33,7 +40,7 @@ import {
   readTunnel,
 } from '../ipvsadm.ts';
 import { KEEPALIVED, KEEPALIVED_CONF, keepalivedPart, keepalivedPids } from '../keepalived-conf.ts';
-import type { ServiceTable, TableReal } from '../service-table.ts';
+import type { ServiceTable, TableRealServer } from '../service-table.ts';
 import { DIALECT } from './dialect.ts';
 import { clashes, fullNat, lipClashes } from './full-nat.ts';
 import { marking } from './marking.ts';
@@ -46,7 +53,7 @@ import { ipvlanPart, vmacPart } from './vmac.ts';
 /** Separates the sections of a script's output. */
 const MARKER = '--lvslab--';
 /** Builds the ipvsadm command that adds, edits or deletes a real server. Adding and editing need a weight. */
-function serverCommand(verb: string, service: Service, real: Real, weight?: number): string[] {
+function serverCommand(verb: string, service: Service, real: RealServer, weight?: number): string[] {
   const named = ['ipvsadm', verb, ...serviceOption(service), '-r', endpoint(real.address, listedPort(real))];
   if (weight === undefined) return named;
   return [
@@ -71,7 +78,7 @@ function serviceOption(service: Service): readonly string[] {
 }
 
 /** Returns the setup that a service's forwarding modes need beyond the VIP and the table entry. */
-function forwarding(lab: Lab, service: Service, node: LabNode): NodePart {
+function forwarding(lab: Lab, service: Service, node: LabNode): NodeConfig {
   return join([
     ...byMode(service).map((part) => {
       const { source, reply } = modes[part.mode].wire;
@@ -87,7 +94,7 @@ function forwarding(lab: Lab, service: Service, node: LabNode): NodePart {
  * the control connection (ip_vs_service_find and ip_vs_sched_persist), and this driver's Full-NAT does not translate
  * the data ports.
  */
-function ftp(service: Service): readonly Refused[] {
+function ftp(service: Service): readonly UnsupportedServiceFeature[] {
   if (!isFtp(service)) return [];
   const without = modesThat((m) => !m.needsLips, 'or');
   const mode = modesUsed(service).find((m) => modes[m].needsLips);
@@ -101,14 +108,14 @@ function ftp(service: Service): readonly Refused[] {
 }
 
 /** Rejects port 0 with Full-NAT, whose filters match on the real server's port. */
-function everyPort({ mode, entry }: Service): readonly Refused[] {
+function everyPort({ mode, entry }: Service): readonly UnsupportedServiceFeature[] {
   if (entry?.kind !== 'ports' || !modes[mode].needsLips) return [];
   const why = `the ipvs driver only translates the configured port in ${mode} mode, so it cannot balance all ports; specify a port or use ${modesThat((m) => !m.needsLips, 'or')}`;
   return [{ key: 'port', why }];
 }
 
 /** Adds the kind of tunnel to the forwarding method, if it is not IP in IP. */
-function withTunnel(real: TableReal): TableReal {
+function withTunnel(real: TableRealServer): TableRealServer {
   const { tunnel, forward } = real;
   return tunnel === undefined || tunnel === 'n/a' || tunnel === 'ipip'
     ? real
@@ -145,7 +152,7 @@ async function portsRefused(run: RunInNode): Promise<number> {
   const [head = '', ...lines] = (await run(['cat', '/proc/net/stat/nf_conntrack'])).trim().split('\n');
   const columns = head.trim().split(/\s+/);
   const at = ['insert_failed', 'drop'].map((name) => columns.indexOf(name));
-  if (at.includes(-1)) throw new CannotObserve('the director has no conntrack drop counters');
+  if (at.includes(-1)) throw new ObservationError('the director has no conntrack drop counters');
   return lines.reduce((sum, line) => {
     const values = line.trim().split(/\s+/);
     return sum + at.reduce((n, i) => n + Number.parseInt(values[i] ?? '0', 16), 0);
@@ -161,7 +168,7 @@ async function missingDaemons(run: RunInNode, lab: Lab, node: LabNode): Promise<
     .map((role) => `no ${role} sync daemon`);
 }
 
-function control(run: RunInNode, node: LabNode): Control {
+function control(run: RunInNode, node: LabNode): BalancerAdmin {
   const director = node.name;
   const known = async () => parseConnections(await run(['ipvsadm', '-Lnc']));
   return {
@@ -193,7 +200,7 @@ function control(run: RunInNode, node: LabNode): Control {
 const TIME_WAIT = 120;
 
 /** Returns the lab settings that kernel LVS does not support on this director. */
-function refusesOf(lab: Parts, node: LabNode): readonly Misplaced[] {
+function refusesOf(lab: DriverLabView, node: LabNode): readonly UnsupportedLabSetting[] {
   return [
     ...(node.kni
       ? [
@@ -247,12 +254,12 @@ export const ipvs: Driver = {
   needs: { capabilities: [], devices: [], tmpfs: {}, memoryMb: 0 },
   extra: () => undefined,
 
-  director(lab: Lab, node: LabNode): NodePart {
+  director(lab: Lab, node: LabNode): NodeConfig {
     if (node.manual) return { ...nothing, modules: [IP_VS, TRANSLATION] };
     const fixed = lab.services
       .filter((s) => !moverOf(lab, s.vip) && !hasAddress(node, s.vip))
       .map((s) => addHostAddress(s.vip, linkTo(node, s.vip)?.name ?? 'lo'));
-    const table: NodePart = {
+    const table: NodeConfig = {
       ...nothing,
       modules: [IP_VS],
       ip: fixed,

@@ -3,7 +3,7 @@ import type { LabNode } from '../../model/node.ts';
 import type { Service } from '../../model/service.ts';
 import { modes } from '../../modes/index.ts';
 import { ranges } from '../../net/cidr.ts';
-import { addHostAddress, FORWARDING, type NodePart, nothing } from '../../nodes/part.ts';
+import { addHostAddress, FORWARDING, type NodeConfig, nothing } from '../../nodes/part.ts';
 import { TRANSLATION } from './module.ts';
 
 /**
@@ -11,7 +11,7 @@ import { TRANSLATION } from './module.ts';
  * the source on egress to a real server and restores it on ingress. Traffic from the director itself, such as health
  * checks, is not translated.
  */
-export function fullNat(service: Service, node: LabNode): NodePart {
+export function fullNat(service: Service, node: LabNode): NodeConfig {
   const lips = lipsOf(node, service);
   return {
     ...nothing,

@@ -1,7 +1,7 @@
 import type { Lab } from '../../model/lab.ts';
 import type { LabNode } from '../../model/node.ts';
 import { instancesBalancedTwice, OPENERS } from '../../nodes/realserver.ts';
-import type { Script } from '../keepalived-scripts.ts';
+import type { KeepalivedScript } from '../keepalived-scripts.ts';
 
 /** Disables balancing while the director runs a backup sync daemon (ipvs-sysctl.rst). */
 const SWITCH = '/proc/sys/net/ipv4/vs/backup_only';
@@ -10,7 +10,7 @@ const SWITCH = '/proc/sys/net/ipv4/vs/backup_only';
  * Builds the VRRP notify script that enables balancing only while the director holds a VIP, not counting its hidden
  * copy as a real server. The script reads the current addresses, so invocations can safely run out of order.
  */
-export function balanceScript(lab: Lab, node: LabNode): Script | undefined {
+export function balanceScript(lab: Lab, node: LabNode): KeepalivedScript | undefined {
   const shared = instancesBalancedTwice(lab, node);
   if (shared.length === 0) return undefined;
   const vips = [

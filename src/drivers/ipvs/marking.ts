@@ -2,18 +2,18 @@ import type { Lab } from '../../model/lab.ts';
 import { directors, familyOf, linksOf, macsOf } from '../../model/lookup.ts';
 import type { LabNode } from '../../model/node.ts';
 import type { Service } from '../../model/service.ts';
-import type { Module } from '../../nodes/modules.ts';
-import { type NodePart, nothing } from '../../nodes/part.ts';
+import type { KernelModule } from '../../nodes/modules.ts';
+import { type NodeConfig, nothing } from '../../nodes/part.ts';
 
 /** The traffic control modules needed to set a mark. */
-const MARKS: Module = { name: 'act_skbedit', also: ['cls_flower', 'sch_ingress'] };
+const MARKS: KernelModule = { name: 'act_skbedit', also: ['cls_flower', 'sch_ingress'] };
 
 /**
  * Marks a service's packets on ingress with tc-skbedit(8), which avoids depending on netfilter. If the director is also
  * a real server, packets from other directors stay unmarked so that they are not balanced twice. A custom setup script
  * must do its own marking.
  */
-export function marking(lab: Lab, { vip, port, protocol, reals }: Service, mark: number, node: LabNode): NodePart {
+export function marking(lab: Lab, { vip, port, protocol, reals }: Service, mark: number, node: LabNode): NodeConfig {
   if (node.setup) return nothing;
   // All filters at one priority must have the same protocol. Full-NAT and SNAT use other priorities.
   const [family, balanced, prio] = familyOf(vip) === 4 ? ['ip', 3, 4] : ['ipv6', 13, 14];

@@ -1,16 +1,16 @@
-import type { Service, Tunnel } from '../../model/service.ts';
+import type { Service, TunnelOptions } from '../../model/service.ts';
 import { modes } from '../../modes/index.ts';
 import { GUE_PORT } from '../../net/packet.ts';
-import { type Method, methodFor } from '../methods.ts';
+import { type ForwardingMethod, methodFor } from '../methods.ts';
 
 /** How each tool spells an IPVS forwarding method, including its encapsulation. */
-type Forwarding = Pick<Method, 'keepalived' | 'column'> & {
+type IpvsMethod = Pick<ForwardingMethod, 'keepalived' | 'column'> & {
   /** The options of ipvsadm(8). */
   readonly options: readonly string[];
 };
 
 /** Adds the options for a tunnel type other than IP-in-IP. */
-function wrapping({ keepalived, column, option }: Method, { kind, checksum }: Tunnel): Forwarding {
+function wrapping({ keepalived, column, option }: ForwardingMethod, { kind, checksum }: TunnelOptions): IpvsMethod {
   const port = kind === 'gue' ? [String(GUE_PORT)] : [];
   return {
     keepalived: [keepalived, 'type', kind, ...port.map((p) => `port ${p}`), ...(checksum ? ['csum'] : [])].join(' '),
@@ -29,7 +29,7 @@ export function hashFlags({ scheduler, hashesPort, fallsBack }: Service): readon
 }
 
 /** Returns the IPVS method for a service's mode. Full-NAT uses NAT, with source translation added separately. */
-export function methodOf({ mode, tunnel }: Pick<Service, 'mode' | 'tunnel'>): Forwarding {
+export function methodOf({ mode, tunnel }: Pick<Service, 'mode' | 'tunnel'>): IpvsMethod {
   const { wire } = modes[mode];
   const method = methodFor({ ...wire, source: 'client' });
   if (wire.outer !== 'none' && tunnel) return wrapping(method, tunnel);

@@ -1,7 +1,7 @@
-import type { Module } from '../../nodes/modules.ts';
+import type { KernelModule } from '../../nodes/modules.ts';
 
 /** The kernel module of IPVS. */
-export const IP_VS: Module = { name: 'ip_vs', ask: ['ipvsadm -Ln'] };
+export const IP_VS: KernelModule = { name: 'ip_vs', ask: ['ipvsadm -Ln'] };
 
 /** The traffic control modules for Full-NAT and SNAT. They take longer to load than IPVS itself. */
-export const TRANSLATION: Module = { name: 'act_ct', also: ['cls_flower', 'sch_ingress'] };
+export const TRANSLATION: KernelModule = { name: 'act_ct', also: ['cls_flower', 'sch_ingress'] };

@@ -1,12 +1,12 @@
 import { type Image, LACKS, NODE } from '../../engine/images.ts';
-import { type Built, builtIn, debianImage, isProgram, kindAt, ownBuild } from '../../engine/own-build.ts';
-import type { Builds } from '../../model/lab.ts';
+import { type BuildArtifacts, builtIn, debianImage, isProgram, kindAt, ownBuild } from '../../engine/own-build.ts';
+import type { CustomBuilds } from '../../model/lab.ts';
 import { shell } from '../../shell.ts';
 
 const PROGRAM = 'keepalived';
 
 /** Returns an error message if a custom keepalived is configured but cannot be used. */
-export function whyNoKeepalived(builds?: Builds): string | undefined {
+export function whyNoKeepalived(builds?: CustomBuilds): string | undefined {
   const own = ownBuild(PROGRAM, builds);
   if (own === undefined || own.version) return undefined;
   const problem = findPathProblem(own.value);
@@ -23,12 +23,12 @@ function findPathProblem(path: string): string | undefined {
 }
 
 /** Returns the executable, plus the libraries next to it if `path` is a folder. */
-function filesOf(path: string): Built {
+function filesOf(path: string): BuildArtifacts {
   return kindAt(path) === 'folder' ? builtIn(path, [PROGRAM]) : { [PROGRAM]: path };
 }
 
 /** Returns the image for a kernel LVS director, including the custom keepalived if one is configured. */
-export function directorImage(builds?: Builds): Image {
+export function directorImage(builds?: CustomBuilds): Image {
   const own = ownBuild(PROGRAM, builds);
   if (own === undefined) return NODE;
   return own.version

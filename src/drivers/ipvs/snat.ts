@@ -1,13 +1,13 @@
 import { familyOf } from '../../model/lookup.ts';
 import type { SnatRule } from '../../model/snat.ts';
-import { FORWARDING, type NodePart, nothing } from '../../nodes/part.ts';
+import { FORWARDING, type NodeConfig, nothing } from '../../nodes/part.ts';
 import { TRANSLATION } from './module.ts';
 
 /**
  * Lets hosts behind a director reach the outside using its address. IPVS is not involved: tc-ct(8) translates the
  * source on egress and restores it on ingress.
  */
-export function snatOf(rule: SnatRule): NodePart {
+export function snatOf(rule: SnatRule): NodeConfig {
   const [protocol, prio, icmp] = familyOf(rule.to) === 4 ? ['ip', 3, 'icmp'] : ['ipv6', 13, 'icmpv6'];
   const far = (key: string) => (rule.destination === undefined ? '' : ` ${key} ${rule.destination}`);
   const near = rule.in === undefined ? '' : `indev ${rule.in} `;

@@ -3,7 +3,7 @@ import { instancesOf, memberOf, virtualMacs } from '../../model/lookup.ts';
 import type { LabNode } from '../../model/node.ts';
 import type { VrrpInstance } from '../../model/vrrp.ts';
 import { IPVLAN, MACVLAN } from '../../nodes/modules.ts';
-import { type NodePart, nothing } from '../../nodes/part.ts';
+import { type NodeConfig, nothing } from '../../nodes/part.ts';
 
 /** Matches the keepalived.conf statement that enables a virtual MAC device. */
 const USES_VMAC = /(^|[{}])[ \t]*use_vmac\b/m;
@@ -42,7 +42,7 @@ function silenceGroups(vrrp: VrrpInstance, device: string): readonly string[] {
  * keepalived normally does this itself (vrrp_if_config.c, vrrp_nftables.c), but the lab kernel has no nftables and
  * rejects the request ("Unable to set parameters for vrrp.1" with keepalived 2.3.3).
  */
-export function vmacPart(lab: Lab, node: LabNode): NodePart {
+export function vmacPart(lab: Lab, node: LabNode): NodeConfig {
   const own = instancesOf(lab, node);
   const instances = says(node, USES_VMAC) ? own : own.filter((v) => v.vmac !== undefined);
   if (instances.length === 0) return nothing;
@@ -67,7 +67,7 @@ export function vmacPart(lab: Lab, node: LabNode): NodePart {
 }
 
 /** Prepares a director for IPvlan devices. The parent interface must not also answer ARP for their addresses. */
-export function ipvlanPart(lab: Lab, node: LabNode): NodePart {
+export function ipvlanPart(lab: Lab, node: LabNode): NodeConfig {
   const own = instancesOf(lab, node).map((v) => memberOf(v, node.name));
   const members = says(node, USES_IPVLAN) ? own : own.filter((m) => m.ipvlan !== undefined);
   if (members.length === 0) return nothing;

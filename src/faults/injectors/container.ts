@@ -1,5 +1,5 @@
 import { eventually } from '../../eventually.ts';
-import { CannotObserve } from '../../plan/hand.ts';
+import { ObservationError } from '../../plan/hand.ts';
 import type { FaultInjector } from '../injector.ts';
 import { byEngine } from '../node.ts';
 
@@ -24,7 +24,7 @@ export const pauseInjector: FaultInjector = {
       },
       { within: FREEZE_MS, every: 20, signal: hand.signal },
     );
-    if (paused === undefined) throw new CannotObserve(`cannot pause ${node}: ${why}`);
+    if (paused === undefined) throw new ObservationError(`cannot pause ${node}: ${why}`);
     return paused;
   },
   async heal(hand, { node }) {
@@ -46,7 +46,7 @@ export const starveInjector: FaultInjector = {
     const at = await hand.now();
     // If the engine does not support CPU limits, there is nothing to undo.
     await byEngine(node, () => hand.engine.limitCpu(hand.containerOf(node), 0)).catch((error: unknown) => {
-      if (!(error instanceof CannotObserve)) throw error;
+      if (!(error instanceof ObservationError)) throw error;
     });
     return at;
   },

@@ -1,7 +1,7 @@
 import { KEEPALIVED, KEEPALIVED_CONF } from '../../drivers/keepalived-conf.ts';
 import { eventually } from '../../eventually.ts';
 import { broughtPath } from '../../layout/files.ts';
-import { CannotObserve, type Hand } from '../../plan/hand.ts';
+import { type LabExecutor, ObservationError } from '../../plan/hand.ts';
 import { script } from '../../shell.ts';
 import { announcedBy } from '../announcements.ts';
 import type { FaultInjector } from '../injector.ts';
@@ -30,7 +30,7 @@ const PID_FILE = '/run/keepalived.pid';
 const HEARD_MS = 10_000;
 
 /** Counts the reload messages in keepalived's log. */
-async function reloads(hand: Hand, node: string): Promise<number> {
+async function reloads(hand: LabExecutor, node: string): Promise<number> {
   const stream = await hand.engine.logs(hand.containerOf(node), {
     follow: false,
     timestamps: false,
@@ -50,7 +50,7 @@ export const reloadInjector: FaultInjector = {
     );
     const heard = async () => ((await reloads(hand, node)) > before ? true : undefined);
     if (!(await eventually(heard, { within: HEARD_MS, every: 50, signal: hand.signal })))
-      throw new CannotObserve(`keepalived on ${node} did not react to SIGHUP`);
+      throw new ObservationError(`keepalived on ${node} did not react to SIGHUP`);
     return at;
   },
   heal: async (hand, { node }) => (await hand.timed(node, script('reload', 'restore', KEEPALIVED_CONF, PID_FILE))).at,

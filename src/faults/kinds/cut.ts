@@ -1,9 +1,9 @@
 import { nodeOf } from '../../model/lookup.ts';
-import type { FaultStory } from '../fault.ts';
+import type { FaultDefinition } from '../fault.ts';
 import { overWiresTo, seenDead, where } from '../link-effects.ts';
 
 /** Takes a link down in both directions. */
-export const cut: FaultStory = {
+export const cut: FaultDefinition = {
   aim: 'wires',
   summary: 'take the link down in both directions',
   words: (f) => [`the link of ${where(f)} is cut`, `the link of ${where(f)} is restored`],

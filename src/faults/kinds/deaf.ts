@@ -1,8 +1,8 @@
-import type { FaultStory } from '../fault.ts';
+import type { FaultDefinition } from '../fault.ts';
 import { overWiresTo, where } from '../link-effects.ts';
 
 /** Drops a node's incoming traffic. */
-export const deaf: FaultStory = {
+export const deaf: FaultDefinition = {
   aim: 'wires',
   summary: 'drop all traffic to the node; outgoing traffic is unaffected',
   words: (f) => [`traffic to ${where(f)} is dropped`, `traffic to ${where(f)} is restored`],

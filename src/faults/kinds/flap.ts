@@ -1,9 +1,9 @@
 import { parseDuration } from '../../net/duration.ts';
-import type { FaultStory } from '../fault.ts';
+import type { FaultDefinition } from '../fault.ts';
 import { where } from '../link-effects.ts';
 
 /** Takes a link down and up repeatedly. */
-export const flap: FaultStory = {
+export const flap: FaultDefinition = {
   aim: 'wires',
   amount: { expects: 'a duration such as 500ms', standard: '500ms', fits: (t) => (parseDuration(t) ?? 0) > 0 },
   summary: 'toggle the link down and up at the given interval',

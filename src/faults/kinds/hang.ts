@@ -1,8 +1,8 @@
-import type { FaultStory } from '../fault.ts';
+import type { FaultDefinition } from '../fault.ts';
 import { advertsOf, KERNEL, routingOf, target } from '../program-effects.ts';
 
 /** A program is stopped (SIGSTOP); its sockets stay open. */
-export const hang: FaultStory = {
+export const hang: FaultDefinition = {
   aim: 'program',
   summary: 'suspend the program (SIGSTOP); NODE/kernel targets the guest kernel',
   words: (f) => [`${target(f)} hangs`, `${target(f)} resumes`],

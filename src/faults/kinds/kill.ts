@@ -1,8 +1,8 @@
-import type { FaultStory } from '../fault.ts';
+import type { FaultDefinition } from '../fault.ts';
 import { advertsOf, isWholeNode, routingOf, target } from '../program-effects.ts';
 
 /** Simulates a power failure of a node, or kills a program. */
-export const kill: FaultStory = {
+export const kill: FaultDefinition = {
   aim: 'node or program',
   summary: 'power off the node, or send SIGKILL to the program',
   words: (f) => [`${target(f)} is killed`, `${target(f)} is restarted`],

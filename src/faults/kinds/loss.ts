@@ -1,8 +1,8 @@
-import type { FaultStory } from '../fault.ts';
+import type { FaultDefinition } from '../fault.ts';
 import { where } from '../link-effects.ts';
 
 /** Drops a percentage of the frames to and from a node. */
-export const loss: FaultStory = {
+export const loss: FaultDefinition = {
   aim: 'wires',
   amount: {
     expects: 'a percentage such as 10%',

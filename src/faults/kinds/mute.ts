@@ -1,8 +1,8 @@
-import type { FaultStory } from '../fault.ts';
+import type { FaultDefinition } from '../fault.ts';
 import { overWires, overWiresTo, where } from '../link-effects.ts';
 
 /** Drops a node's outgoing traffic. */
-export const mute: FaultStory = {
+export const mute: FaultDefinition = {
   aim: 'wires',
   summary: 'drop all traffic from the node; incoming traffic is unaffected',
   words: (f) => [`traffic from ${where(f)} is dropped`, `traffic from ${where(f)} is restored`],

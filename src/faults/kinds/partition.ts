@@ -1,8 +1,8 @@
 import { bestOf } from '../../model/lookup.ts';
-import type { FaultStory } from '../fault.ts';
+import type { FaultDefinition } from '../fault.ts';
 
 /** Blocks traffic between two nodes. All other nodes can still reach both. */
-export const partition: FaultStory = {
+export const partition: FaultDefinition = {
   aim: 'pair',
   summary: 'block traffic between two nodes; all other nodes can still reach both',
   words: (f) => [`${f.node} and ${f.other} are partitioned`, `${f.node} and ${f.other} are reconnected`],

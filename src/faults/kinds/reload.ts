@@ -1,8 +1,8 @@
 import { KEEPALIVED } from '../../drivers/keepalived-conf.ts';
-import type { FaultStory } from '../fault.ts';
+import type { FaultDefinition } from '../fault.ts';
 
 /** Reloads keepalived, optionally with a different configuration. */
-export const reload: FaultStory = {
+export const reload: FaultDefinition = {
   aim: 'program',
   programs: [KEEPALIVED],
   summary: 'reload keepalived; in a scenario, `with: FILE` supplies a different configuration',

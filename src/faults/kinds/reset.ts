@@ -1,7 +1,7 @@
-import type { FaultStory } from '../fault.ts';
+import type { FaultDefinition } from '../fault.ts';
 
 /** Connections to the real server are refused, and open ones are reset. */
-export const reset: FaultStory = {
+export const reset: FaultDefinition = {
   aim: 'server',
   summary: 'make the real server refuse new connections and reset open ones',
   words: ({ node }) => [`${node} resets connections`, `${node} accepts connections again`],

@@ -1,8 +1,8 @@
-import type { FaultStory } from '../fault.ts';
+import type { FaultDefinition } from '../fault.ts';
 import { isShare } from '../percentage.ts';
 
 /** Limits a node to a fraction of one CPU. */
-export const starve: FaultStory = {
+export const starve: FaultDefinition = {
   aim: 'node',
   amount: { expects: 'a percentage of one CPU such as 5%', standard: '5%', fits: (t) => isShare(t) },
   summary: 'limit the node to a percentage of one CPU',

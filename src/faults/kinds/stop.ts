@@ -1,8 +1,8 @@
-import type { FaultStory } from '../fault.ts';
+import type { FaultDefinition } from '../fault.ts';
 import { advertsOf, isWholeNode, routingOf, target } from '../program-effects.ts';
 
 /** Shuts down a node or a program gracefully, so that it can notify its peers. */
-export const stop: FaultStory = {
+export const stop: FaultDefinition = {
   aim: 'node or program',
   summary: 'shut down the node gracefully, or send SIGTERM to the program',
   words: (f) => [`${target(f)} is stopped`, `${target(f)} is restarted`],

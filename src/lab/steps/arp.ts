@@ -2,9 +2,9 @@ import * as z from 'zod';
 import type { Step } from '../../model/step.ts';
 import { parseAddress } from '../../net/cidr.ts';
 import { address, mapping, nodeName, whole } from '../schema-words.ts';
-import type { Path } from '../source.ts';
+import type { YamlPath } from '../source.ts';
 import type { StepResolver } from './step-resolver.ts';
-import type { Known } from './step-word.ts';
+import type { StepResolveContext } from './step-word.ts';
 
 export const shape = z
   .strictObject(
@@ -17,7 +17,12 @@ export const shape = z
   )
   .meta({ description: 'Sends one ARP request for an address and counts the captured replies' });
 
-export function resolve(r: StepResolver, known: Known, raw: z.infer<typeof shape>, path: Path): Step | undefined {
+export function resolve(
+  r: StepResolver,
+  known: StepResolveContext,
+  raw: z.infer<typeof shape>,
+  path: YamlPath,
+): Step | undefined {
   r.lookup(known.nodes, raw.from, undefined, [...path, 'from']);
   if (parseAddress(raw.address)?.family === 6)
     r.wrong(

@@ -1,9 +1,9 @@
 import * as z from 'zod';
 import type { Step } from '../../model/step.ts';
 import { mapping, nodeName, oneOf } from '../schema-words.ts';
-import type { Path } from '../source.ts';
+import type { YamlPath } from '../source.ts';
 import type { StepResolver } from './step-resolver.ts';
-import { type Known, serviceName, serviceNamed } from './step-word.ts';
+import { type StepResolveContext, serviceName, serviceNamed } from './step-word.ts';
 
 export const shape = z
   .strictObject(
@@ -20,7 +20,12 @@ export const shape = z
   )
   .meta({ description: "Cuts a node's links, checks the service, and restores the links" });
 
-export function resolve(r: StepResolver, known: Known, raw: z.infer<typeof shape>, path: Path): Step | undefined {
+export function resolve(
+  r: StepResolver,
+  known: StepResolveContext,
+  raw: z.infer<typeof shape>,
+  path: YamlPath,
+): Step | undefined {
   const service = serviceNamed(r, known, raw.service, [...path, 'service']);
   const node = r.lookup(known.nodes, raw.node, undefined, [...path, 'node']);
   for (const [i, link] of raw.links.entries()) {

@@ -8,10 +8,10 @@ import { EXPECTATIONS } from '../../model/words.ts';
 import { didYouMean } from '../../nearest.ts';
 import { ms } from '../../net/duration.ts';
 import { command, duration, freeName, mapping, nodeName, oneOrMore, realServer, text, whole } from '../schema-words.ts';
-import type { Path } from '../source.ts';
+import type { YamlPath } from '../source.ts';
 import { shownOutput, shownShape } from './shown.ts';
 import type { StepResolver } from './step-resolver.ts';
-import { type Known, needsClients, serviceName, serviceNamed, WAIT } from './step-word.ts';
+import { needsClients, type StepResolveContext, serviceName, serviceNamed, WAIT } from './step-word.ts';
 
 /** A command and its expected result. */
 export const runShape = z
@@ -77,7 +77,7 @@ type RawExpectation = z.infer<typeof expectationShape>;
 const BELONGS = { instance: 'master', by: 'responds', from: 'responds', real: 'weight', service: 'weight' } as const;
 
 /** Reports keys that belong to another kind of expectation: they would have no effect. */
-function reportStrays(r: StepResolver, raw: RawExpectation, path: Path): void {
+function reportStrays(r: StepResolver, raw: RawExpectation, path: YamlPath): void {
   for (const [key, owner] of Object.entries(BELONGS) as [keyof typeof BELONGS, 'master' | 'responds' | 'weight'][])
     if (raw[key] !== undefined && raw[owner] === undefined)
       r.wrong([...path, key], `"${key}" applies only to ${owner} and has no effect here`, 'key');
@@ -92,7 +92,12 @@ const MARGIN_MS = 1000;
 const ANSWER_MS = 3000;
 
 /** Resolves an expectation. Returns undefined if it has errors or applies to another driver. */
-export function expectation(r: StepResolver, known: Known, raw: RawExpectation, path: Path): Expectation | undefined {
+export function expectation(
+  r: StepResolver,
+  known: StepResolveContext,
+  raw: RawExpectation,
+  path: YamlPath,
+): Expectation | undefined {
   const times = (standard: number) => ({
     within: raw.within === undefined ? standard : ms(raw.within),
     every: ms(raw.interval ?? LOOK_EVERY),
@@ -167,9 +172,9 @@ function changeOf(vrrp: VrrpInstance): number {
 
 function mastersExpected(
   r: StepResolver,
-  known: Known,
+  known: StepResolveContext,
   raw: RawExpectation,
-  path: Path,
+  path: YamlPath,
   times: (standard: number) => Pick<Expectation, 'within' | 'every' | 'lasts'>,
 ): Expectation | undefined {
   const nodes = [raw.master ?? []].flat();

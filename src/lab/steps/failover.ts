@@ -2,10 +2,10 @@ import * as z from 'zod';
 import { bestOf } from '../../model/lookup.ts';
 import type { Step } from '../../model/step.ts';
 import { mapping, nodeName } from '../schema-words.ts';
-import type { Path } from '../source.ts';
+import type { YamlPath } from '../source.ts';
 import { resolve as resolveFault } from './fault.ts';
 import type { StepResolver } from './step-resolver.ts';
-import { type Known, serviceName, serviceNamed } from './step-word.ts';
+import { type StepResolveContext, serviceName, serviceNamed } from './step-word.ts';
 
 export const shape = z
   .strictObject(
@@ -21,7 +21,12 @@ export const shape = z
   });
 
 /** A failover is a fault that kills the master. */
-export function resolve(r: StepResolver, known: Known, raw: z.infer<typeof shape>, path: Path): Step | undefined {
+export function resolve(
+  r: StepResolver,
+  known: StepResolveContext,
+  raw: z.infer<typeof shape>,
+  path: YamlPath,
+): Step | undefined {
   const { service, kill, to } = raw;
   const moved = serviceNamed(r, known, service, [...path, 'service']);
   let named = moved !== undefined;

@@ -3,7 +3,7 @@ import { parseFault } from '../../faults/parse.ts';
 import { takesLast } from '../../faults/server-effects.ts';
 import { clientsOf, found, moverOf } from '../../model/lookup.ts';
 import type { Service } from '../../model/service.ts';
-import { type Allowed, MOST_FLOWS, type Step } from '../../model/step.ts';
+import { type AllowedOutage, MOST_FLOWS, type Step } from '../../model/step.ts';
 import { FLOW_FATES, MODES } from '../../model/words.ts';
 import { modes } from '../../modes/index.ts';
 import { parseAddress } from '../../net/cidr.ts';
@@ -21,10 +21,10 @@ import {
   within,
   yes,
 } from '../schema-words.ts';
-import type { Path } from '../source.ts';
+import type { YamlPath } from '../source.ts';
 import { expectation, expectationShape } from './expectation.ts';
 import type { StepResolver } from './step-resolver.ts';
-import { type Known, needsClients, serviceName, serviceNamed, WAIT } from './step-word.ts';
+import { needsClients, type StepResolveContext, serviceName, serviceNamed, WAIT } from './step-word.ts';
 
 const faultText = text('a fault such as kill:lb1', 'The fault; `lab fault` lists every kind', (v) => v !== '');
 
@@ -80,7 +80,12 @@ export const shape = z
   )
   .meta({ description: 'Injects a fault, measures its impact on clients, heals it: a fault, or `{ inject, ... }`' });
 
-export function resolve(r: StepResolver, known: Known, raw: z.infer<typeof shape>, path: Path): Step | undefined {
+export function resolve(
+  r: StepResolver,
+  known: StepResolveContext,
+  raw: z.infer<typeof shape>,
+  path: YamlPath,
+): Step | undefined {
   const whole = typeof raw === 'string' ? { inject: raw } : raw;
   const at = typeof raw === 'string' ? path : [...path, 'inject'];
   const parsed = parseFault(whole.inject, known);
@@ -141,7 +146,7 @@ export function resolve(r: StepResolver, known: Known, raw: z.infer<typeof shape
  * Builds a pseudo-service for a VRRP address, on a TCP port that all of its directors serve. Reports an error if there
  * is none.
  */
-function heldAt(r: StepResolver, known: Known, text: string, path: Path): Service | undefined {
+function heldAt(r: StepResolver, known: StepResolveContext, text: string, path: YamlPath): Service | undefined {
   const vip = parseAddress(text)?.text ?? text;
   const vrrp = moverOf(known, vip);
   if (!vrrp) {
@@ -186,7 +191,7 @@ function heldAt(r: StepResolver, known: Known, text: string, path: Path): Servic
   };
 }
 
-function allowed(outage: string): Allowed {
+function allowed(outage: string): AllowedOutage {
   if (outage === 'until-healed') return 'lasts';
   return outage === 'budget' ? outage : ms(outage);
 }

@@ -4,9 +4,9 @@ import { appOf } from '../../apps/index.ts';
 import type { Step } from '../../model/step.ts';
 import { didYouMean } from '../../nearest.ts';
 import { mapping, nodeName } from '../schema-words.ts';
-import type { Path } from '../source.ts';
+import type { YamlPath } from '../source.ts';
 import type { StepResolver } from './step-resolver.ts';
-import { type Known, serviceName, serviceNamed } from './step-word.ts';
+import { type StepResolveContext, serviceName, serviceNamed } from './step-word.ts';
 
 export const shape = z
   .strictObject(
@@ -21,7 +21,12 @@ export const shape = z
       'Stops a real server’s program: the health check must remove the server within its budget, and add it again',
   });
 
-export function resolve(r: StepResolver, known: Known, raw: z.infer<typeof shape>, path: Path): Step | undefined {
+export function resolve(
+  r: StepResolver,
+  known: StepResolveContext,
+  raw: z.infer<typeof shape>,
+  path: YamlPath,
+): Step | undefined {
   const service = serviceNamed(r, known, raw.service, [...path, 'service']);
   const server = r.lookup(known.nodes, raw.stop, 'realserver', [...path, 'stop']);
   if (server && service && !service.reals.some((real) => real.node === raw.stop)) {

@@ -1,5 +1,5 @@
 import type { z } from 'zod';
-import type { StepWord } from '../../model/words.ts';
+import type { StepKeyword } from '../../model/words.ts';
 import * as arp from './arp.ts';
 import * as check from './check.ts';
 import * as contract from './contract.ts';
@@ -9,9 +9,9 @@ import * as fault from './fault.ts';
 import * as health from './health.ts';
 import * as persistence from './persistence.ts';
 import * as run from './run.ts';
-import type { StepWordOf } from './step-word.ts';
+import type { StepDefinition } from './step-word.ts';
 
 /** All step definitions by keyword, in the order of the reference documentation. */
 export const stepWords = { contract, health, failover, fault, check, persistence, run, arp, cut } satisfies {
-  readonly [K in StepWord]: StepWordOf<z.ZodType>;
+  readonly [K in StepKeyword]: StepDefinition<z.ZodType>;
 };

@@ -2,15 +2,15 @@ import { carriers } from '../../drivers/index.ts';
 import type { Step } from '../../model/step.ts';
 import { modesThat } from '../../modes/index.ts';
 import { formatMs, ms } from '../../net/duration.ts';
-import type { Path } from '../source.ts';
+import type { YamlPath } from '../source.ts';
 import type { StepResolver } from './step-resolver.ts';
-import { type Known, serviceName, serviceNamed } from './step-word.ts';
+import { type StepResolveContext, serviceName, serviceNamed } from './step-word.ts';
 
 export const shape = serviceName(
   'Checks that a client stays with its real server for the persistence time, and moves afterwards',
 );
 
-export function resolve(r: StepResolver, known: Known, name: string, path: Path): Step | undefined {
+export function resolve(r: StepResolver, known: StepResolveContext, name: string, path: YamlPath): Step | undefined {
   const service = serviceNamed(r, known, name, path);
   if (service && !service.persistence) r.wrong(path, `service "${name}" has no persistence`);
   const turns = service && ['rr', 'wrr'].includes(service.scheduler);

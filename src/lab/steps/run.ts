@@ -1,14 +1,19 @@
 import type { z } from 'zod';
 import type { Step } from '../../model/step.ts';
-import type { Path } from '../source.ts';
+import type { YamlPath } from '../source.ts';
 import { expectation, runShape } from './expectation.ts';
 import type { StepResolver } from './step-resolver.ts';
-import type { Known } from './step-word.ts';
+import type { StepResolveContext } from './step-word.ts';
 
 export const shape = runShape;
 
 /** A `run` step is shorthand for a `check` step with a `run` expectation. */
-export function resolve(r: StepResolver, known: Known, raw: z.infer<typeof shape>, path: Path): Step | undefined {
+export function resolve(
+  r: StepResolver,
+  known: StepResolveContext,
+  raw: z.infer<typeof shape>,
+  path: YamlPath,
+): Step | undefined {
   const expect = expectation(r, known, { run: raw }, path.slice(0, -1));
   return expect && { kind: 'check', expect };
 }

@@ -1,13 +1,13 @@
 import * as z from 'zod';
 import { isAbove, missingFrom, printedLines, renamed } from '../../checks/printed.ts';
 import type { UserFile } from '../../model/node.ts';
-import type { ShownOutput } from '../../model/step.ts';
+import type { DocumentedOutput } from '../../model/step.ts';
 import { DRIVERS } from '../../model/words.ts';
 import { fail, ok, type Result } from '../../result.ts';
 import { command, mapping, nodeName, oneOf, path, text } from '../schema-words.ts';
-import type { Path } from '../source.ts';
+import type { YamlPath } from '../source.ts';
 import type { StepResolver } from './step-resolver.ts';
-import type { Known } from './step-word.ts';
+import type { StepResolveContext } from './step-word.ts';
 
 const lines = (description: string) => text('one or more lines of output', description, (v) => v.trim() !== '');
 
@@ -37,10 +37,15 @@ export const shownShape = z
       'A command must print the same lines as a document, in any order; spacing, counters and link-local addresses are ignored',
   });
 
-type RawShown = z.infer<typeof shownShape>;
+type RawDocumentedOutput = z.infer<typeof shownShape>;
 
 /** Resolves the expected output. Returns undefined if it has errors or applies to another driver. */
-export function shownOutput(r: StepResolver, known: Known, raw: RawShown, path: Path): ShownOutput | undefined {
+export function shownOutput(
+  r: StepResolver,
+  known: StepResolveContext,
+  raw: RawDocumentedOutput,
+  path: YamlPath,
+): DocumentedOutput | undefined {
   const node = r.lookup(known.nodes, raw.on, raw.driver === undefined ? undefined : 'director', [...path, 'on']);
   const file = r.file(raw.file, [...path, 'file']);
   if (!file) return undefined;

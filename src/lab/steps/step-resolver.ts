@@ -1,7 +1,7 @@
 import type { z } from 'zod';
 import type { LabNode, UserFile } from '../../model/node.ts';
 import type { timeouts } from '../schema-service.ts';
-import type { Path } from '../source.ts';
+import type { YamlPath } from '../source.ts';
 
 /** What a scenario step needs from the resolver. It omits the type of the full lab file, which is derived from the steps. */
 export interface StepResolver {
@@ -11,15 +11,15 @@ export interface StepResolver {
   /** Returns whether an entry, such as `nodes.rs1`, was dropped because it is invalid. */
   isDropped(entry: string): boolean;
   /** Reports an error at a path in the lab file. */
-  wrong(path: Path, message: string, target?: 'key' | 'value', related?: { message: string; path: Path }): void;
+  wrong(path: YamlPath, message: string, target?: 'key' | 'value', related?: { message: string; path: YamlPath }): void;
   /** Reads a file that the lab file refers to. Reports an error if it cannot be read. */
-  file(name: string, path: Path): UserFile | undefined;
+  file(name: string, path: YamlPath): UserFile | undefined;
   /** Finds a node by name. Reports an error if it does not exist or is of another kind. */
   lookup(
     nodes: readonly LabNode[],
     name: string,
     kind: LabNode['kind'] | undefined,
-    path: Path,
+    path: YamlPath,
     target?: 'key' | 'value',
   ): LabNode | undefined;
 }

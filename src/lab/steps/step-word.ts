@@ -9,11 +9,11 @@ import type { Step } from '../../model/step.ts';
 import type { VrrpInstance } from '../../model/vrrp.ts';
 import { didYouMean } from '../../nearest.ts';
 import { text } from '../schema-words.ts';
-import type { Path } from '../source.ts';
+import type { YamlPath } from '../source.ts';
 import type { StepResolver } from './step-resolver.ts';
 
 /** The parts of the lab that steps can refer to. */
-export interface Known {
+export interface StepResolveContext {
   readonly nodes: readonly LabNode[];
   readonly services: readonly Service[];
   readonly snat: readonly SnatRule[];
@@ -26,9 +26,9 @@ export interface Known {
  * A kind of scenario step: its schema, and how to resolve it. On failure, `resolve` reports its errors and returns
  * undefined.
  */
-export interface StepWordOf<S extends z.ZodType> {
+export interface StepDefinition<S extends z.ZodType> {
   readonly shape: S;
-  resolve(r: StepResolver, known: Known, raw: z.infer<S>, path: Path): Step | undefined;
+  resolve(r: StepResolver, known: StepResolveContext, raw: z.infer<S>, path: YamlPath): Step | undefined;
 }
 
 /** A step can wait for up to one day. */
@@ -37,7 +37,12 @@ export const WAIT = ['0s', '1440m'] as const;
 export const serviceName = (description: string) => text('a service name', description, () => true);
 
 /** Finds a service by name, or reports an error. */
-export function serviceNamed(r: StepResolver, known: Known, name: string, path: Path): Service | undefined {
+export function serviceNamed(
+  r: StepResolver,
+  known: StepResolveContext,
+  name: string,
+  path: YamlPath,
+): Service | undefined {
   const service = known.services.find((s) => s.name === name);
   const names = known.services.map((s) => s.name);
   if (!service && !r.isDropped(`services.${name}`))
@@ -46,7 +51,13 @@ export function serviceNamed(r: StepResolver, known: Known, name: string, path: 
 }
 
 /** Reports a step that needs more client addresses than the client's subnet has free. */
-export function needsClients(r: StepResolver, known: Known, service: Service, wanted: number, path: Path): void {
+export function needsClients(
+  r: StepResolver,
+  known: StepResolveContext,
+  service: Service,
+  wanted: number,
+  path: YamlPath,
+): void {
   const room = moreClients(known, service, wanted);
   if (room !== undefined && room < wanted)
     r.wrong(
