@@ -5,20 +5,20 @@ import { spawnSync } from 'node:child_process';
 const ROUNDS = 10;
 const env = { ...process.env, DOCKER_HOST: 'tcp://127.0.0.1:1' };
 
-function median(args) {
-  const times = Array.from({ length: ROUNDS }, () => {
-    const began = performance.now();
+function measureMedianMs(args) {
+  const durationsMs = Array.from({ length: ROUNDS }, () => {
+    const startMs = performance.now();
     spawnSync(process.execPath, args, { env });
-    return performance.now() - began;
+    return performance.now() - startMs;
   });
-  return times.sort((a, b) => a - b)[ROUNDS / 2];
+  return durationsMs.sort((a, b) => a - b)[ROUNDS / 2];
 }
 
-const bare = median(['-e', '0']);
-process.stdout.write(`node startup ${bare.toFixed(0)} ms\n`);
-for (const words of [['t'], ['exec', ''], ['up', 'fnat']]) {
-  const ms = median(['bin/lab', '__complete', ...words]);
+const baselineMs = measureMedianMs(['-e', '0']);
+process.stdout.write(`node startup ${baselineMs.toFixed(0)} ms\n`);
+for (const argv of [['t'], ['exec', ''], ['up', 'fnat']]) {
+  const ms = measureMedianMs(['bin/lab', '__complete', ...argv]);
   process.stdout.write(
-    `lab ${words.join(' ')}<TAB> ${ms.toFixed(0)} ms, ${(ms / bare).toFixed(1)} times node startup\n`,
+    `lab ${argv.join(' ')}<TAB> ${ms.toFixed(0)} ms, ${(ms / baselineMs).toFixed(1)} times node startup\n`,
   );
 }

@@ -10,11 +10,11 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs, promisify } from 'node:util';
-import { overSsh, startBed } from './engines/beds.mjs';
-import { overTls } from './engines/tls.mjs';
+import { exposeOverSsh, startTestEngine } from './engines/beds.mjs';
+import { exposeOverTls } from './engines/tls.mjs';
 
 process.chdir(join(dirname(fileURLToPath(import.meta.url)), '..'));
-const say = (line) => process.stdout.write(`${line}\n`);
+const print = (line) => process.stdout.write(`${line}\n`);
 const run = promisify(execFile);
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -22,7 +22,7 @@ const { values, positionals } = parseArgs({
 });
 const LABS = ['dr-keepalived', 'fnat-ospf', 'fnat-bond', 'snat-gre', 'nat-one-arm', 'dr-one-arm --kernel host'];
 const labs = values.labs?.split(',') ?? LABS;
-const ALL = [
+const DEFAULT_ENGINES = [
   ...['docker@bookworm', 'docker@trixie', 'docker@forky'],
   ...[
     'docker-containerd@forky',
@@ -35,12 +35,12 @@ const ALL = [
   ...['podman@bookworm', 'podman-rootless@bookworm', 'podman@trixie', 'podman-rootless@trixie'],
 ];
 /** A standard Docker engine reached over a different transport. */
-const WAYS = ['docker-tls', 'docker-ssh'];
+const TRANSPORT_VARIANTS = ['docker-tls', 'docker-ssh'];
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-engines-'));
-const pair = (text) => [text.slice(0, text.indexOf('=')), text.slice(text.indexOf('=') + 1)];
+const splitPair = (text) => [text.slice(0, text.indexOf('=')), text.slice(text.indexOf('=') + 1)];
 
 /** Runs `lab` and returns its output regardless of the exit code. */
-const lab = (args, env) =>
+const runLab = (args, env) =>
   run(process.execPath, ['bin/lab', ...args], {
     env: { ...process.env, ...env },
     maxBuffer: 64e6,
@@ -49,85 +49,87 @@ const lab = (args, env) =>
 
 const firstLine = (text) => (text ?? '').trim().split('\n')[0];
 
-function words({ counts, ms, error }) {
+function describeResult({ counts, ms, error }) {
   if (counts.passed + counts.failed === 0 && error) return firstLine(error);
   const others = counts.inconclusive + counts.skipped;
-  const all = `${counts.passed} passed${counts.failed ? `, ${counts.failed} FAILED` : ''}${others ? `, ${others} inconclusive or skipped` : ''}`;
-  return `${all}, ${(ms / 1000).toFixed(1)} s${error ? `: ${firstLine(error)}` : ''}`;
+  const summary = `${counts.passed} passed${counts.failed ? `, ${counts.failed} FAILED` : ''}${others ? `, ${others} inconclusive or skipped` : ''}`;
+  return `${summary}, ${(ms / 1000).toFixed(1)} s${error ? `: ${firstLine(error)}` : ''}`;
 }
 
 /** Tests the labs and returns a summary of each. Labs without extra flags run concurrently. */
-async function tested(env) {
+async function testLabs(env) {
   const plain = labs.filter((text) => !text.includes(' '));
-  const found = new Map();
+  const results = new Map();
   for (const args of [plain, ...labs.filter((text) => text.includes(' ')).map((text) => text.split(' '))]) {
     if (args.length === 0) continue;
-    const { stdout, stderr } = await lab(['test', ...args, '--timeout', '4m', '--json'], env);
+    const { stdout, stderr } = await runLab(['test', ...args, '--timeout', '4m', '--json'], env);
     const names = args === plain ? plain : [args.join(' ')];
     try {
       const reports = [JSON.parse(stdout)].flat();
-      for (const name of names) found.set(name, words(reports.find((r) => r.lab === name.split(' ')[0])));
+      for (const name of names) results.set(name, describeResult(reports.find((r) => r.lab === name.split(' ')[0])));
     } catch {
-      for (const name of names) found.set(name, firstLine(stderr) || 'no output');
+      for (const name of names) results.set(name, firstLine(stderr) || 'no output');
     }
   }
-  return labs.map((text) => found.get(text));
+  return labs.map((text) => results.get(text));
 }
 
 /** Tests all labs on an engine, and prints its row. */
-async function row(name, env) {
+async function testEngine(name, env) {
   const row = [name];
   try {
-    const { engine } = JSON.parse((await lab(['doctor', '--json'], env)).stdout);
+    const { engine } = JSON.parse((await runLab(['doctor', '--json'], env)).stdout);
     row.push(`${engine.name} ${engine.version}, API ${engine.apiVersion}`);
   } catch {
-    say(`| ${name} | ${firstLine((await lab(['doctor'], env)).stderr)} |${' |'.repeat(labs.length)}`);
+    print(`| ${name} | ${firstLine((await runLab(['doctor'], env)).stderr)} |${' |'.repeat(labs.length)}`);
     return;
   }
-  row.push(...(await tested(env)));
-  say(`| ${row.join(' | ')} |`);
+  row.push(...(await testLabs(env)));
+  print(`| ${row.join(' | ')} |`);
 }
 
 /** Starts an engine from a Debian release, loads the host's images into it, and tests it. */
-async function onBed(name, beds, images) {
+async function startAndTestEngine(name, releasesDir, images) {
   const [kind, suite] = name.split('@');
-  const own = join(folder, name);
-  mkdirSync(own);
-  const bed = await startBed(WAYS.includes(kind) ? 'docker' : kind, suite, beds);
+  const workDir = join(folder, name);
+  mkdirSync(workDir);
+  const engine = await startTestEngine(TRANSPORT_VARIANTS.includes(kind) ? 'docker' : kind, suite, releasesDir);
   try {
-    const here = { DOCKER_HOST: `unix://${bed.socket}` };
-    const loaded = await lab(['images', 'load', images], here);
+    const localEnv = { DOCKER_HOST: `unix://${engine.socket}` };
+    const loaded = await runLab(['images', 'load', images], localEnv);
     if (loaded.code) throw new Error(firstLine(loaded.stderr));
-    bed.forbid?.();
-    if (kind === 'docker-ssh') return await row(name, await overSsh(bed, own));
-    if (kind !== 'docker-tls') return await row(name, here);
-    const { env, close } = await overTls(bed.socket, own);
-    await row(name, env).finally(close);
+    engine.forbid?.();
+    if (kind === 'docker-ssh') return await testEngine(name, await exposeOverSsh(engine, workDir));
+    if (kind !== 'docker-tls') return await testEngine(name, localEnv);
+    const { env, close } = await exposeOverTls(engine.socket, workDir);
+    await testEngine(name, env).finally(close);
   } finally {
-    await bed.stop();
+    await engine.stop();
   }
 }
 
 try {
-  const named = positionals.filter((text) => text.includes('='));
+  const externalEngines = positionals.filter((text) => text.includes('='));
   const toStart =
-    positionals.length + (values.tls ?? []).length > 0 ? positionals.filter((text) => !text.includes('=')) : ALL;
-  say(`| engine | version | ${labs.join(' | ')} |`);
-  say(`| --- | --- | ${labs.map(() => '---').join(' | ')} |`);
-  for (const text of named) await row(pair(text)[0], { DOCKER_HOST: pair(text)[1] });
+    positionals.length + (values.tls ?? []).length > 0
+      ? positionals.filter((text) => !text.includes('='))
+      : DEFAULT_ENGINES;
+  print(`| engine | version | ${labs.join(' | ')} |`);
+  print(`| --- | --- | ${labs.map(() => '---').join(' | ')} |`);
+  for (const text of externalEngines) await testEngine(splitPair(text)[0], { DOCKER_HOST: splitPair(text)[1] });
   for (const text of values.tls ?? []) {
     // The proxy runs in this process, so spawnSync would block it.
-    const { env, close } = await overTls(pair(text)[1], folder);
-    await row(pair(text)[0], env).finally(close);
+    const { env, close } = await exposeOverTls(splitPair(text)[1], folder);
+    await testEngine(splitPair(text)[0], env).finally(close);
   }
   const images = join(folder, 'images.tar');
   if (toStart.length > 0) {
-    const saved = await lab(['images', 'save', images], {});
+    const saved = await runLab(['images', 'save', images], {});
     if (!existsSync(images)) throw new Error(`cannot save the images: ${firstLine(saved.stderr)}`);
   }
   for (const name of toStart)
-    await onBed(name, values.beds ?? folder, images).catch((error) =>
-      say(`| ${name} | not tried: ${error.message} |${' |'.repeat(labs.length)}`),
+    await startAndTestEngine(name, values.beds ?? folder, images).catch((error) =>
+      print(`| ${name} | not tried: ${error.message} |${' |'.repeat(labs.length)}`),
     );
 } finally {
   rmSync(folder, { recursive: true, force: true });

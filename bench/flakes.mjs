@@ -12,7 +12,7 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { Worker } from 'node:worker_threads';
 
-const { values: given, positionals } = parseArgs({
+const { values: options, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     /** Total number of runs per lab. */
@@ -29,26 +29,26 @@ const { values: given, positionals } = parseArgs({
     out: { type: 'string', default: 'flakes' },
   },
 });
-const out = resolve(given.out);
+const outputDir = resolve(options.out);
 process.chdir(join(dirname(fileURLToPath(import.meta.url)), '..'));
-const [rounds, jobs, load] = [given.rounds, given.jobs, given.load].map(Number);
-const [, amount, unit] = /^(\d+(?:\.\d+)?)([mh])$/.exec(given.for ?? '') ?? [];
-if (![rounds, jobs, load].every(Number.isInteger) || rounds < 1 || jobs < 1 || (given.for && !unit)) {
+const [rounds, jobs, load] = [options.rounds, options.jobs, options.load].map(Number);
+const [, amount, unit] = /^(\d+(?:\.\d+)?)([mh])$/.exec(options.for ?? '') ?? [];
+if (![rounds, jobs, load].every(Number.isInteger) || rounds < 1 || jobs < 1 || (options.for && !unit)) {
   process.stderr.write(
     'bench/flakes: --rounds, --jobs and --load must be integers, and --for must be a duration such as 90m or 2h\n',
   );
   process.exit(2);
 }
-const until = unit ? Date.now() + Number(amount) * { m: 60_000, h: 3_600_000 }[unit] : Number.POSITIVE_INFINITY;
+const deadlineMs = unit ? Date.now() + Number(amount) * { m: 60_000, h: 3_600_000 }[unit] : Number.POSITIVE_INFINITY;
 
 process.env.LAB_CONTROLS = 'all'; // the default is one negative test per check
 const PREFIX = 'flakes-';
-const RUNS = join(out, 'runs.ndjson');
-mkdirSync(out, { recursive: true });
+const RUNS_FILE = join(outputDir, 'runs.ndjson');
+mkdirSync(outputDir, { recursive: true });
 
 /** All recorded runs, oldest first. */
-const runs = existsSync(RUNS)
-  ? readFileSync(RUNS, 'utf8')
+const runs = existsSync(RUNS_FILE)
+  ? readFileSync(RUNS_FILE, 'utf8')
       .split('\n')
       .filter((line) => line !== '')
       .map((line) => JSON.parse(line))
@@ -63,8 +63,8 @@ process.once('SIGTERM', () => interrupt.abort());
 function run(command, args) {
   return new Promise((done) => {
     const child = spawn(command, args, { detached: true, stdio: ['ignore', 'pipe', 'pipe'] });
-    const pass = () => process.kill(-child.pid, 'SIGINT');
-    interrupt.signal.addEventListener('abort', pass, { once: true });
+    const forwardInterrupt = () => process.kill(-child.pid, 'SIGINT');
+    interrupt.signal.addEventListener('abort', forwardInterrupt, { once: true });
     let [stdout, stderr] = ['', ''];
     child.stdout.on('data', (chunk) => {
       stdout += chunk;
@@ -73,14 +73,14 @@ function run(command, args) {
       stderr += chunk;
     });
     child.once('close', (code) => {
-      interrupt.signal.removeEventListener('abort', pass);
+      interrupt.signal.removeEventListener('abort', forwardInterrupt);
       done({ code, stdout, stderr });
     });
   });
 }
 
 /** Identifies a check across runs. */
-const nameOf = (result) => `${result.step} | ${result.id} ${result.subject}`;
+const getCheckKey = (result) => `${result.step} | ${result.id} ${result.subject}`;
 
 /** Tests a lab once; returns nothing if every check was skipped. */
 async function testLab(lab, folder) {
@@ -90,7 +90,7 @@ async function testLab(lab, folder) {
   const results = stdout === '' ? [] : JSON.parse(stdout).results;
   // This machine cannot run the lab, for example because it has no DPVS build.
   if (results.length > 0 && results.every((r) => r.verdict === 'skipped')) return undefined;
-  const wrong = results
+  const problems = results
     .filter((r) => r.verdict === 'failed' || r.verdict === 'inconclusive')
     .map(({ id, subject, verdict, actual, expected, stalled }) => ({
       id,
@@ -100,19 +100,20 @@ async function testLab(lab, folder) {
       expected,
       stalled,
     }));
-  if (code !== 0 && wrong.length === 0) wrong.push({ id: 'lab test', verdict: 'inconclusive', actual: stderr.trim() });
-  return { code, checks: results.length, list: results.map(nameOf), wrong };
+  if (code !== 0 && problems.length === 0)
+    problems.push({ id: 'lab test', verdict: 'inconclusive', actual: stderr.trim() });
+  return { code, checks: results.length, list: results.map(getCheckKey), wrong: problems };
 }
 
 /** Each negative test breaks a lab in a way that a check must detect. */
-const CONTROLS = readdirSync('test/docker')
+const NEGATIVE_TEST_FILES = readdirSync('test/docker')
   .filter((file) => file.endsWith('controls.test.ts'))
   .map((file) => `test/docker/${file}`);
 
 /** Runs every negative test once, with the same concurrency as the test suite. */
-async function testControls(_, folder) {
+async function runNegativeTests(_, folder) {
   const results = join(folder, 'vitest.json');
-  const args = ['vitest', 'run', ...CONTROLS, '--reporter=json', `--outputFile=${results}`];
+  const args = ['vitest', 'run', ...NEGATIVE_TEST_FILES, '--reporter=json', `--outputFile=${results}`];
   const { code, stderr } = await run('npx', args);
   writeFileSync(join(folder, 'stderr.txt'), stderr);
   const all = existsSync(results)
@@ -121,98 +122,104 @@ async function testControls(_, folder) {
   // DPVS tests are skipped if there is no DPVS build.
   const tests = all.filter((t) => t.status === 'passed' || t.status === 'failed');
   const list = tests.map((t) => t.fullName).sort();
-  const wrong = tests
+  const problems = tests
     .filter((t) => t.status === 'failed')
     .map((t) => ({ id: t.fullName, verdict: 'failed', actual: t.failureMessages.join('\n') }));
-  if (code !== 0 && wrong.length === 0) wrong.push({ id: 'controls', verdict: 'inconclusive', actual: stderr.trim() });
-  return { code, checks: tests.length, list, wrong };
+  if (code !== 0 && problems.length === 0)
+    problems.push({ id: 'controls', verdict: 'inconclusive', actual: stderr.trim() });
+  return { code, checks: tests.length, list, wrong: problems };
 }
 
 /** Runs a target once and keeps the evidence if anything did not pass. */
-async function once(what, work) {
-  const n = runs.filter((r) => r.what === what).length + 1;
-  const name = `${what.replaceAll('/', '-')}-${n}`;
-  const folder = join(out, name);
+async function recordRun(target, runTest) {
+  const n = runs.filter((r) => r.what === target).length + 1;
+  const name = `${target.replaceAll('/', '-')}-${n}`;
+  const folder = join(outputDir, name);
   rmSync(folder, { recursive: true, force: true });
   mkdirSync(folder, { recursive: true });
-  const began = Date.now();
-  const made = await work(what, folder);
-  if (interrupt.signal.aborted || !made) return rmSync(folder, { recursive: true, force: true });
-  const { list, wrong, ...told } = made;
+  const startMs = Date.now();
+  const outcome = await runTest(target, folder);
+  if (interrupt.signal.aborted || !outcome) return rmSync(folder, { recursive: true, force: true });
+  const { list, wrong: problems, ...summary } = outcome;
   const hash = createHash('sha256').update(list.join('\n')).digest('hex').slice(0, 8);
-  writeFileSync(join(out, `list-${what.replaceAll('/', '-')}-${hash}.txt`), `${list.join('\n')}\n`);
+  writeFileSync(join(outputDir, `list-${target.replaceAll('/', '-')}-${hash}.txt`), `${list.join('\n')}\n`);
   const row = {
-    what,
+    what: target,
     n,
     commit,
     load,
-    at: new Date(began).toISOString(),
-    ms: Date.now() - began,
-    ...told,
+    at: new Date(startMs).toISOString(),
+    ms: Date.now() - startMs,
+    ...summary,
     hash,
-    wrong,
+    wrong: problems,
   };
   runs.push(row);
-  appendFileSync(RUNS, `${JSON.stringify(row)}\n`);
-  writeFileSync(join(out, 'table.md'), table());
-  if (wrong.length === 0) rmSync(folder, { recursive: true, force: true });
-  const how = wrong.map((w) => `\n  ${w.verdict} ${w.id} ${w.subject ?? ''}: ${w.actual.split('\n')[0]}`).join('');
-  process.stdout.write(`${wrong.length > 0 ? 'LOOK' : 'pass'}  ${name}  ${(row.ms / 1000).toFixed(1)} s${how}\n`);
+  appendFileSync(RUNS_FILE, `${JSON.stringify(row)}\n`);
+  writeFileSync(join(outputDir, 'table.md'), renderTable());
+  if (problems.length === 0) rmSync(folder, { recursive: true, force: true });
+  const details = problems
+    .map((w) => `\n  ${w.verdict} ${w.id} ${w.subject ?? ''}: ${w.actual.split('\n')[0]}`)
+    .join('');
+  process.stdout.write(
+    `${problems.length > 0 ? 'LOOK' : 'pass'}  ${name}  ${(row.ms / 1000).toFixed(1)} s${details}\n`,
+  );
 }
 
 /** Renders one row per lab and one for the negative tests. The cause column is filled in manually. */
-function table() {
-  const rows = [...new Set(runs.map((r) => r.what))].sort().map((what) => {
-    const own = runs.filter((r) => r.what === what);
-    const failed = own.filter((r) => r.wrong.some((w) => w.verdict === 'failed'));
-    const open = own.filter((r) => r.wrong.length > 0 && !failed.includes(r));
+function renderTable() {
+  const rows = [...new Set(runs.map((r) => r.what))].sort().map((target) => {
+    const targetRuns = runs.filter((r) => r.what === target);
+    const failed = targetRuns.filter((r) => r.wrong.some((w) => w.verdict === 'failed'));
+    const inconclusive = targetRuns.filter((r) => r.wrong.length > 0 && !failed.includes(r));
     // An aborted run has fewer checks, which its verdict already reflects.
-    const lists = new Set(own.filter((r) => r.checks > 0).map((r) => r.hash)).size;
-    const ids = [...new Set(own.flatMap((r) => r.wrong.map((w) => w.id)))].join(', ');
-    return `| ${what} | ${own.length} | ${failed.length} | ${open.length} | ${lists} | ${ids} | |`;
+    const lists = new Set(targetRuns.filter((r) => r.checks > 0).map((r) => r.hash)).size;
+    const ids = [...new Set(targetRuns.flatMap((r) => r.wrong.map((w) => w.id)))].join(', ');
+    return `| ${target} | ${targetRuns.length} | ${failed.length} | ${inconclusive.length} | ${lists} | ${ids} | |`;
   });
-  const sum = (of) => runs.filter(of).length;
+  const countRuns = (predicate) => runs.filter(predicate).length;
   const failed = (r) => r.wrong.some((w) => w.verdict === 'failed');
   return `${[
     '| what | runs | failed | inconclusive | lists of checks | what did not pass | cause |',
     '| --- | --- | --- | --- | --- | --- | --- |',
     ...rows,
-    `| all | ${runs.length} | ${sum(failed)} | ${sum((r) => r.wrong.length > 0 && !failed(r))} | | | |`,
+    `| all | ${runs.length} | ${countRuns(failed)} | ${countRuns((r) => r.wrong.length > 0 && !failed(r))} | | | |`,
   ].join('\n')}\n`;
 }
 
 /** Removes labs left behind by an aborted run, such as after a power failure. */
-async function tidy() {
+async function removeLeftoverLabs() {
   const { stdout } = await run(process.execPath, ['bin/lab', 'ls', '--json']);
-  const left = JSON.parse(stdout || '[]').map((lab) => lab.name);
-  const own = left.filter((name) => name.startsWith(PREFIX));
-  if (own.length > 0) await run(process.execPath, ['bin/lab', 'down', ...own]);
+  const runningLabs = JSON.parse(stdout || '[]').map((lab) => lab.name);
+  const benchLabs = runningLabs.filter((name) => name.startsWith(PREFIX));
+  if (benchLabs.length > 0) await run(process.execPath, ['bin/lab', 'down', ...benchLabs]);
 }
 
 /** Runs each target once. */
-async function round(what, work, atOnce) {
-  const queue = [...what];
+async function runRound(targets, runTest, concurrency) {
+  const queue = [...targets];
   const worker = async () => {
     for (let next = queue.shift(); next; next = queue.shift()) {
-      if (interrupt.signal.aborted || Date.now() > until) return;
-      await once(next, work);
+      if (interrupt.signal.aborted || Date.now() > deadlineMs) return;
+      await recordRun(next, runTest);
     }
   };
-  await Promise.all(Array.from({ length: atOnce }, worker));
+  await Promise.all(Array.from({ length: concurrency }, worker));
 }
 
-const busy = Array.from({ length: load }, () => new Worker('for (;;);', { eval: true }));
+const loadWorkers = Array.from({ length: load }, () => new Worker('for (;;);', { eval: true }));
 const labs = positionals.length > 0 ? positionals : readdirSync('labs');
 try {
-  await tidy();
-  const due = (all, n) => all.filter((what) => runs.filter((r) => r.what === what).length < n);
+  await removeLeftoverLabs();
+  const filterPending = (all, n) => all.filter((target) => runs.filter((r) => r.what === target).length < n);
   for (let n = 1; n <= rounds; n++) {
-    if (!given['only-controls']) await round(due(labs, n), testLab, jobs);
+    if (!options['only-controls']) await runRound(filterPending(labs, n), testLab, jobs);
     // Negative tests compare the host state before and after, so no other lab may run at the same time.
-    if (given.controls || given['only-controls']) await round(due(['controls'], n), testControls, 1);
+    if (options.controls || options['only-controls'])
+      await runRound(filterPending(['controls'], n), runNegativeTests, 1);
   }
 } finally {
-  await Promise.all(busy.map((worker) => worker.terminate()));
+  await Promise.all(loadWorkers.map((worker) => worker.terminate()));
 }
-process.stdout.write(`\n${table()}`);
+process.stdout.write(`\n${renderTable()}`);
 process.exitCode = interrupt.signal.aborted ? 130 : runs.some((r) => r.wrong.length > 0) ? 1 : 0;

@@ -9,40 +9,50 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 import { build } from 'esbuild';
 
-const home = join(dirname(fileURLToPath(import.meta.url)), '..');
-const text = { type: 'string' };
+const projectRoot = join(dirname(fileURLToPath(import.meta.url)), '..');
+const stringOption = { type: 'string' };
 const { values } = parseArgs({
-  options: { durations: text, runs: text, slots: text, overhead: text, measured: { type: 'string', multiple: true } },
+  options: {
+    durations: stringOption,
+    runs: stringOption,
+    slots: stringOption,
+    overhead: stringOption,
+    measured: { type: 'string', multiple: true },
+  },
 });
-const say = (line) => process.stdout.write(`${line}\n`);
-const number = (name, standard) => {
-  const n = Number(values[name] ?? standard);
+const print = (line) => process.stdout.write(`${line}\n`);
+const getPositiveOption = (name, defaultValue) => {
+  const n = Number(values[name] ?? defaultValue);
   if (!(n > 0)) throw new Error(`--${name} must be a number above 0, not ${values[name]}`);
   return n;
 };
 if (!values.durations) throw new Error('--durations is required: pass a report folder or a durations.json file');
 
-const outfile = join(home, `bench/.policy-${process.pid}.mjs`);
-await build({ entryPoints: [join(home, 'src/fleet/policy.ts')], outfile, bundle: true, format: 'esm' });
+const outfile = join(projectRoot, `bench/.policy-${process.pid}.mjs`);
+await build({ entryPoints: [join(projectRoot, 'src/fleet/policy.ts')], outfile, bundle: true, format: 'esm' });
 const { lowerBound, makespan } = await import(pathToFileURL(outfile).href).finally(() => rmSync(outfile));
 
 const path = statSync(values.durations).isDirectory() ? join(values.durations, 'durations.json') : values.durations;
-const seconds = Object.values(JSON.parse(readFileSync(path, 'utf8')));
-const runs = number('runs', 768);
-const durations = Array.from({ length: runs }, (_, i) => seconds[i % seconds.length] * 1000).sort((a, b) => b - a);
-const [slots, overheadMs] = [number('slots', 3), number('overhead', 3) * 1000];
+const recordedSeconds = Object.values(JSON.parse(readFileSync(path, 'utf8')));
+const runs = getPositiveOption('runs', 768);
+const durationsMs = Array.from({ length: runs }, (_, i) => recordedSeconds[i % recordedSeconds.length] * 1000).sort(
+  (a, b) => b - a,
+);
+const [slots, overheadMs] = [getPositiveOption('slots', 3), getPositiveOption('overhead', 3) * 1000];
 const measured = new Map((values.measured ?? []).map((pair) => pair.split('=').map(Number)));
-const words = (ms) => (ms >= 600_000 ? `${(ms / 60_000).toFixed(1)} min` : `${(ms / 1000).toFixed(1)} s`);
+const formatDuration = (ms) => (ms >= 600_000 ? `${(ms / 60_000).toFixed(1)} min` : `${(ms / 1000).toFixed(1)} s`);
 
-say(`${runs} runs of ${seconds.length} labs, ${slots} slots per machine, ${overheadMs / 1000} s overhead per task`);
-say('');
-say('| machines | lower bound | simulated | ratio | measured |');
-say('| ---: | ---: | ---: | ---: | ---: |');
+print(
+  `${runs} runs of ${recordedSeconds.length} labs, ${slots} slots per machine, ${overheadMs / 1000} s overhead per task`,
+);
+print('');
+print('| machines | lower bound | simulated | ratio | measured |');
+print('| ---: | ---: | ---: | ---: | ---: |');
 for (const machines of [...new Set([1, 2, 3, 4, 8, 16, 32, 64, ...measured.keys()])].sort((a, b) => a - b)) {
   const fleet = { machines, slots, overheadMs };
-  const [least, took] = [lowerBound(durations, fleet), makespan(durations, fleet)];
-  const seen = measured.get(machines);
-  say(
-    `| ${machines} | ${words(least)} | ${words(took)} | ${(took / least).toFixed(2)} | ${seen === undefined ? '' : words(seen * 1000)} |`,
+  const [lowerBoundMs, simulatedMs] = [lowerBound(durationsMs, fleet), makespan(durationsMs, fleet)];
+  const measuredSeconds = measured.get(machines);
+  print(
+    `| ${machines} | ${formatDuration(lowerBoundMs)} | ${formatDuration(simulatedMs)} | ${(simulatedMs / lowerBoundMs).toFixed(2)} | ${measuredSeconds === undefined ? '' : formatDuration(measuredSeconds * 1000)} |`,
   );
 }

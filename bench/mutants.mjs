@@ -27,8 +27,8 @@ import { parseArgs } from 'node:util';
 import { build } from 'esbuild';
 import { parse, stringify } from 'yaml';
 import { equivalent } from './mutants/equivalent.mjs';
-import { mutationsOf, spread } from './mutants/mutations.mjs';
-import { table } from './mutants/table.mjs';
+import { listMutations, sampleEvenly } from './mutants/mutations.mjs';
+import { renderMutationTable } from './mutants/table.mjs';
 
 process.chdir(join(dirname(fileURLToPath(import.meta.url)), '..'));
 const { values: options } = parseArgs({
@@ -45,14 +45,14 @@ const { values: options } = parseArgs({
   },
 });
 /** Number of mutations after which the unaltered lab must pass. */
-const GROUP = 5;
+const GROUP_SIZE = 5;
 /** Long enough for a complete scenario. */
-const LONGEST_MS = 900_000;
+const COMMAND_TIMEOUT_MS = 900_000;
 
-const say = (line) => process.stdout.write(`${line}\n`);
+const print = (line) => process.stdout.write(`${line}\n`);
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-mutants-'));
 const names = options.labs?.split(',') ?? readdirSync('labs').sort();
-const known = existsSync(options.out)
+const previousResults = existsSync(options.out)
   ? readFileSync(options.out, 'utf8')
       .trim()
       .split('\n')
@@ -61,9 +61,9 @@ const known = existsSync(options.out)
   : [];
 
 /** Runs `lab` and returns its exit code and its output. */
-function lab(...args) {
+function runLab(...args) {
   return new Promise((resolve) => {
-    const child = spawn(process.execPath, ['bin/lab', ...args], { timeout: LONGEST_MS });
+    const child = spawn(process.execPath, ['bin/lab', ...args], { timeout: COMMAND_TIMEOUT_MS });
     let stdout = '';
     let stderr = '';
     child.stdout.on('data', (chunk) => {
@@ -77,7 +77,7 @@ function lab(...args) {
 }
 
 /** Builds and imports the lab file reader. */
-async function reader() {
+async function buildLabReader() {
   const outfile = join(folder, 'read.mjs');
   const banner = { js: "import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);" };
   await build({
@@ -93,30 +93,30 @@ async function reader() {
 }
 
 /** Copies a lab folder under a new name. Keeps only the contract steps unless `fullScenario` is set. */
-function copyOf(name, whole) {
-  const beside = join(folder, `${whole ? 'whole' : 'contracts'}-${name}`);
-  cpSync(join('labs', name), beside, { recursive: true });
-  const path = join(beside, 'lab.yaml');
+function copyLab(name, fullScenario) {
+  const copyDir = join(folder, `${fullScenario ? 'whole' : 'contracts'}-${name}`);
+  cpSync(join('labs', name), copyDir, { recursive: true });
+  const path = join(copyDir, 'lab.yaml');
   const file = parse(readFileSync(path, 'utf8'), { merge: true });
   file.lab = `mut-${name}`;
-  const contracts = file.scenario?.some((s) => s.contract);
+  const hasContracts = file.scenario?.some((s) => s.contract);
   // The contracts of dr-host-route depend on routes that its run steps add.
-  if (contracts && !whole)
+  if (hasContracts && !fullScenario)
     file.scenario = file.scenario.filter((s) => s.contract || (s.run && name === 'dr-host-route'));
   writeFileSync(path, stringify(file, { aliasDuplicateObjects: false }));
   return { name: file.lab, path };
 }
 
 /** Recreates a lab and waits until it is ready. */
-async function anew({ name, path }) {
-  await lab('down', name);
-  const { code, stderr } = await lab('up', path);
+async function recreateLab({ name, path }) {
+  await runLab('down', name);
+  const { code, stderr } = await runLab('up', path);
   if (code !== 0) throw new Error(`${name} failed to start: ${stderr.slice(-400)}`);
 }
 
 /** Tests the lab and returns the outcome with the IDs of any failed checks. */
-async function verdict({ name }) {
-  const { code, stdout, stderr } = await lab('test', name, '--json', '--bail', '--retries', '1');
+async function testLab({ name }) {
+  const { code, stdout, stderr } = await runLab('test', name, '--json', '--bail', '--retries', '1');
   let report;
   try {
     report = JSON.parse(stdout);
@@ -126,84 +126,95 @@ async function verdict({ name }) {
   const failed = report.results.filter((r) => r.verdict === 'failed');
   const by = [...new Set(failed.map((r) => r.id))];
   if (by.length > 0) return { result: 'caught', by };
-  const open = report.results.filter((r) => r.verdict === 'inconclusive').map((r) => `${r.id}: ${r.actual}`);
-  return open.length > 0 || code !== 0
-    ? { result: 'inconclusive', by: [], told: open.join('; ').slice(0, 300) }
+  const inconclusive = report.results.filter((r) => r.verdict === 'inconclusive').map((r) => `${r.id}: ${r.actual}`);
+  return inconclusive.length > 0 || code !== 0
+    ? { result: 'inconclusive', by: [], told: inconclusive.join('; ').slice(0, 300) }
     : { result: 'survived', by: [] };
 }
 
-const inNode = (standing, node, line) => lab('exec', standing.name, node, '--', 'sh', '-c', line);
+const execInNode = (runningLab, node, line) => runLab('exec', runningLab.name, node, '--', 'sh', '-c', line);
 
 /** Tries one mutation on a running lab, and undoes it; `dirty` means that the lab must be recreated. */
-async function tried(standing, m) {
-  const made = await inNode(standing, m.node, m.make);
-  if (made.code !== 0)
-    return { seen: { result: 'not applicable', by: [], told: made.stderr.slice(-200) }, dirty: m.undo === undefined };
-  const seen = await verdict(standing);
-  const undone = m.undo === undefined ? undefined : await inNode(standing, m.node, m.undo);
-  return { seen, dirty: undone?.code !== 0 };
+async function tryMutation(runningLab, mutation) {
+  const applied = await execInNode(runningLab, mutation.node, mutation.make);
+  if (applied.code !== 0)
+    return {
+      seen: { result: 'not applicable', by: [], told: applied.stderr.slice(-200) },
+      dirty: mutation.undo === undefined,
+    };
+  const outcome = await testLab(runningLab);
+  const undone = mutation.undo === undefined ? undefined : await execInNode(runningLab, mutation.node, mutation.undo);
+  return { seen: outcome, dirty: undone?.code !== 0 };
 }
 
-function record(m, seen, stage) {
-  const { make: _make, undo: _undo, ...rest } = m;
-  appendFileSync(options.out, `${JSON.stringify({ ...rest, stage, ...seen })}\n`);
-  say(`${seen.result.padEnd(14)} ${m.id}${seen.by.length > 0 ? `: ${seen.by.slice(0, 3).join(', ')}` : ''}`);
+function record(mutation, outcome, stage) {
+  const { make: _make, undo: _undo, ...rest } = mutation;
+  appendFileSync(options.out, `${JSON.stringify({ ...rest, stage, ...outcome })}\n`);
+  print(
+    `${outcome.result.padEnd(14)} ${mutation.id}${outcome.by.length > 0 ? `: ${outcome.by.slice(0, 3).join(', ')}` : ''}`,
+  );
 }
 
 /** Tries all mutations of one lab, in groups; before and after each group the unaltered lab must pass. */
-async function mutate(name, mutations, whole) {
-  const stage = whole ? 'scenario' : 'contract';
-  const standing = copyOf(name, whole);
-  const clean = async () => {
-    await anew(standing);
-    return (await verdict(standing)).result === 'survived';
+async function mutate(name, mutations, fullScenario) {
+  const stage = fullScenario ? 'scenario' : 'contract';
+  const runningLab = copyLab(name, fullScenario);
+  const passesWhenRecreated = async () => {
+    await recreateLab(runningLab);
+    return (await testLab(runningLab)).result === 'survived';
   };
-  if (whole) await anew(standing);
-  else if (!((await clean()) || (await clean()))) return say(`skipping ${name}: it does not pass without mutations`);
-  for (let i = 0; i < mutations.length; i += GROUP) {
-    const group = mutations.slice(i, i + GROUP);
+  if (fullScenario) await recreateLab(runningLab);
+  else if (!((await passesWhenRecreated()) || (await passesWhenRecreated())))
+    return print(`skipping ${name}: it does not pass without mutations`);
+  for (let i = 0; i < mutations.length; i += GROUP_SIZE) {
+    const group = mutations.slice(i, i + GROUP_SIZE);
     const results = [];
-    for (const m of group) {
-      const { seen, dirty } = await tried(standing, m);
-      results.push(seen);
-      if (dirty || whole) await anew(standing);
+    for (const mutation of group) {
+      const { seen: outcome, dirty } = await tryMutation(runningLab, mutation);
+      results.push(outcome);
+      if (dirty || fullScenario) await recreateLab(runningLab);
     }
     // A mutation that was not undone would be detected instead of the next ones.
-    const good = whole || (await verdict(standing)).result === 'survived';
-    for (const [j, m] of group.entries()) {
-      if (!good) {
-        await anew(standing);
-        results[j] = (await tried(standing, m)).seen;
+    const baselinePasses = fullScenario || (await testLab(runningLab)).result === 'survived';
+    for (const [j, mutation] of group.entries()) {
+      if (!baselinePasses) {
+        await recreateLab(runningLab);
+        results[j] = (await tryMutation(runningLab, mutation)).seen;
       }
-      record(m, results[j], stage);
+      record(mutation, results[j], stage);
     }
-    if (!good) await anew(standing);
+    if (!baselinePasses) await recreateLab(runningLab);
   }
-  await lab('down', standing.name);
+  await runLab('down', runningLab.name);
 }
 
 async function main() {
-  if (options.table) return say(table(known, equivalent));
-  const readLab = await reader();
+  if (options.table) return print(renderMutationTable(previousResults, equivalent));
+  const readLab = await buildLabReader();
   const work = names.map((name) => {
     const read = readLab(`labs/${name}/lab.yaml`);
     if (!read.ok) throw new Error(`labs/${name} is invalid`);
-    const every = mutationsOf(read.value).filter((m) => options.only === undefined || m.kind.includes(options.only));
-    const all = options.most === undefined ? every : spread(every, Number(options.most));
-    const last = (m) => [...known].reverse().find((k) => k.id === m.id);
-    const survived = (m) => last(m)?.result === 'survived' && last(m).stage === 'contract';
-    const open = all.filter((m) => (options.full || options.again ? survived(m) : !last(m)));
-    return { name, all, open };
+    const matching = listMutations(read.value).filter(
+      (mutation) => options.only === undefined || mutation.kind.includes(options.only),
+    );
+    const all = options.most === undefined ? matching : sampleEvenly(matching, Number(options.most));
+    const findLastResult = (mutation) => [...previousResults].reverse().find((k) => k.id === mutation.id);
+    const survived = (mutation) =>
+      findLastResult(mutation)?.result === 'survived' && findLastResult(mutation).stage === 'contract';
+    const pending = all.filter((mutation) =>
+      options.full || options.again ? survived(mutation) : !findLastResult(mutation),
+    );
+    return { name, all, open: pending };
   });
-  if (options.list) for (const m of work.flatMap((w) => w.all)) say(m.id);
-  say(
+  if (options.list) for (const mutation of work.flatMap((w) => w.all)) print(mutation.id);
+  print(
     `${work.flatMap((w) => w.all).length} mutations of ${work.length} labs, ${work.flatMap((w) => w.open).length} to be tried`,
   );
   if (options.list) return;
   const queue = work.filter((w) => w.open.length > 0);
   const worker = async () => {
     for (let next = queue.shift(); next; next = queue.shift())
-      await mutate(next.name, next.open, options.full).catch((error) => say(`${error.message}`));
+      await mutate(next.name, next.open, options.full).catch((error) => print(`${error.message}`));
   };
   await Promise.all(Array.from({ length: Number(options.jobs) }, worker));
 }

@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 process.chdir(join(dirname(fileURLToPath(import.meta.url)), '..'));
-const say = (line) => process.stdout.write(`${line}\n`);
+const print = (line) => process.stdout.write(`${line}\n`);
 
 const ROWS = [
   ['fnat-ospf', 'kill:lb1'],
@@ -36,12 +36,12 @@ const FLOW_ROWS = [
 ];
 
 const [runs = '10', jobs = '1'] = process.argv.slice(2);
-const seconds = (ms) => (ms >= 1000 ? `${(ms / 1000).toFixed(2)} s` : `${Math.round(ms)} ms`);
+const formatDuration = (ms) => (ms >= 1000 ? `${(ms / 1000).toFixed(2)} s` : `${Math.round(ms)} ms`);
 
 /** Runs `lab measure` and returns its JSON; throws with its output if there is none. */
-function measure(lab, fault, name, more = []) {
+function measure(lab, fault, name, extraArgs = []) {
   return new Promise((resolve, reject) => {
-    const args = ['bin/lab', 'measure', lab, '--name', name, '--fault', fault, '--runs', runs, '--json', ...more];
+    const args = ['bin/lab', 'measure', lab, '--name', name, '--fault', fault, '--runs', runs, '--json', ...extraArgs];
     const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'] });
     let [out, err] = ['', ''];
     child.stdout.on('data', (chunk) => {
@@ -62,31 +62,31 @@ function measure(lab, fault, name, more = []) {
 
 const outages = new Array(ROWS.length);
 const shares = new Array(FLOW_ROWS.length);
-const percent = (share) => `${Math.round(share)} %`;
+const formatPercent = (share) => `${Math.round(share)} %`;
 
 /** Reports the result of a row on stderr. */
-function report(row, told, what) {
-  const missed = told.counts.failed + told.counts.inconclusive;
-  process.stderr.write(`${row.join(' ')}: ${what}${missed > 0 ? `, ${missed} checks did not pass` : ''}\n`);
+function report(row, result, summary) {
+  const notPassed = result.counts.failed + result.counts.inconclusive;
+  process.stderr.write(`${row.join(' ')}: ${summary}${notPassed > 0 ? `, ${notPassed} checks did not pass` : ''}\n`);
 }
 
 const queue = [
   ...ROWS.map((row, i) => async () => {
     const [lab, fault] = row;
-    const told = await measure(lab, fault, `outages-${i}`);
-    const { min, median, max } = told.metrics.outage;
-    const budget = told.budgetMs === undefined ? '' : seconds(told.budgetMs);
+    const result = await measure(lab, fault, `outages-${i}`);
+    const { min, median, max } = result.metrics.outage;
+    const budget = result.budgetMs === undefined ? '' : formatDuration(result.budgetMs);
     outages[i] =
-      `| ${lab} | \`${fault}\` | ${seconds(min)} | ${seconds(median)} | ${seconds(max)} | ${budget} | ± ${seconds(told.uncertaintyMs)} |`;
-    report(row, told, seconds(median));
+      `| ${lab} | \`${fault}\` | ${formatDuration(min)} | ${formatDuration(median)} | ${formatDuration(max)} | ${budget} | ± ${formatDuration(result.uncertaintyMs)} |`;
+    report(row, result, formatDuration(median));
   }),
   ...FLOW_ROWS.map((row, i) => async () => {
     const [lab, fault, service] = row;
-    const told = await measure(lab, fault, `flows-${i}`, ['--service', service, '--flows', String(FLOWS)]);
-    const [lost, back] = [told.metrics['held connections broken'], told.metrics['held broken on return']];
-    const of = ({ min, median, max }) => [min, median, max].map(percent).join(' / ');
-    shares[i] = `| ${lab} | ${service} | \`${fault}\` | ${of(lost)} | ${of(back)} |`;
-    report(row, told, percent(lost.median));
+    const result = await measure(lab, fault, `flows-${i}`, ['--service', service, '--flows', String(FLOWS)]);
+    const [onFault, onRecovery] = [result.metrics['held connections broken'], result.metrics['held broken on return']];
+    const formatRange = ({ min, median, max }) => [min, median, max].map(formatPercent).join(' / ');
+    shares[i] = `| ${lab} | ${service} | \`${fault}\` | ${formatRange(onFault)} | ${formatRange(onRecovery)} |`;
+    report(row, result, formatPercent(onFault.median));
   }),
 ];
 await Promise.all(
@@ -94,8 +94,8 @@ await Promise.all(
     for (let next = queue.shift(); next; next = queue.shift()) await next();
   }),
 );
-say('| lab | fault | min | median | max | budget | probe |\n| --- | --- | --- | --- | --- | --- | --- |');
-say(outages.join('\n'));
-say(`\n| lab | service | fault | broken connections (of ${FLOWS}), min / median / max | on recovery |`);
-say('| --- | --- | --- | --- | --- |');
-say(shares.join('\n'));
+print('| lab | fault | min | median | max | budget | probe |\n| --- | --- | --- | --- | --- | --- | --- |');
+print(outages.join('\n'));
+print(`\n| lab | service | fault | broken connections (of ${FLOWS}), min / median / max | on recovery |`);
+print('| --- | --- | --- | --- | --- |');
+print(shares.join('\n'));

@@ -8,10 +8,10 @@ import { fileURLToPath } from 'node:url';
 
 process.chdir(join(dirname(fileURLToPath(import.meta.url)), '..'));
 const sizes = process.argv.length > 2 ? process.argv.slice(2).map(Number) : [6, 20, 60, 150, 300];
-const say = (line) => process.stdout.write(`${line}\n`);
+const print = (line) => process.stdout.write(`${line}\n`);
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-scale-'));
 
-function labFile(size) {
+function generateLabFile(size) {
   const nodes = Array.from({ length: size }, (_, i) => `  n${i}: { kind: host, lan: 10.0.${i >> 7}.${(i & 127) + 1} }`);
   return `lab: scale-${size}
 segments: { lan: 10.0.0.0/16 }
@@ -26,7 +26,7 @@ scenario:
 function measure(size) {
   const file = join(folder, `scale-${size}.yaml`);
   const report = join(folder, `report-${size}`);
-  writeFileSync(file, labFile(size));
+  writeFileSync(file, generateLabFile(size));
   const { status, stdout, stderr } = spawnSync(
     process.execPath,
     ['bin/lab', 'test', file, '--report', report, '--timeout', '120s'],
@@ -40,26 +40,31 @@ function measure(size) {
     .trim()
     .split('\n')
     .map((line) => JSON.parse(line));
-  const at = (event) => Date.parse(event.at);
-  const plan = at(events.find((e) => e.type === 'plan'));
-  const wiring = at(events.find((e) => e.type === 'node' && e.state === 'booting'));
-  const ready = at(events.findLast((e) => e.type === 'node' && e.state === 'ready'));
-  const down = events.find((e) => e.type === 'lab' && e.state === 'down').ms;
-  return { size, create: (wiring - plan) / size, wire: ready - wiring, destroy: down / size };
+  const getTimeMs = (event) => Date.parse(event.at);
+  const plannedAtMs = getTimeMs(events.find((e) => e.type === 'plan'));
+  const bootingAtMs = getTimeMs(events.find((e) => e.type === 'node' && e.state === 'booting'));
+  const readyAtMs = getTimeMs(events.findLast((e) => e.type === 'node' && e.state === 'ready'));
+  const teardownMs = events.find((e) => e.type === 'lab' && e.state === 'down').ms;
+  return {
+    size,
+    create: (bootingAtMs - plannedAtMs) / size,
+    wire: readyAtMs - bootingAtMs,
+    destroy: teardownMs / size,
+  };
 }
 
 try {
   const rows = [];
-  say('nodes  create+start per node  connect and boot all  remove per node');
+  print('nodes  create+start per node  connect and boot all  remove per node');
   for (const size of sizes) {
     const row = measure(size);
     rows.push(row);
-    say(
+    print(
       `${String(size).padStart(5)}  ${`${row.create.toFixed(1)} ms`.padStart(21)}  ${`${(row.wire / 1000).toFixed(2)} s`.padStart(20)}  ${`${row.destroy.toFixed(1)} ms`.padStart(15)}`,
     );
   }
   const [first, last] = [rows[0], rows.at(-1)];
-  say(
+  print(
     `ratio of the last to the first: create ${(last.create / first.create).toFixed(2)}, remove ${(last.destroy / first.destroy).toFixed(2)} (at most 1.3)`,
   );
 } finally {

@@ -8,44 +8,44 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { stringify } from 'yaml';
-import { strangerOf } from './strangers/lab.mjs';
+import { generateLab } from './strangers/lab.mjs';
 
 const [from = '1', to = '40', out = 'strangers'] = process.argv.slice(2);
 const folder = resolve(out);
 process.chdir(join(dirname(fileURLToPath(import.meta.url)), '..'));
-const say = (line) => process.stdout.write(`${line}\n`);
-const lab = (...args) => spawnSync('bin/lab', args, { encoding: 'utf8', maxBuffer: 2 ** 30 });
+const print = (line) => process.stdout.write(`${line}\n`);
+const runLab = (...args) => spawnSync('bin/lab', args, { encoding: 'utf8', maxBuffer: 2 ** 30 });
 
 /** Lint warnings that mean a lab cannot work as written. */
-const BROKEN = /reply-dropped|hash-drained|asymmetric-route|nat-client-segment|ovf-low-weights|tunnel-mtu/;
+const FATAL_LINT_RULES = /reply-dropped|hash-drained|asymmetric-route|nat-client-segment|ovf-low-weights|tunnel-mtu/;
 const labs = [];
-const refused = [];
-for (let number = Number(from); number <= Number(to); number++) {
-  const path = join(folder, `stranger${number}`);
+const rejected = [];
+for (let seed = Number(from); seed <= Number(to); seed++) {
+  const path = join(folder, `stranger${seed}`);
   mkdirSync(path, { recursive: true });
-  writeFileSync(join(path, 'lab.yaml'), stringify(strangerOf(number), { aliasDuplicateObjects: false }));
-  const { status, stdout } = lab('validate', path, '--json');
-  if (status === 0 && !BROKEN.test(stdout)) labs.push(path);
+  writeFileSync(join(path, 'lab.yaml'), stringify(generateLab(seed), { aliasDuplicateObjects: false }));
+  const { status, stdout } = runLab('validate', path, '--json');
+  if (status === 0 && !FATAL_LINT_RULES.test(stdout)) labs.push(path);
   else if (status !== 0)
-    refused.push(
+    rejected.push(
       `${path}: ${JSON.parse(stdout)[0]
         .mistakes.map((m) => m.message)
         .join('; ')}`,
     );
 }
-say(`${labs.length} of ${Number(to) - Number(from) + 1} labs are valid`);
-for (const line of refused) say(`  ${line}`);
+print(`${labs.length} of ${Number(to) - Number(from) + 1} labs are valid`);
+for (const line of rejected) print(`  ${line}`);
 if (labs.length === 0) process.exit(2);
-const { stdout, stderr } = lab('test', ...labs, '--retries', '2', '--report', join(folder, 'report'));
-say(stdout.split('\n').findLast((line) => line.includes(' passed')) ?? '');
+const { stdout, stderr } = runLab('test', ...labs, '--retries', '2', '--report', join(folder, 'report'));
+print(stdout.split('\n').findLast((line) => line.includes(' passed')) ?? '');
 for (const path of labs) {
   const results = join(folder, 'report', path.slice(folder.length + 1), 'results.json');
   if (!existsSync(results)) {
-    say(`\n${path}\n  was not tested: ${stderr.trim()}`);
+    print(`\n${path}\n  was not tested: ${stderr.trim()}`);
     continue;
   }
-  const all = JSON.parse(readFileSync(results, 'utf8')).results;
-  for (const { verdict, id, subject, expected: promised, actual: seen } of all)
+  const checks = JSON.parse(readFileSync(results, 'utf8')).results;
+  for (const { verdict, id, subject, expected: promised, actual: seen } of checks)
     if (verdict === 'failed' || verdict === 'inconclusive')
-      say(`\n${path}\n  ${verdict} ${id} ${subject}\n  expected  ${promised}\n  actual    ${seen}`);
+      print(`\n${path}\n  ${verdict} ${id} ${subject}\n  expected  ${promised}\n  actual    ${seen}`);
 }

@@ -15,21 +15,21 @@ import { chromium } from 'playwright-core';
 
 process.chdir(join(dirname(fileURLToPath(import.meta.url)), '..'));
 const ROUNDS = Number(process.argv[2] ?? 10);
-const MORE = Number(process.argv[3] ?? 0);
+const EXTRA_LABS = Number(process.argv[3] ?? 0);
 const LAB = 'bench-ui';
-const AT_ONCE = 2;
+const START_CONCURRENCY = 2;
 /** Duration of a CPU measurement. */
 const IDLE_MS = 20_000;
 /** Delay before a CPU measurement, so that compilation, garbage collection and initial rendering can finish. */
-const LOADED_MS = 10_000;
-const say = (line) => process.stdout.write(`${line}\n`);
+const SETTLE_MS = 10_000;
+const print = (line) => process.stdout.write(`${line}\n`);
 const docker = new Docker();
-const ENGINE = Number(process.env.ENGINE_PID ?? readFileSync('/var/run/docker.pid', 'utf8'));
+const ENGINE_PID = Number(process.env.ENGINE_PID ?? readFileSync('/var/run/docker.pid', 'utf8'));
 
 /** Runs `lab` and rejects if it fails. */
-const lab = (...args) => promisify(execFile)(process.execPath, ['bin/lab', ...args]);
+const runLab = (...args) => promisify(execFile)(process.execPath, ['bin/lab', ...args]);
 
-function write(folder, name, text) {
+function writeLabFile(folder, name, text) {
   const path = join(folder, name, 'lab.yaml');
   mkdirSync(dirname(path));
   writeFileSync(path, `lab: ${name}\n${text}\nscenario: []\n`);
@@ -38,7 +38,7 @@ function write(folder, name, text) {
 
 /** One client is killed per round. The main lab is otherwise `fnat-keepalived` with fast health checks. */
 const CLIENTS = Array.from({ length: ROUNDS + 1 }, (_, i) => `  c${i}: { kind: client, lan: 10.9.0.${100 + i} }\n`);
-const WHOLE = `segments: { lan: 10.9.0.0/24 }
+const MAIN_LAB = `segments: { lan: 10.9.0.0/24 }
 nodes:
   lb1: { kind: director, lan: 10.9.0.2, lips: [10.9.0.20] }
   lb2: { kind: director, lan: 10.9.0.5, lips: [10.9.0.21] }
@@ -49,7 +49,7 @@ ${CLIENTS.join('')}services:
     { vip: 10.9.0.10, port: 80, mode: fnat, scheduler: rr, reals: { rs1: 1, rs2: 1 }, health: { tcp: 1s, interval: 1s, inhibit: true } }
 vrrp:
   VI_1: { on: lan, id: 1, advert: 1s, priorities: { lb1: 100, lb2: 80 }, addresses: [web] }`;
-const SMALL = `segments: { lan: 10.9.0.0/24 }
+const SMALL_LAB = `segments: { lan: 10.9.0.0/24 }
 nodes:
   c0: { kind: client, lan: 10.9.0.2 }
   rs1: { kind: realserver, lan: 10.9.0.3 }`;
@@ -68,173 +68,181 @@ async function run(node, command) {
  * Waits for the page to show a new event containing `text` and returns the time in epoch milliseconds. With
  * `includeExisting`, an event that is already shown also counts.
  */
-const shown = (page, text, ever = false) =>
+const waitForEvent = (page, text, includeExisting = false) =>
   page.evaluate(
     ([wanted, any]) =>
-      new Promise((found) => {
+      new Promise((resolve) => {
         const count = () =>
           [...document.querySelectorAll('.log li')].filter((li) => li.textContent.includes(wanted)).length;
         const before = any ? 0 : count();
-        const look = () => {
+        const poll = () => {
           if (count() <= before) return;
           observer.disconnect();
-          found(performance.timeOrigin + performance.now());
+          resolve(performance.timeOrigin + performance.now());
         };
-        const observer = new MutationObserver(look);
+        const observer = new MutationObserver(poll);
         observer.observe(document.body, { childList: true, subtree: true, characterData: true });
-        look();
+        poll();
       }),
-    [text, ever],
+    [text, includeExisting],
   );
 
 /** proc(5) reports CPU time in ticks of 10 ms. */
-function cpuOf(pid) {
+function getProcessCpuMs(pid) {
   const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1].split(' ');
   return (Number(fields[11]) + Number(fields[12])) * 10;
 }
 
 /** Includes the engine's containerd child process. */
-function engineTime() {
-  const children = readFileSync(`/proc/${ENGINE}/task/${ENGINE}/children`, 'utf8').trim();
-  return [ENGINE, ...children.split(' ').filter((pid) => pid !== '')].reduce((sum, pid) => sum + cpuOf(pid), 0);
+function getEngineCpuMs() {
+  const children = readFileSync(`/proc/${ENGINE_PID}/task/${ENGINE_PID}/children`, 'utf8').trim();
+  return [ENGINE_PID, ...children.split(' ').filter((pid) => pid !== '')].reduce(
+    (sum, pid) => sum + getProcessCpuMs(pid),
+    0,
+  );
 }
 
 /** Sums the CPU time of the lab's containers. */
-async function nodesTime() {
+async function getNodesCpuMs() {
   const all = await docker.listContainers({ filters: { label: [`lvslab.lab=${LAB}`] } });
   const stats = await Promise.all(all.map((c) => docker.getContainer(c.Id).stats({ stream: false, 'one-shot': true })));
   return stats.reduce((sum, s) => sum + s.cpu_stats.cpu_usage.total_usage / 1e6, 0);
 }
 
 /** Waits for a director to log `text` after `sinceMs` and returns the line's time in epoch milliseconds. */
-async function wroteAt(director, text, since) {
+async function waitForLogLine(director, text, sinceMs) {
   const container = docker.getContainer(`lvslab.${LAB}.${director}`);
-  const options = { stdout: true, stderr: true, timestamps: true, follow: true, since: Math.floor(since / 1000) };
+  const options = { stdout: true, stderr: true, timestamps: true, follow: true, since: Math.floor(sinceMs / 1000) };
   const log = await container.logs(options);
   for await (const chunk of log)
     for (const line of String(chunk).split('\n')) {
-      const at = Date.parse(/\d{4}-\S+/.exec(line)?.[0] ?? '');
-      if (at < since || !line.includes(text)) continue;
+      const timeMs = Date.parse(/\d{4}-\S+/.exec(line)?.[0] ?? '');
+      if (timeMs < sinceMs || !line.includes(text)) continue;
       log.destroy();
-      return at;
+      return timeMs;
     }
   throw new Error(`${director} exited`);
 }
 
 /** Waits for the timeline to show a connection lost in the last second and returns the time in epoch milliseconds. */
-const lostShown = async (page) => {
-  const look = () => {
+const waitForLossMarker = async (page) => {
+  const poll = () => {
     const strokes = document.querySelector('.probe path.lost').getAttribute('d') ?? '';
     const newest = Number(strokes.slice(strokes.lastIndexOf('M') + 1).split(' ')[0]);
     return newest > 1000 && performance.timeOrigin + performance.now(); // x = 1024 is the present
   };
-  return (await page.waitForFunction(look, undefined, { timeout: 30_000 })).jsonValue();
+  return (await page.waitForFunction(poll, undefined, { timeout: 30_000 })).jsonValue();
 };
 
 /** Returns the displayed timestamp of the latest event containing `text`. */
-const toldAt = async (page, text) => {
+const getEventTimeMs = async (page, text) => {
   const time = page.locator('.log li').filter({ hasText: text }).first().locator('time');
   return Date.parse(await time.getAttribute('datetime'));
 };
 
-const table = (what, values, unit, asked) => {
+const printRow = (label, values, unit, target) => {
   const sorted = [...values].sort((a, b) => a - b);
   const [median, max] = [sorted[Math.floor(sorted.length / 2)], sorted.at(-1)];
-  say(
-    `| ${what} | ${median.toFixed(unit === '%' ? 1 : 0)} ${unit} | ${max.toFixed(unit === '%' ? 1 : 0)} ${unit} | ${asked} |`,
+  print(
+    `| ${label} | ${median.toFixed(unit === '%' ? 1 : 0)} ${unit} | ${max.toFixed(unit === '%' ? 1 : 0)} ${unit} | ${target} |`,
   );
 };
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-bench-'));
-const small = Array.from({ length: MORE }, (_, i) => `${LAB}-${i + 1}`);
+const small = Array.from({ length: EXTRA_LABS }, (_, i) => `${LAB}-${i + 1}`);
 let ui;
 let browser;
 try {
-  await lab('up', write(folder, LAB, WHOLE));
+  await runLab('up', writeLabFile(folder, LAB, MAIN_LAB));
   ui = spawn(process.execPath, ['bin/lab', 'ui', '--no-open'], { stdio: ['ignore', 'pipe', 'inherit'] });
-  const address = String(await new Promise((told) => ui.stdout.once('data', told))).trim();
+  const address = String(await new Promise((resolve) => ui.stdout.once('data', resolve))).trim();
   browser = await chromium.launch({ executablePath: '/usr/bin/chromium', args: ['--no-sandbox', '--disable-gpu'] });
 
   const session = await browser.newBrowserCDPSession();
-  const browserTime = async () =>
+  const getBrowserCpuMs = async () =>
     (await session.send('SystemInfo.getProcessInfo')).processInfo.reduce((sum, p) => sum + p.cpuTime * 1000, 0);
-  const times = async () => [cpuOf(ui.pid), engineTime(), await nodesTime(), await browserTime()];
+  const sampleCpuMs = async () => [
+    getProcessCpuMs(ui.pid),
+    getEngineCpuMs(),
+    await getNodesCpuMs(),
+    await getBrowserCpuMs(),
+  ];
   /** Returns the idle CPU usage of the server, engine, nodes and browser, in percent of one core. */
-  const idle = async () => {
-    await new Promise((over) => setTimeout(over, LOADED_MS));
-    const before = await times();
-    await new Promise((over) => setTimeout(over, IDLE_MS));
-    return (await times()).map((time, i) => (time - before[i]) / (IDLE_MS / 100));
+  const measureIdleCpu = async () => {
+    await new Promise((resolve) => setTimeout(resolve, SETTLE_MS));
+    const before = await sampleCpuMs();
+    await new Promise((resolve) => setTimeout(resolve, IDLE_MS));
+    return (await sampleCpuMs()).map((time, i) => (time - before[i]) / (IDLE_MS / 100));
   };
   /** Opens the lab in a new page and returns the milliseconds to first paint and to the rendered topology. */
-  const opened = async () => {
+  const measurePageLoad = async () => {
     const context = await browser.newContext();
-    const fresh = await context.newPage();
-    await fresh.goto(`${address}/${LAB}`);
-    const drawing = await fresh.waitForFunction(() => document.querySelector('.topology') && performance.now());
+    const newPage = await context.newPage();
+    await newPage.goto(`${address}/${LAB}`);
+    const drawing = await newPage.waitForFunction(() => document.querySelector('.topology') && performance.now());
     const drawn = await drawing.jsonValue();
-    const paint = await fresh.evaluate(() => performance.getEntriesByName('first-contentful-paint')[0].startTime);
+    const paint = await newPage.evaluate(() => performance.getEntriesByName('first-contentful-paint')[0].startTime);
     await context.close();
     return [paint, drawn];
   };
   /** Changes a real server's weight and returns the milliseconds until the page shows it. */
-  const weighed = async (page, weight) => {
-    const seen = shown(page, `lb1 gives rs1 in web weight ${weight}, before`);
+  const measureWeightChange = async (page, weight) => {
+    const displayed = waitForEvent(page, `lb1 gives rs1 in web weight ${weight}, before`);
     const change = ['sh', '-c', `ipvsadm -e -t 10.9.0.10:80 -r 10.9.0.3:80 -m -w ${weight} && date +%s%3N`];
-    const at = Number(await run('lb1', change));
-    return (await seen) - at;
+    const timeMs = Number(await run('lb1', change));
+    return (await displayed) - timeMs;
   };
 
   const page = await browser.newPage();
-  const none = await idle();
+  const baselineCpu = await measureIdleCpu();
   await page.goto(address);
   await page.getByRole('heading', { name: 'Labs' }).waitFor();
-  const list = await idle();
+  const listCpu = await measureIdleCpu();
   await page.goto(`${address}/${LAB}`);
-  await shown(page, 'the lab runs', true);
-  const open = await idle();
+  await waitForEvent(page, 'the lab runs', true);
+  const labCpu = await measureIdleCpu();
 
-  const opens = [];
-  for (let round = 0; round < ROUNDS; round++) opens.push(await opened());
+  const pageLoads = [];
+  for (let round = 0; round < ROUNDS; round++) pageLoads.push(await measurePageLoad());
 
-  const [weights, ends, faults, losses] = [[], [], [], []];
+  const [weights, exits, faults, losses] = [[], [], [], []];
   for (let round = 0; round < ROUNDS; round++) {
-    weights.push(await weighed(page, 10 + round));
+    weights.push(await measureWeightChange(page, 10 + round));
 
     // The page only detects injected faults through the journal.
     const fault = `cut:c${round + 1}`;
-    const injected = shown(page, `${fault} is active`);
-    const journal = (what) => `/usr/local/lib/lab/journal.sh ${what} '{"fault":"${fault}"}'`;
+    const injected = waitForEvent(page, `${fault} is active`);
+    const journal = (label) => `/usr/local/lib/lab/journal.sh ${label} '{"fault":"${fault}"}'`;
     const noted = await run('fabric', ['sh', '-c', `date +%s%3N; ${journal('add')}`]);
     faults.push((await injected) - Number.parseInt(noted, 10));
     await run('fabric', ['sh', '-c', journal('remove')]);
 
-    const ended = shown(page, `c${round + 1} is ended`);
+    const ended = waitForEvent(page, `c${round + 1} is ended`);
     const container = docker.getContainer(`lvslab.${LAB}.c${round + 1}`);
     await container.kill();
     const { State } = await container.inspect();
-    ends.push((await ended) - Date.parse(State.FinishedAt));
+    exits.push((await ended) - Date.parse(State.FinishedAt));
 
     await page.getByText('c0 asks once a second').waitFor();
-    const lost = lostShown(page);
-    const told = shown(page, 'c0 gets no answer');
+    const lost = waitForLossMarker(page);
+    const logged = waitForEvent(page, 'c0 gets no answer');
     await run('c0', ['ip', 'route', 'add', 'unreachable', '10.9.0.10']);
-    await told;
-    losses.push((await lost) - (await toldAt(page, 'c0 gets no answer')));
-    const again = shown(page, 'c0 is answered again');
+    await logged;
+    losses.push((await lost) - (await getEventTimeMs(page, 'c0 gets no answer')));
+    const recovered = waitForEvent(page, 'c0 is answered again');
     await run('c0', ['ip', 'route', 'del', 'unreachable', '10.9.0.10']);
-    await again;
+    await recovered;
   }
 
   const checks = [];
   for (let round = 0; round < ROUNDS; round++) {
-    const seen = shown(page, 'lb1 gives rs1 in web weight 0');
-    const since = Date.now();
+    const displayed = waitForEvent(page, 'lb1 gives rs1 in web weight 0');
+    const sinceMs = Date.now();
     await run('rs1', ['svc', 'stop', 'nginx']);
-    checks.push((await seen) - (await wroteAt('lb1', 'Disabling service [10.9.0.3]', since)));
-    const back = shown(page, 'lb1 gives rs1 in web weight 1, before 0');
+    checks.push((await displayed) - (await waitForLogLine('lb1', 'Disabling service [10.9.0.3]', sinceMs)));
+    const restored = waitForEvent(page, 'lb1 gives rs1 in web weight 1, before 0');
     await run('rs1', ['svc', 'start', 'nginx']);
-    await back;
+    await restored;
   }
 
   const masters = [];
@@ -246,67 +254,67 @@ try {
       // Let the lab settle. An immediate restart would briefly produce two masters.
       await page.getByText('c0 asks once a second').waitFor();
       // Also matches a dual-master event, in case the adverts of the old and new masters overlap.
-      const seen = shown(page, 'of VI_1');
-      const since = Date.now();
+      const displayed = waitForEvent(page, 'of VI_1');
+      const sinceMs = Date.now();
       await run('lb1', ['svc', command, 'keepalived']);
-      masters.push((await seen) - (await wroteAt(master, 'Entering MASTER STATE', since)));
+      masters.push((await displayed) - (await waitForLogLine(master, 'Entering MASTER STATE', sinceMs)));
     }
 
-  say(`load average: ${loadavg()[0].toFixed(1)}\n`);
-  const head = () => say('| metric | median | max | target |\n| --- | --- | --- | --- |');
-  const firsts = (all) => {
+  print(`load average: ${loadavg()[0].toFixed(1)}\n`);
+  const printHeader = () => print('| metric | median | max | target |\n| --- | --- | --- | --- |');
+  const printPageLoads = (all) => {
     const [paints, drawn] = [0, 1].map((which) => all.map((times) => times[which]));
-    table('first paint', paints, 'ms', '1000 ms');
-    table('the lab is drawn', drawn, 'ms', '');
+    printRow('first paint', paints, 'ms', '1000 ms');
+    printRow('the lab is drawn', drawn, 'ms', '');
   };
-  const costs = (rows) => {
-    say('\n| CPU usage | server | engine | nodes | browser | total |\n| --- | --- | --- | --- | --- | --- |');
-    for (const [what, shares] of rows) {
+  const printCpuTable = (rows) => {
+    print('\n| CPU usage | server | engine | nodes | browser | total |\n| --- | --- | --- | --- | --- | --- |');
+    for (const [label, shares] of rows) {
       const all = [...shares, shares.reduce((sum, share) => sum + share, 0)];
-      say(`| ${what} | ${all.map((share) => `${share.toFixed(1)} %`).join(' | ')} |`);
+      print(`| ${label} | ${all.map((share) => `${share.toFixed(1)} %`).join(' | ')} |`);
     }
   };
-  const over = (shares, base) => shares.map((share, i) => share - base[i]);
-  head();
-  firsts(opens);
-  table('a weight changes in a director', weights, 'ms', '250 ms');
-  table('a health check takes a real server out', checks, 'ms', '250 ms');
-  table('a director becomes master', masters, 'ms', '250 ms');
-  table('a fault is injected', faults, 'ms', '250 ms');
-  table('a connection is lost', losses, 'ms', '250 ms');
-  table('a node exits', ends, 'ms', '250 ms');
-  costs([
-    ['baseline (no page open)', none],
-    ['lab list, above baseline', over(list, none)],
-    ['lab view, above baseline', over(open, none)],
+  const subtract = (shares, base) => shares.map((share, i) => share - base[i]);
+  printHeader();
+  printPageLoads(pageLoads);
+  printRow('a weight changes in a director', weights, 'ms', '250 ms');
+  printRow('a health check takes a real server out', checks, 'ms', '250 ms');
+  printRow('a director becomes master', masters, 'ms', '250 ms');
+  printRow('a fault is injected', faults, 'ms', '250 ms');
+  printRow('a connection is lost', losses, 'ms', '250 ms');
+  printRow('a node exits', exits, 'ms', '250 ms');
+  printCpuTable([
+    ['baseline (no page open)', baselineCpu],
+    ['lab list, above baseline', subtract(listCpu, baselineCpu)],
+    ['lab view, above baseline', subtract(labCpu, baselineCpu)],
   ]);
 
-  if (MORE > 0) {
+  if (EXTRA_LABS > 0) {
     await page.close();
-    const file = write(folder, `${LAB}-small`, SMALL);
-    for (let i = 0; i < MORE; i += AT_ONCE)
-      await Promise.all(small.slice(i, i + AT_ONCE).map((name) => lab('up', file, '--name', name)));
-    const before = await idle();
+    const file = writeLabFile(folder, `${LAB}-small`, SMALL_LAB);
+    for (let i = 0; i < EXTRA_LABS; i += START_CONCURRENCY)
+      await Promise.all(small.slice(i, i + START_CONCURRENCY).map((name) => runLab('up', file, '--name', name)));
+    const before = await measureIdleCpu();
     const other = await browser.newPage();
     await other.goto(`${address}/${LAB}`);
     await other.getByRole('link', { name: small.at(-1) }).waitFor();
-    const beside = await idle();
-    const [again, changes] = [[], []];
+    const busyCpu = await measureIdleCpu();
+    const [busyPageLoads, changes] = [[], []];
     for (let round = 0; round < ROUNDS; round++) {
-      again.push(await opened());
-      changes.push(await weighed(other, 100 + round));
+      busyPageLoads.push(await measurePageLoad());
+      changes.push(await measureWeightChange(other, 100 + round));
     }
-    say(`\nwith ${MORE} other labs running; load average: ${loadavg()[0].toFixed(1)}\n`);
-    head();
-    firsts(again);
-    table('a weight changes in a director', changes, 'ms', '250 ms');
-    costs([['lab view, above baseline', over(beside, before)]]);
+    print(`\nwith ${EXTRA_LABS} other labs running; load average: ${loadavg()[0].toFixed(1)}\n`);
+    printHeader();
+    printPageLoads(busyPageLoads);
+    printRow('a weight changes in a director', changes, 'ms', '250 ms');
+    printCpuTable([['lab view, above baseline', subtract(busyCpu, before)]]);
   }
 } finally {
   await browser?.close();
   ui?.kill('SIGINT');
   const all = await docker.listContainers({ all: true, filters: { label: ['lvslab.lab'] } });
   const names = new Set(all.map((c) => c.Labels['lvslab.lab']));
-  await lab('down', ...[LAB, ...small].filter((name) => names.has(name)));
+  await runLab('down', ...[LAB, ...small].filter((name) => names.has(name)));
   rmSync(folder, { recursive: true });
 }

@@ -26,13 +26,13 @@ const { values } = parseArgs({
 const labs = values.labs.split(',');
 
 /** Tests the labs with each value of an axis; returns the reports. Progress goes to stderr. */
-async function reportsWith(axis, listed) {
+async function runMatrix(axis, axisValues) {
   const args = [
     'bin/lab',
     'test',
     ...labs,
     '--matrix',
-    `${axis}=${listed}`,
+    `${axis}=${axisValues}`,
     '--timeout',
     '300s',
     '--retries',
@@ -46,35 +46,38 @@ async function reportsWith(axis, listed) {
 }
 
 /** Summarizes a lab's verdict and failed checks. */
-function words({ counts, results, error }) {
+function describeResult({ counts, results, error }) {
   const failed = [...new Set(results.filter((r) => r.verdict === 'failed').map((r) => r.id))];
-  const open = counts.inconclusive > 0 ? `, ${counts.inconclusive} inconclusive` : '';
-  if (failed.length > 0) return `**failed**: ${failed.join(', ')}${open}`;
+  const inconclusiveNote = counts.inconclusive > 0 ? `, ${counts.inconclusive} inconclusive` : '';
+  if (failed.length > 0) return `**failed**: ${failed.join(', ')}${inconclusiveNote}`;
   if (counts.passed === 0) return `not run: ${(error ?? '').split('\n')[0].replaceAll('|', '/')}`;
-  return `passed (${counts.passed})${open}`;
+  return `passed (${counts.passed})${inconclusiveNote}`;
 }
 
 /** For `image`, looks up the actual keepalived version in the reports. */
-function column(axis, value, reports) {
+function getColumnTitle(axis, value, reports) {
   if (value !== 'image') return `${axis} ${value}`;
   const line = reports.flatMap((r) => r.software).find((s) => s.startsWith('keepalived ')) ?? '';
   return `${axis} ${/(?:\d+:)?([\d.]+)/.exec(line.slice('keepalived '.length))?.[1] ?? value} (the image’s)`;
 }
 
 const columns = [];
-for (const [axis, listed] of [
+for (const [axis, axisValues] of [
   ['kernel', values.kernels],
   ['keepalived', values.keepalived],
 ]) {
-  if (listed === '') continue;
-  const reports = await reportsWith(axis, listed);
-  for (const value of listed.split(',')) {
-    const own = reports.filter((r) => r.cell === `${axis}=${value}`);
-    const cells = labs.map((lab) => own.find((r) => r.file === lab));
-    columns.push([column(axis, value, own), ...cells.map((r) => (r ? words(r) : 'not run'))]);
+  if (axisValues === '') continue;
+  const reports = await runMatrix(axis, axisValues);
+  for (const value of axisValues.split(',')) {
+    const columnReports = reports.filter((r) => r.cell === `${axis}=${value}`);
+    const cells = labs.map((lab) => columnReports.find((r) => r.file === lab));
+    columns.push([
+      getColumnTitle(axis, value, columnReports),
+      ...cells.map((r) => (r ? describeResult(r) : 'not run')),
+    ]);
   }
 }
-const row = (cells) => process.stdout.write(`| ${cells.join(' | ')} |\n`);
-row(['lab', ...columns.map(([head]) => head)]);
-row(['---', ...columns.map(() => '---')]);
-for (const [i, lab] of labs.entries()) row([lab, ...columns.map((cells) => cells[i + 1])]);
+const printRow = (cells) => process.stdout.write(`| ${cells.join(' | ')} |\n`);
+printRow(['lab', ...columns.map(([title]) => title)]);
+printRow(['---', ...columns.map(() => '---')]);
+for (const [i, lab] of labs.entries()) printRow([lab, ...columns.map((cells) => cells[i + 1])]);

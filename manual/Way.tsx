@@ -1,11 +1,11 @@
 import { render } from 'preact-render-to-string';
 import type { PacketWalkthrough } from '../src/graph/packet-path.ts';
-import { snatWalk, walksOf } from '../src/graph/walk.ts';
+import { buildServiceWalkthroughs, buildSnatWalkthrough } from '../src/graph/walk.ts';
 import type { Lab } from '../src/model/lab.ts';
 import type { Diagram } from '../src/page/data.ts';
-import { pictureOf } from '../src/page/picture.ts';
+import { buildDiagram } from '../src/page/picture.ts';
 import { Topology } from '../web/components/Topology.tsx';
-import { checkPage } from './page.ts';
+import { getCheckPageName } from './page.ts';
 
 interface PacketPathProps {
   readonly lab: Lab;
@@ -16,43 +16,46 @@ interface PacketPathProps {
 }
 
 /** Renders the topology diagram used in reports, followed by the hop descriptions of `lab explain`. */
-export function way(props: PacketPathProps): string {
-  return render(<Way {...props} />);
+export function renderPacketPath(props: PacketPathProps): string {
+  return render(<PacketPathView {...props} />);
 }
 
-function Way({ lab, only, explained = true }: PacketPathProps) {
-  const walks = [...lab.services.flatMap((s) => walksOf(lab, s)), ...lab.snat.map((rule) => snatWalk(lab, rule))];
+function PacketPathView({ lab, only: checkId, explained: showHops = true }: PacketPathProps) {
+  const traces = [
+    ...lab.services.flatMap((s) => buildServiceWalkthroughs(lab, s)),
+    ...lab.snat.map((rule) => buildSnatWalkthrough(lab, rule)),
+  ];
   return (
     <div class="walked">
-      <Drawing picture={pictureOf(lab)} name={lab.name} />
-      {explained && walks.map((walk) => <Hops walk={walk} only={only} />)}
+      <TopologyDiagram picture={buildDiagram(lab)} name={lab.name} />
+      {showHops && traces.map((trace) => <Hops walk={trace} only={checkId} />)}
     </div>
   );
 }
 
 /** Embeds the diagram data so that client.tsx can hydrate it. */
-function Drawing({ picture, name }: { picture: Diagram; name: string }) {
+function TopologyDiagram({ picture: diagram, name }: { picture: Diagram; name: string }) {
   return (
-    <div class="drawing" data-name={name} data-picture={JSON.stringify(picture)}>
-      <Topology picture={picture} name={name} chosen={picture.ways.length > 0 ? 0 : undefined} />
+    <div class="drawing" data-name={name} data-picture={JSON.stringify(diagram)}>
+      <Topology picture={diagram} name={name} chosen={diagram.ways.length > 0 ? 0 : undefined} />
     </div>
   );
 }
 
-function Hops({ walk, only }: { walk: PacketWalkthrough; only: string | undefined }) {
-  const legs = walk.legs.filter((leg) => only === undefined || leg.checks.some((p) => p.id === only));
+function Hops({ walk: trace, only: checkId }: { walk: PacketWalkthrough; only: string | undefined }) {
+  const legs = trace.legs.filter((leg) => checkId === undefined || leg.checks.some((p) => p.id === checkId));
   if (legs.length === 0) return null;
   return (
     <section class="hops">
-      <h3>{walk.title}</h3>
-      {walk.similarNodes.length > 0 && <p class="muted">The same applies to {walk.similarNodes.join(', ')}.</p>}
+      <h3>{trace.title}</h3>
+      {trace.similarNodes.length > 0 && <p class="muted">The same applies to {trace.similarNodes.join(', ')}.</p>}
       <ol>
         {legs.map((leg) => (
           <li>
             <p>
               <strong>{leg.name}</strong> {leg.action}
             </p>
-            {leg.hops.map(({ from, to, segment, packet, why }) => (
+            {leg.hops.map(({ from, to, segment, packet, why: reason }) => (
               <p class="hop">
                 {from.node} → {to.node} on {segment}: <code>{`${packet.src} → ${packet.dst}`}</code>
                 {packet.outer && (
@@ -61,12 +64,12 @@ function Hops({ walk, only }: { walk: PacketWalkthrough; only: string | undefine
                     in {packet.outer.kind} <code>{`${packet.outer.src} → ${packet.outer.dst}`}</code>
                   </>
                 )}
-                <span class="muted"> ({why})</span>
+                <span class="muted"> ({reason})</span>
               </p>
             ))}
             {leg.checks.map(({ id, expected: promised }) => (
               <p class="proof">
-                verified by <a href={`${checkPage(id)}.html`}>{id}</a>: {promised}
+                verified by <a href={`${getCheckPageName(id)}.html`}>{id}</a>: {promised}
               </p>
             ))}
           </li>

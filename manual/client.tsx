@@ -3,7 +3,7 @@ import MiniSearch from 'minisearch';
 import { hydrate } from 'preact';
 import type { Diagram } from '../src/page/data.ts';
 import { Topology } from '../web/components/Topology.tsx';
-import { SEARCHED, type SearchDocument } from './searched.ts';
+import { SEARCH_OPTIONS, type SearchDocument } from './searched.ts';
 
 declare global {
   interface Window {
@@ -12,12 +12,12 @@ declare global {
   }
 }
 
-const MOST_FOUND = 12;
+const MAX_SEARCH_RESULTS = 12;
 
-for (const drawing of document.querySelectorAll<HTMLElement>('.drawing')) {
-  const picture = JSON.parse(drawing.dataset['picture'] ?? '') as Diagram;
-  const chosen = picture.ways.length > 0 ? 0 : undefined;
-  hydrate(<Topology picture={picture} name={drawing.dataset['name'] ?? ''} chosen={chosen} />, drawing);
+for (const container of document.querySelectorAll<HTMLElement>('.drawing')) {
+  const diagram = JSON.parse(container.dataset['picture'] ?? '') as Diagram;
+  const initialPath = diagram.ways.length > 0 ? 0 : undefined;
+  hydrate(<Topology picture={diagram} name={container.dataset['name'] ?? ''} chosen={initialPath} />, container);
 }
 
 const input = document.querySelector<HTMLInputElement>('input[type=search]');
@@ -26,19 +26,19 @@ let index: MiniSearch<SearchDocument> | undefined;
 
 function search(): void {
   if (!input || !list) return;
-  index ??= MiniSearch.loadJSON<SearchDocument>(window.manual ?? '{}', SEARCHED);
-  const found = input.value.trim() === '' ? [] : index.search(input.value).slice(0, MOST_FOUND);
+  index ??= MiniSearch.loadJSON<SearchDocument>(window.manual ?? '{}', SEARCH_OPTIONS);
+  const results = input.value.trim() === '' ? [] : index.search(input.value).slice(0, MAX_SEARCH_RESULTS);
   list.replaceChildren(
-    ...found.map(({ id, title, part }) => {
-      const [item, link, about] = [
+    ...results.map(({ id, title, part }) => {
+      const [item, link, sectionLabel] = [
         document.createElement('li'),
         document.createElement('a'),
         document.createElement('small'),
       ];
       link.href = `${id}.html`;
       link.textContent = title;
-      about.textContent = part;
-      link.append(' ', about);
+      sectionLabel.textContent = part;
+      link.append(' ', sectionLabel);
       item.append(link);
       return item;
     }),

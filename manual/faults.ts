@@ -1,21 +1,21 @@
 import type { FaultDefinition } from '../src/faults/fault.ts';
-import { faults } from '../src/faults/index.ts';
-import { formOf, parseFault } from '../src/faults/parse.ts';
-import { stepOf } from '../src/library/measurement.ts';
+import { faultDefinitions } from '../src/faults/index.ts';
+import { formatFaultSyntax, parseFault } from '../src/faults/parse.ts';
+import { buildMeasurementStep } from '../src/library/measurement.ts';
 import type { Lab } from '../src/model/lab.ts';
 import type { FaultKind } from '../src/model/words.ts';
-import { promisesOf } from '../src/scenario/run.ts';
-import { catalogue, catalogueOf, labLinks } from './labs.ts';
-import { checkPage, escaped, type ManualPage } from './page.ts';
-import { way } from './Way.tsx';
+import { declareStepChecks } from '../src/scenario/run.ts';
+import { catalogue, filterCatalogue, renderLabLinks } from './labs.ts';
+import { escapeHtml, getCheckPageName, type ManualPage } from './page.ts';
+import { renderPacketPath } from './Way.tsx';
 
-const ADVERTS = {
+const ADVERT_EFFECTS = {
   'go on': 'continue',
   stop: 'stop, and the backup takes over after the master down interval',
   resign: 'end with a priority 0 advert, and the backup takes over immediately',
   split: 'continue but do not reach another member, which can result in two masters',
 } as const;
-const SERVING = {
+const SERVING_EFFECTS = {
   keeps: 'keeps its connections',
   refuses: 'refuses connections, which health checks and clients detect immediately',
   silent: 'does not respond, so health checks and clients time out',
@@ -24,70 +24,70 @@ const SERVING = {
 } as const;
 
 /** Labs to use for examples, in order of preference. */
-const SHOWN = ['fnat-keepalived', 'dr-ospf', 'faults', 'reload'];
+const EXAMPLE_LABS = ['fnat-keepalived', 'dr-ospf', 'faults', 'reload'];
 
 /** Builds a page per fault: what it does, how it is detected, and the maximum client impact. */
-export function faultPages(): readonly ManualPage[] {
-  return (Object.keys(faults) as FaultKind[]).map((kind) => {
-    const story = faults[kind];
-    const labs = catalogueOf((lab) => lab.scenario.some((s) => s.kind === 'fault' && s.fault.kind === kind));
-    const example = exampleOf(kind, story, [...SHOWN, ...labs]);
+export function buildFaultPages(): readonly ManualPage[] {
+  return (Object.keys(faultDefinitions) as FaultKind[]).map((kind) => {
+    const definition = faultDefinitions[kind];
+    const labs = filterCatalogue((lab) => lab.scenario.some((s) => s.kind === 'fault' && s.fault.kind === kind));
+    const example = renderExample(kind, definition, [...EXAMPLE_LABS, ...labs]);
     return {
       name: `fault-${kind}`,
       title: kind,
       part: 'Faults' as const,
       body: [
-        `<p>${escaped(sentence(story.summary))}</p>`,
-        `<p>Syntax: <code>${escaped(formOf(kind))}</code></p>`,
+        `<p>${escapeHtml(toSentence(definition.summary))}</p>`,
+        `<p>Syntax: <code>${escapeHtml(formatFaultSyntax(kind))}</code></p>`,
         example,
         '<h2>Labs</h2>',
-        labLinks(labs),
+        renderLabLinks(labs),
       ].join('\n'),
     };
   });
 }
 
-function sentence(text: string): string {
+function toSentence(text: string): string {
   return `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
 }
 
 /** Renders commands, effects, expectations and the packet path for the first lab that supports the fault. */
-function exampleOf(kind: FaultKind, story: FaultDefinition, names: readonly string[]): string {
+function renderExample(kind: FaultKind, definition: FaultDefinition, names: readonly string[]): string {
   for (const name of names) {
     const lab = catalogue.get(name);
     const fault =
       lab &&
-      targets(lab)
+      listCandidateTargets(lab)
         .map((t) => parseFault(`${kind}:${t}`, lab))
         .find((f) => f.ok);
     if (!lab || !fault?.ok) continue;
     const { text, node } = fault.value;
     const vrrp = lab.vrrp.find((v) => v.members.some((m) => m.node === node));
-    const real = lab.nodes.find((n) => n.name === node)?.kind === 'realserver';
-    const noticed = [
-      ...(vrrp ? [`adverts of ${node} ${ADVERTS[story.adverts(fault.value, vrrp, lab)]}`] : []),
-      ...(real ? [`${node} as a real server ${SERVING[story.serving(fault.value)]}`] : []),
-      ...(story.spares === undefined ? [] : [`no request may be lost, because ${story.spares}`]),
+    const isRealServer = lab.nodes.find((n) => n.name === node)?.kind === 'realserver';
+    const effects = [
+      ...(vrrp ? [`adverts of ${node} ${ADVERT_EFFECTS[definition.adverts(fault.value, vrrp, lab)]}`] : []),
+      ...(isRealServer ? [`${node} as a real server ${SERVING_EFFECTS[definition.serving(fault.value)]}`] : []),
+      ...(definition.spares === undefined ? [] : [`no request may be lost, because ${definition.spares}`]),
     ];
-    const promised = promisesOf(lab, stepOf(lab, { fault: text, runs: 1, flows: 1 })).filter(
+    const expectations = declareStepChecks(lab, buildMeasurementStep(lab, { fault: text, runs: 1, flows: 1 })).filter(
       (p) => !p.id.startsWith('table.'), // table checks run in every step
     );
     return [
-      `<h2>${escaped(text)} in ${name}</h2>`,
-      `<pre><code>lab up ${name}\nlab fault ${name} ${escaped(text)}\nlab heal ${name}\nlab measure ${name} --fault ${escaped(text)} --runs 10</code></pre>`,
-      noticed.length > 0 ? `<ul>${noticed.map((line) => `<li>${escaped(line)}</li>`).join('')}</ul>` : '',
-      promised.length > 0
-        ? `<h3>What its test proves</h3><ul>${promised.map((p) => `<li><a href="${checkPage(p.id)}.html">${p.id}</a>: ${escaped(p.expected)}</li>`).join('')}</ul>`
+      `<h2>${escapeHtml(text)} in ${name}</h2>`,
+      `<pre><code>lab up ${name}\nlab fault ${name} ${escapeHtml(text)}\nlab heal ${name}\nlab measure ${name} --fault ${escapeHtml(text)} --runs 10</code></pre>`,
+      effects.length > 0 ? `<ul>${effects.map((line) => `<li>${escapeHtml(line)}</li>`).join('')}</ul>` : '',
+      expectations.length > 0
+        ? `<h3>What its test proves</h3><ul>${expectations.map((p) => `<li><a href="${getCheckPageName(p.id)}.html">${p.id}</a>: ${escapeHtml(p.expected)}</li>`).join('')}</ul>`
         : '',
       '<h3>Packet path before the fault</h3>',
-      way({ lab }),
+      renderPacketPath({ lab }),
     ].join('\n');
   }
   return '';
 }
 
 /** Lists possible fault targets: nodes, programs, links and node pairs. */
-function targets({ nodes, services }: Lab): readonly string[] {
+function listCandidateTargets({ nodes, services }: Lab): readonly string[] {
   const order = ['director', 'realserver', 'switch', 'client', 'host'];
   const names = [...nodes].sort((a, b) => order.indexOf(a.kind) - order.indexOf(b.kind)).map((n) => n.name);
   return [

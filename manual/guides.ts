@@ -34,36 +34,41 @@ const GUIDES: Readonly<Record<string, ManualPage['part']>> = {
   'CHANGELOG.md': 'About lvslab',
 };
 
-export function guidePages(): readonly ManualPage[] {
-  return Object.entries(GUIDES).map(([path, part]) => {
+export function buildGuidePages(): readonly ManualPage[] {
+  return Object.entries(GUIDES).map(([path, section]) => {
     const text = readFileSync(path, 'utf8');
     const [, title = path] = /^# (.+)$/m.exec(text) ?? [];
-    return { name: pageOf(path), title, part, body: rendered(text.replace(/^# .+\n/m, ''), path) };
+    return {
+      name: toPageName(path),
+      title,
+      part: section,
+      body: renderManualMarkdown(text.replace(/^# .+\n/m, ''), path),
+    };
   });
 }
 
-function pageOf(path: string): string {
+function toPageName(path: string): string {
   return basename(path, '.md').toLowerCase();
 }
 
 /** Renders Markdown as HTML and rewrites links to point to manual pages. */
-export function rendered(text: string, path: string): string {
+export function renderManualMarkdown(text: string, path: string): string {
   const markdown = new MarkdownIt({ html: false, linkify: false }).use(anchor);
-  const led = (target: string) => {
+  const rewriteLink = (target: string) => {
     if (/^[a-z]+:|^#/.test(target)) return target;
-    const [file = '', place] = target.split('#');
-    const there = normalize(join(dirname(path), file));
-    if (!existsSync(there)) throw new Error(`${path} has a link to ${target}, which does not exist`);
-    const rest = place === undefined ? '' : `#${place}`;
-    if (there in GUIDES) return `${pageOf(there)}.html${rest}`;
-    if (dirname(there) === 'labs') return `lab-${basename(there)}.html${rest}`;
-    return there.endsWith('.png') ? basename(there) : `../${there}`; // valid in both a clone and the package
+    const [file = '', fragment] = target.split('#');
+    const targetPath = normalize(join(dirname(path), file));
+    if (!existsSync(targetPath)) throw new Error(`${path} has a link to ${target}, which does not exist`);
+    const suffix = fragment === undefined ? '' : `#${fragment}`;
+    if (targetPath in GUIDES) return `${toPageName(targetPath)}.html${suffix}`;
+    if (dirname(targetPath) === 'labs') return `lab-${basename(targetPath)}.html${suffix}`;
+    return targetPath.endsWith('.png') ? basename(targetPath) : `../${targetPath}`; // valid in both a clone and the package
   };
   markdown.core.ruler.push('links', ({ tokens }) => {
     for (const token of tokens.flatMap((t) => t.children ?? []))
       for (const name of ['href', 'src']) {
         const target = token.attrGet(name);
-        if (target !== null) token.attrSet(name, led(String(target)));
+        if (target !== null) token.attrSet(name, rewriteLink(String(target)));
       }
   });
   return markdown.render(text);

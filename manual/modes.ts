@@ -1,9 +1,9 @@
 import type { LabTemplate } from '../src/lab/template.ts';
-import { catalogueOf, labLinks, madeLab } from './labs.ts';
+import { createTemplateLab, filterCatalogue, renderLabLinks } from './labs.ts';
 import type { ManualPage } from './page.ts';
-import { way } from './Way.tsx';
+import { renderPacketPath } from './Way.tsx';
 
-const WORDS: Readonly<Record<LabTemplate['mode'], string>> = {
+const DESCRIPTIONS: Readonly<Record<LabTemplate['mode'], string>> = {
   nat: 'The director rewrites the destination from the VIP to the selected real server and preserves the client address. Real servers must use the director as their gateway so that it can restore the VIP in replies.',
   fnat: 'The director rewrites both addresses: the destination to the real server, and the source to one of its local addresses (LIPs). Replies are addressed to the director, so real servers do not need it as their gateway. DPVS passes the client address in a TCP option (TOA).',
   dr: 'Direct routing: the director rewrites the destination MAC address and leaves the IP packet unchanged. Real servers also have the VIP, do not answer ARP for it, and reply directly to the client. The director and real servers must share a segment.',
@@ -17,21 +17,23 @@ const ARMS = [
 ] as const;
 
 /** Builds a page per forwarding mode, showing the packet path in one-arm and two-arm topologies. */
-export function modePages(): readonly ManualPage[] {
-  return (Object.keys(WORDS) as LabTemplate['mode'][]).map((mode) => ({
+export function buildModePages(): readonly ManualPage[] {
+  return (Object.keys(DESCRIPTIONS) as LabTemplate['mode'][]).map((mode) => ({
     name: `mode-${mode}`,
     title: mode,
     part: 'Forwarding modes',
     body: [
-      `<p>${WORDS[mode]}</p>`,
-      ...ARMS.flatMap(([arm, title, words]) => {
-        const lab = madeLab({ mode, arm });
+      `<p>${DESCRIPTIONS[mode]}</p>`,
+      ...ARMS.flatMap(([arm, title, description]) => {
+        const lab = createTemplateLab({ mode, arm });
         const command = `lab init mine --mode ${mode} --arm ${arm}`;
-        return lab ? [`<h2>${title}</h2><p>${words}</p><pre><code>${command}</code></pre>`, way({ lab })] : [];
+        return lab
+          ? [`<h2>${title}</h2><p>${description}</p><pre><code>${command}</code></pre>`, renderPacketPath({ lab })]
+          : [];
       }),
       '<h2>Labs</h2>',
-      labLinks(
-        catalogueOf((lab) =>
+      renderLabLinks(
+        filterCatalogue((lab) =>
           mode === 'snat'
             ? lab.snat.length > 0
             : lab.services.some((s) => s.mode === mode || s.reals.some((r) => r.mode === mode)),

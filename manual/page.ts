@@ -1,5 +1,5 @@
 /** In navigation order. */
-export const PARTS = [
+export const MANUAL_SECTIONS = [
   'Start',
   'Guides',
   'Forwarding modes',
@@ -17,15 +17,15 @@ export interface ManualPage {
   /** File name without `.html`. */
   readonly name: string;
   readonly title: string;
-  readonly part: (typeof PARTS)[number];
+  readonly part: (typeof MANUAL_SECTIONS)[number];
   /** The HTML below the title. */
   readonly body: string;
 }
 
-export function escaped(text: string): string {
+export function escapeHtml(text: string): string {
   return text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;').replaceAll('"', '&quot;');
 }
 
-export function checkPage(id: string): string {
+export function getCheckPageName(id: string): string {
   return `check-${id.replaceAll('.', '-')}`;
 }

@@ -1,75 +1,81 @@
 import { readFileSync } from 'node:fs';
 import type { CliCommand } from '../src/commands/verb.ts';
-import { type CommandGroup, verbs } from '../src/commands/verbs.ts';
-import { rendered } from './guides.ts';
-import { escaped, type ManualPage } from './page.ts';
+import { type CommandGroup, cliCommands } from '../src/commands/verbs.ts';
+import { renderManualMarkdown } from './guides.ts';
+import { escapeHtml, type ManualPage } from './page.ts';
 
 /** Builds the CLI reference from the command definitions. */
-export function commandPage(): ManualPage {
-  const all = verbs.flatMap((one) => ('verbs' in one ? inGroup(one) : [section(one.name, one)]));
-  return { name: 'commands', title: 'Commands', part: 'Reference', body: all.join('\n') };
+export function buildCommandReference(): ManualPage {
+  const sections = cliCommands.flatMap((entry) =>
+    'verbs' in entry ? renderGroup(entry) : [renderCommand(entry.name, entry)],
+  );
+  return { name: 'commands', title: 'Commands', part: 'Reference', body: sections.join('\n') };
 }
 
-function inGroup({ name, verbs: own }: CommandGroup): readonly string[] {
-  return own.map((verb) => section(`${name} ${verb.name}`, verb));
+function renderGroup({ name, verbs: subcommands }: CommandGroup): readonly string[] {
+  return subcommands.map((command) => renderCommand(`${name} ${command.name}`, command));
 }
 
-function section(name: string, verb: CliCommand): string {
+function renderCommand(name: string, command: CliCommand): string {
   const rows = [
-    ...Object.values(verb.arguments).map((a) => [a.form, a.help]),
-    ...Object.values(verb.flags).map(({ option }) => [option.flags, option.description]),
+    ...Object.values(command.arguments).map((a) => [a.form, a.help]),
+    ...Object.values(command.flags).map(({ option }) => [option.flags, option.description]),
   ];
   return [
     `<h2 id="${name.replaceAll(' ', '-')}">lab ${name}</h2>`,
-    `<p>${escaped(sentence(verb.summary))}</p>`,
-    ...verb.notes.map((note) => `<p>${escaped(note)}</p>`),
+    `<p>${escapeHtml(toSentence(command.summary))}</p>`,
+    ...command.notes.map((note) => `<p>${escapeHtml(note)}</p>`),
     rows.length > 0
-      ? `<table><tbody>${rows.map(([form = '', help = '']) => `<tr><td><code>${escaped(form)}</code></td><td>${escaped(help)}</td></tr>`).join('')}</tbody></table>`
+      ? `<table><tbody>${rows.map(([form = '', help = '']) => `<tr><td><code>${escapeHtml(form)}</code></td><td>${escapeHtml(help)}</td></tr>`).join('')}</tbody></table>`
       : '',
-    `<pre><code>${verb.examples.map(escaped).join('\n')}</code></pre>`,
+    `<pre><code>${command.examples.map(escapeHtml).join('\n')}</code></pre>`,
   ].join('\n');
 }
 
-function sentence(text: string): string {
+function toSentence(text: string): string {
   return `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
 }
 
 /** An exported declaration of a .d.ts file, with its comment. */
-const DECLARED =
+const EXPORTED_DECLARATION =
   /(\/\*\*(?:[^*]|\*(?!\/))*\*\/\n)?export (?:declare )?(?:class|interface|type|function) (\w+)[^\n]*(?:\n(?!export |\/\/ |\/\*\*)[^\n]*)*/g;
 /** Maps each package entry point to its declaration file. */
-const ENTRIES = {
+const ENTRY_POINTS = {
   lvslab: 'library/index.d.ts',
   'lvslab/testcontainers': 'library/testcontainers.d.ts',
 } as const;
 
 /** Builds the library reference from the API snapshot, which a test keeps up to date. */
-export function libraryPage(): ManualPage {
-  const surface = readFileSync('test/cli/library.txt', 'utf8');
-  const [, ...files] = surface.split(/^\/\/ (?=[\w./-]+\.d\.ts$)/m);
-  const textOf = (name: string) => files.find((file) => file.startsWith(name)) ?? '';
-  const exported = textOf(ENTRIES.lvslab).match(/\{[^}]*\}/g) ?? [];
-  const own = new Set(exported.flatMap((names) => names.match(/\w+/g) ?? []));
-  const reasons = [...textOf('failure-words.d.ts').matchAll(/^ {4}'?([a-z-]+)'?: \(/gm)].map(([, reason]) => reason);
-  const body = Object.entries(ENTRIES).flatMap(([entry, file]) => {
+export function buildLibraryReference(): ManualPage {
+  const apiSnapshot = readFileSync('test/cli/library.txt', 'utf8');
+  const [, ...files] = apiSnapshot.split(/^\/\/ (?=[\w./-]+\.d\.ts$)/m);
+  const findFileText = (name: string) => files.find((file) => file.startsWith(name)) ?? '';
+  const exported = findFileText(ENTRY_POINTS.lvslab).match(/\{[^}]*\}/g) ?? [];
+  const publicNames = new Set(exported.flatMap((names) => names.match(/\w+/g) ?? []));
+  const reasons = [...findFileText('failure-words.d.ts').matchAll(/^ {4}'?([a-z-]+)'?: \(/gm)].map(
+    ([, reason]) => reason,
+  );
+  const body = Object.entries(ENTRY_POINTS).flatMap(([entry, file]) => {
     const texts =
-      file === ENTRIES.lvslab ? files.filter((f) => !f.startsWith(ENTRIES['lvslab/testcontainers'])) : [textOf(file)];
-    const declared = texts.flatMap((text) => [...text.matchAll(DECLARED)]);
+      file === ENTRY_POINTS.lvslab
+        ? files.filter((f) => !f.startsWith(ENTRY_POINTS['lvslab/testcontainers']))
+        : [findFileText(file)];
+    const declarations = texts.flatMap((text) => [...text.matchAll(EXPORTED_DECLARATION)]);
     return [
       `<h2>import … from '${entry}'</h2>`,
-      ...declared
-        .filter(([, , name = '']) => file !== ENTRIES.lvslab || own.has(name))
-        .map(([whole, comment = '', name = '']) => {
-          const words = comment.replaceAll(/^\s*\/?\*+\/? ?|\*\/$/gm, '').trim();
-          const code = escaped(whole.slice(comment.length).trim());
-          return `<h3 id="${name}">${name}</h3>\n${rendered(words, 'src/library')}\n<pre><code>${code}</code></pre>`;
+      ...declarations
+        .filter(([, , name = '']) => file !== ENTRY_POINTS.lvslab || publicNames.has(name))
+        .map(([match, comment = '', name = '']) => {
+          const description = comment.replaceAll(/^\s*\/?\*+\/? ?|\*\/$/gm, '').trim();
+          const code = escapeHtml(match.slice(comment.length).trim());
+          return `<h3 id="${name}">${name}</h3>\n${renderManualMarkdown(description, 'src/library')}\n<pre><code>${code}</code></pre>`;
         }),
     ];
   });
-  const listed = [
+  const reasonsSection = [
     '<h2 id="reasons">Failure reasons</h2>',
     '<p>Each reason has its own typed details, a message and a hint.</p>',
     `<p>${reasons.map((reason) => `<code>${reason}</code>`).join(', ')}</p>`,
   ];
-  return { name: 'api', title: 'Library', part: 'Reference', body: [...body, ...listed].join('\n') };
+  return { name: 'api', title: 'Library', part: 'Reference', body: [...body, ...reasonsSection].join('\n') };
 }

@@ -1,11 +1,11 @@
 import type { Lab } from '../src/model/lab.ts';
 import { SCHEDULERS, type Scheduler } from '../src/model/words.ts';
-import { promisesOf } from '../src/scenario/run.ts';
-import { catalogueOf, labLinks, madeLab } from './labs.ts';
-import { checkPage, escaped, type ManualPage } from './page.ts';
-import { way } from './Way.tsx';
+import { declareStepChecks } from '../src/scenario/run.ts';
+import { createTemplateLab, filterCatalogue, renderLabLinks } from './labs.ts';
+import { escapeHtml, getCheckPageName, type ManualPage } from './page.ts';
+import { renderPacketPath } from './Way.tsx';
 
-const WORDS: Readonly<Record<Scheduler, string>> = {
+const DESCRIPTIONS: Readonly<Record<Scheduler, string>> = {
   rr: 'Round robin: each new connection goes to the next real server in turn.',
   wrr: 'Weighted round robin: distributes connections in proportion to the weights of the real servers.',
   lc: 'Least connections: selects the real server with the fewest open connections.',
@@ -24,28 +24,35 @@ const WORDS: Readonly<Record<Scheduler, string>> = {
 };
 
 /** Builds a page per scheduler: how it selects a real server and how that is verified. */
-export function schedulerPages(): readonly ManualPage[] {
+export function buildSchedulerPages(): readonly ManualPage[] {
   return SCHEDULERS.map((scheduler) => {
-    const labs = catalogueOf((lab) => lab.services.some((s) => s.scheduler === scheduler));
-    const made = madeLab({ mode: 'dr', name: scheduler });
-    const lab: Lab | undefined = made && {
-      ...made,
-      services: made.services.map((s) => ({
+    const labs = filterCatalogue((lab) => lab.services.some((s) => s.scheduler === scheduler));
+    const baseLab = createTemplateLab({ mode: 'dr', name: scheduler });
+    const lab: Lab | undefined = baseLab && {
+      ...baseLab,
+      services: baseLab.services.map((s) => ({
         ...s,
         scheduler,
         reals: s.reals.map((r, i) => ({ ...r, weight: 2 - i })),
       })),
     };
-    const promise =
-      lab && promisesOf(lab, { kind: 'contract', service: 'web' }).find((p) => p.id === `scheduler.${scheduler}`);
-    const proof = promise
-      ? `<p>Its contract proves it by <a href="${checkPage(promise.id)}.html">${promise.id}</a>: ${escaped(promise.expected)}.</p>`
+    const expectation =
+      lab &&
+      declareStepChecks(lab, { kind: 'contract', service: 'web' }).find((p) => p.id === `scheduler.${scheduler}`);
+    const verification = expectation
+      ? `<p>Its contract proves it by <a href="${getCheckPageName(expectation.id)}.html">${expectation.id}</a>: ${escapeHtml(expectation.expected)}.</p>`
       : '<p>The contract of a service with this scheduler records which real server receives each connection.</p>';
     return {
       name: `scheduler-${scheduler}`,
       title: scheduler,
       part: 'Schedulers' as const,
-      body: [`<p>${WORDS[scheduler]}</p>`, proof, lab ? way({ lab }) : '', '<h2>Labs</h2>', labLinks(labs)].join('\n'),
+      body: [
+        `<p>${DESCRIPTIONS[scheduler]}</p>`,
+        verification,
+        lab ? renderPacketPath({ lab }) : '',
+        '<h2>Labs</h2>',
+        renderLabLinks(labs),
+      ].join('\n'),
     };
   });
 }

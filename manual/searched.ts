@@ -10,7 +10,7 @@ export interface SearchDocument {
 }
 
 /** The index must be built and loaded with the same options. */
-export const SEARCHED: Options<SearchDocument> = {
+export const SEARCH_OPTIONS: Options<SearchDocument> = {
   fields: ['title', 'part', 'text'],
   storeFields: ['title', 'part'],
   searchOptions: { boost: { title: 5, part: 2 }, prefix: true, fuzzy: 0.15 },

@@ -2,14 +2,14 @@
 // report template and the live page.
 import { rmSync, writeFileSync } from 'node:fs';
 import { build } from 'esbuild';
-import { licensesIn } from './licenses.mjs';
-import { livePage, pageShell } from './page.mjs';
+import { collectLicenses } from './licenses.mjs';
+import { buildLivePage, buildReportTemplate } from './page.mjs';
 
 /**
  * Stubs out unused library modules that slow down startup: dockerode's BuildKit session, its SSH client (lvslab runs
  * the user's `ssh`), and the XML parser (lvslab only writes XML).
  */
-const uncalled = {
+const stubUnusedModules = {
   name: 'uncalled',
   setup: ({ onLoad }) =>
     onLoad({ filter: /(dockerode\/lib\/session|docker-modem\/lib\/ssh|xmldom\/lib\/dom-parser)\.js$/ }, () => ({
@@ -26,7 +26,7 @@ const { metafile } = await build({
   },
   outdir: 'dist',
   bundle: true,
-  plugins: [uncalled],
+  plugins: [stubUnusedModules],
   splitting: true,
   format: 'esm',
   platform: 'node',
@@ -45,6 +45,6 @@ const { metafile } = await build({
   metafile: true,
   logLevel: 'warning',
 });
-writeFileSync('dist/licenses.txt', licensesIn(metafile));
-writeFileSync('dist/report.html', await pageShell());
-writeFileSync('dist/live.html', await livePage());
+writeFileSync('dist/licenses.txt', collectLicenses(metafile));
+writeFileSync('dist/report.html', await buildReportTemplate());
+writeFileSync('dist/live.html', await buildLivePage());

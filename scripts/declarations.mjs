@@ -4,22 +4,22 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 
-const OUT = 'dist/types';
-const SURFACE = ['library/index.d.ts', 'library/testcontainers.d.ts'];
+const OUTPUT_DIR = 'dist/types';
+const ENTRY_POINTS = ['library/index.d.ts', 'library/testcontainers.d.ts'];
 /** Matches the module path in a relative import or export. */
-const FROM = /(from |import\()'(\.[^']*)\.ts'/g;
+const RELATIVE_IMPORT = /(from |import\()'(\.[^']*)\.ts'/g;
 
-const all = mkdtempSync(join(tmpdir(), 'lvslab-types-'));
+const tempDir = mkdtempSync(join(tmpdir(), 'lvslab-types-'));
 try {
-  execFileSync('node_modules/.bin/tsc', ['-p', 'tsconfig.library.json', '--outDir', all], { stdio: 'inherit' });
-  rmSync(OUT, { recursive: true, force: true });
-  const wanted = new Set(SURFACE);
-  for (const file of wanted) {
-    const text = readFileSync(join(all, file), 'utf8');
-    for (const [, , path] of text.matchAll(FROM)) wanted.add(join(dirname(file), `${path}.d.ts`));
-    mkdirSync(dirname(join(OUT, file)), { recursive: true });
-    writeFileSync(join(OUT, file), text.replaceAll(FROM, "$1'$2.js'"));
+  execFileSync('node_modules/.bin/tsc', ['-p', 'tsconfig.library.json', '--outDir', tempDir], { stdio: 'inherit' });
+  rmSync(OUTPUT_DIR, { recursive: true, force: true });
+  const reachable = new Set(ENTRY_POINTS);
+  for (const file of reachable) {
+    const text = readFileSync(join(tempDir, file), 'utf8');
+    for (const [, , path] of text.matchAll(RELATIVE_IMPORT)) reachable.add(join(dirname(file), `${path}.d.ts`));
+    mkdirSync(dirname(join(OUTPUT_DIR, file)), { recursive: true });
+    writeFileSync(join(OUTPUT_DIR, file), text.replaceAll(RELATIVE_IMPORT, "$1'$2.js'"));
   }
 } finally {
-  rmSync(all, { recursive: true, force: true });
+  rmSync(tempDir, { recursive: true, force: true });
 }

@@ -6,13 +6,13 @@ import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { $ } from 'zx';
 
-const CONFIG = '/etc/docker/daemon.json';
-const START_DEADLINE_MS = 30_000;
+const DAEMON_CONFIG = '/etc/docker/daemon.json';
+const START_TIMEOUT_MS = 30_000;
 /** Seconds to wait for another apt-get or dpkg. */
-const LOCK_DEADLINE_S = 300;
+const APT_LOCK_TIMEOUT_SECONDS = 300;
 
 /** Returns the active Docker context, or undefined for the default one. */
-export function contextOf(env) {
+export function getDockerContext(env) {
   if (env.DOCKER_HOST) return undefined;
   let name = env.DOCKER_CONTEXT;
   try {
@@ -26,9 +26,9 @@ export function contextOf(env) {
 }
 
 /** Returns whether an engine responds at DOCKER_HOST or the default socket. */
-function answers() {
+function pingEngine() {
   const host = process.env.DOCKER_HOST || 'unix:///var/run/docker.sock';
-  if (host.startsWith('ssh://') || process.env.DOCKER_TLS_VERIFY || contextOf(process.env))
+  if (host.startsWith('ssh://') || process.env.DOCKER_TLS_VERIFY || getDockerContext(process.env))
     return Promise.resolve(true); // `lab` checks it
   const url = host.startsWith('unix://') ? undefined : new URL(host);
   const target = url ? { host: url.hostname, port: url.port || 2375 } : { socketPath: host.slice('unix://'.length) };
@@ -49,76 +49,78 @@ function isDebian() {
   );
 }
 
-function stop(say, text) {
-  say(text);
+function exitWithError(report, text) {
+  report(text);
   process.exit(3);
 }
 
-async function has(command) {
+async function hasCommand(command) {
   return (await $({ nothrow: true, quiet: true })`command -v ${command}`).exitCode === 0;
 }
 
 /** Installs required and optional packages. Waits for the apt lock, since new machines often run automatic updates. */
-async function install(say, packages, more = []) {
-  const all = [...packages, ...more];
+async function install(report, packages, optionalPackages = []) {
+  const all = [...packages, ...optionalPackages];
   if (all.length === 0) return;
-  say(`installing ${all.join(' ')} from the Debian or Ubuntu archive (apt-get)`);
+  report(`installing ${all.join(' ')} from the Debian or Ubuntu archive (apt-get)`);
   const apt = $({ quiet: true, nothrow: true, env: { ...process.env, DEBIAN_FRONTEND: 'noninteractive' } });
-  const wait = ['-o', `DPkg::Lock::Timeout=${LOCK_DEADLINE_S}`];
-  const get = (names) => apt`apt-get ${wait} ${['install', '-yq', '--no-install-recommends', ...names]}`;
-  let { exitCode, stderr } = await apt`apt-get ${wait} ${['-o', 'Acquire::Check-Valid-Until=false', 'update', '-q']}`;
-  if (exitCode === 0) ({ exitCode, stderr } = await get(all));
-  if (exitCode !== 0 && more.length > 0) {
-    say(`skipping ${more.join(' ')}: ${stderr.trim()}`);
+  const lockArgs = ['-o', `DPkg::Lock::Timeout=${APT_LOCK_TIMEOUT_SECONDS}`];
+  const aptInstall = (names) => apt`apt-get ${lockArgs} ${['install', '-yq', '--no-install-recommends', ...names]}`;
+  let { exitCode, stderr } =
+    await apt`apt-get ${lockArgs} ${['-o', 'Acquire::Check-Valid-Until=false', 'update', '-q']}`;
+  if (exitCode === 0) ({ exitCode, stderr } = await aptInstall(all));
+  if (exitCode !== 0 && optionalPackages.length > 0) {
+    report(`skipping ${optionalPackages.join(' ')}: ${stderr.trim()}`);
     exitCode = 0;
-    if (packages.length > 0) ({ exitCode, stderr } = await get(packages));
+    if (packages.length > 0) ({ exitCode, stderr } = await aptInstall(packages));
   }
-  if (exitCode !== 0) stop(say, `apt-get cannot install ${packages.join(' ')}:\n${stderr.trim()}`);
+  if (exitCode !== 0) exitWithError(report, `apt-get cannot install ${packages.join(' ')}:\n${stderr.trim()}`);
 }
 
 /**
  * Adds crun as an extra runtime if the engine has no configuration yet, because it starts containers with less overhead
  * (docs/decisions.md).
  */
-async function offerCrun() {
-  if (existsSync(CONFIG) || !(await has('crun'))) return;
-  mkdirSync(dirname(CONFIG), { recursive: true });
-  writeFileSync(CONFIG, `${JSON.stringify({ runtimes: { crun: { path: '/usr/bin/crun' } } }, null, 2)}\n`);
+async function registerCrun() {
+  if (existsSync(DAEMON_CONFIG) || !(await hasCommand('crun'))) return;
+  mkdirSync(dirname(DAEMON_CONFIG), { recursive: true });
+  writeFileSync(DAEMON_CONFIG, `${JSON.stringify({ runtimes: { crun: { path: '/usr/bin/crun' } } }, null, 2)}\n`);
 }
 
-async function start(say) {
+async function start(report) {
   if (existsSync('/run/systemd/system')) {
-    say('starting the engine with systemctl');
+    report('starting the engine with systemctl');
     // The package may have started the engine before the configuration was written.
     await $({ quiet: true })`systemctl restart docker`;
   } else {
-    say('starting dockerd (log: /var/log/dockerd.log)');
+    report('starting dockerd (log: /var/log/dockerd.log)');
     const { spawn } = await import('node:child_process');
     const log = openSync('/var/log/dockerd.log', 'a');
     spawn('dockerd', [], { detached: true, stdio: ['ignore', log, log] }).unref();
   }
-  for (const deadline = Date.now() + START_DEADLINE_MS; Date.now() < deadline; await delay(100))
-    if (await answers()) return;
-  stop(say, 'the engine started but is not responding; see /var/log/dockerd.log');
+  for (const deadlineMs = Date.now() + START_TIMEOUT_MS; Date.now() < deadlineMs; await delay(100))
+    if (await pingEngine()) return;
+  exitWithError(report, 'the engine started but is not responding; see /var/log/dockerd.log');
 }
 
 /** Waits until an engine responds, installing and starting one if needed. Exits the process on failure. */
-export async function ensureEngine(say) {
-  const root = process.getuid?.() === 0;
-  const canInstall = root && isDebian();
-  if (!(await answers())) {
-    if (process.env.DOCKER_HOST) stop(say, `cannot connect to the engine at ${process.env.DOCKER_HOST} (DOCKER_HOST)`);
+export async function ensureEngine(report) {
+  const isRoot = process.getuid?.() === 0;
+  const canInstall = isRoot && isDebian();
+  if (!(await pingEngine())) {
+    if (process.env.DOCKER_HOST)
+      exitWithError(report, `cannot connect to the engine at ${process.env.DOCKER_HOST} (DOCKER_HOST)`);
     if (!canInstall)
-      stop(
-        say,
+      exitWithError(
+        report,
         'cannot connect to a container engine. Install Docker (on Debian or Ubuntu: apt-get install docker.io), start it, and make sure you can access its socket',
       );
-    const lacks = existsSync(CONFIG) || (await has('crun')) ? [] : ['crun'];
-    await install(say, (await has('dockerd')) ? [] : ['docker.io', 'iptables'], lacks);
-    await offerCrun();
-    await start(say);
+    const optionalPackages = existsSync(DAEMON_CONFIG) || (await hasCommand('crun')) ? [] : ['crun'];
+    await install(report, (await hasCommand('dockerd')) ? [] : ['docker.io', 'iptables'], optionalPackages);
+    await registerCrun();
+    await start(report);
   }
   // Only needed if no registry has the base image; the installation takes a second.
-  if (canInstall && !process.env.DOCKER_HOST && !(await has('mmdebstrap')))
-    await install(say, ['mmdebstrap', 'debian-archive-keyring']);
+  if (canInstall && !process.env.DOCKER_HOST && !(await hasCommand('mmdebstrap')))
+    await install(report, ['mmdebstrap', 'debian-archive-keyring']);
 }

@@ -5,17 +5,19 @@ import { join } from 'node:path';
 const PACKAGE = /^.*node_modules\/(?:@[^/]+\/)?[^/]+(?=\/)/;
 
 /** Returns the deduplicated licence texts of the packages in an esbuild metafile. */
-export function licensesIn({ outputs }) {
+export function collectLicenses({ outputs }) {
   const files = Object.values(outputs).flatMap(({ inputs }) => Object.entries(inputs));
   const folders = files.flatMap(([file, { bytesInOutput }]) => (bytesInOutput > 0 && file.match(PACKAGE)) || []);
-  const names = new Map();
+  const packagesByLicense = new Map();
   for (const folder of [...new Set(folders)].sort()) {
     const { name, version, license, author } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'));
     const texts = readdirSync(folder)
       .filter((file) => /^(licen[cs]e|copying|notice)/i.test(file))
       .map((file) => readFileSync(join(folder, file), 'utf8').trim());
     const text = texts.join('\n\n') || `${license}, by ${author?.name ?? author}`;
-    names.set(text, [...(names.get(text) ?? []), `${name} ${version}`]);
+    packagesByLicense.set(text, [...(packagesByLicense.get(text) ?? []), `${name} ${version}`]);
   }
-  return [...names].map(([text, of]) => `${of.join(', ')}\n\n${text}\n`).join(`\n${'-'.repeat(80)}\n\n`);
+  return [...packagesByLicense]
+    .map(([text, packages]) => `${packages.join(', ')}\n\n${text}\n`)
+    .join(`\n${'-'.repeat(80)}\n\n`);
 }

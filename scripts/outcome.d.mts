@@ -1,4 +1,7 @@
 import type { Report } from '../src/report/report.ts';
 
 /** Classifies a run by the exit code of `lab test` and the counts in its report, if any. */
-export function outcomeOf(status: number | null, counts: Report['counts'] | undefined): 'passed' | 'failed' | 'skipped';
+export function classifyOutcome(
+  status: number | null,
+  counts: Report['counts'] | undefined,
+): 'passed' | 'failed' | 'skipped';

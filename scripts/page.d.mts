@@ -1,5 +1,5 @@
 /** Builds the report template, with `@@DATA@@` as the data placeholder. */
-export function pageShell(): Promise<string>;
+export function buildReportTemplate(): Promise<string>;
 
 /** Builds the live page, which may only connect to its own server. */
-export function livePage(): Promise<string>;
+export function buildLivePage(): Promise<string>;

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { build } from 'esbuild';
-import { licensesIn } from './licenses.mjs';
+import { collectLicenses } from './licenses.mjs';
 
 /** Bundles a script or stylesheet. Licences are appended because pages are shared as single files. */
 export async function bundle(entry, options) {
@@ -16,12 +16,12 @@ export async function bundle(entry, options) {
     logLevel: 'warning',
     ...options,
   });
-  const licenses = licensesIn(metafile);
+  const licenses = collectLicenses(metafile);
   return `${outputFiles[0].text.trim()}${licenses && `\n/*!\n${licenses}*/`}`;
 }
 
 /** Builds a page with inline script and styles, and a Content Security Policy that blocks everything else. */
-async function page(folder, { title, body, head = '', styles, more = [] }) {
+async function buildPage(folder, { title, body, head = '', styles, more: extraDirectives = [] }) {
   const { version } = JSON.parse(readFileSync('package.json', 'utf8'));
   const script = await bundle(`web/${folder}/main.tsx`, {
     format: 'iife',
@@ -36,7 +36,7 @@ async function page(folder, { title, body, head = '', styles, more = [] }) {
     "default-src 'none'",
     `script-src ${hash(script)}`,
     `style-src ${styles ?? hash(style)}`,
-    ...more,
+    ...extraDirectives,
     "base-uri 'none'",
     "form-action 'none'",
   ].join('; ');
@@ -60,8 +60,8 @@ ${body}
 }
 
 /** Builds the report template, with `@@DATA@@` as the data placeholder. */
-export function pageShell() {
-  return page('report', {
+export function buildReportTemplate() {
+  return buildPage('report', {
     title: 'lvslab test report',
     body: `<noscript>This report requires JavaScript. The same results are in results.json and junit.xml.</noscript>
 <div id="app"></div>
@@ -70,8 +70,8 @@ export function pageShell() {
 }
 
 /** Builds the live page, which may only connect to its own server. */
-export function livePage() {
-  return page('live', {
+export function buildLivePage() {
+  return buildPage('live', {
     title: 'lvslab',
     body: `<noscript>This page requires JavaScript. Use \`lab watch\` to view a lab in the terminal.</noscript>
 <div id="app"></div>`,

@@ -12,13 +12,13 @@ mkdirSync(FOLDER, { recursive: true });
 for (const name of process.argv.slice(2)) {
   const { nodes } = parse(readFileSync(`labs/${name}/lab.yaml`, 'utf8'));
   const directors = Object.keys(nodes).filter((node) => nodes[node].kind === 'director');
-  const said = [];
+  const notes = [];
   const onEvent = (event) => {
-    if (event.type === 'note' && event.text.includes(' answers at ')) said.push(event.text);
+    if (event.type === 'note' && event.text.includes(' answers at ')) notes.push(event.text);
   };
   const lab = await Lab.up(name, { name: `record-${name}`, onEvent });
   try {
-    const parts = [...said];
+    const parts = [...notes];
     for (const node of directors)
       parts.push(`${node}# ipvsadm -Ln\n${(await lab.exec(node, 'ipvsadm', '-Ln')).stdout.trimEnd()}`);
     writeFileSync(`${FOLDER}/${name}.txt`, `${parts.join('\n\n')}\n`);

@@ -9,55 +9,55 @@ import { fileURLToPath } from 'node:url';
 const root = fileURLToPath(new URL('..', import.meta.url));
 process.chdir(root);
 
-export function say(text) {
+export function logStep(text) {
   process.stderr.write(`» ${text}\n`);
 }
 
 /** Runs a command with inherited stdio. If it fails, exits with its exit code. */
-export function must(command, args, options = {}) {
+export function runOrExit(command, args, options = {}) {
   const { status, signal, error } = spawnSync(command, args, { stdio: 'inherit', ...options });
   if (error) {
-    say(`${command}: ${error.message}`);
+    logStep(`${command}: ${error.message}`);
     process.exit(3);
   }
   if (status !== 0) process.exit(signal ? 130 : (status ?? 1));
 }
 
-function filesOf(folder) {
+function listFiles(folder) {
   return readdirSync(folder, { withFileTypes: true }).flatMap((e) =>
-    e.isDirectory() ? filesOf(join(folder, e.name)) : [join(folder, e.name)],
+    e.isDirectory() ? listFiles(join(folder, e.name)) : [join(folder, e.name)],
   );
 }
 
-function digest(paths) {
+function hashFiles(paths) {
   const hash = createHash('sha256').update(process.version);
   for (const path of paths.sort()) hash.update(path).update(readFileSync(path));
   return hash.digest('hex');
 }
 
 /** Runs a step only if its inputs have changed since the last run. */
-function once(stamp, inputs, text, work) {
-  const now = digest(inputs);
-  if (existsSync(stamp) && readFileSync(stamp, 'utf8') === now) return;
-  say(text);
-  work();
+function runIfChanged(stamp, inputs, text, action) {
+  const inputHash = hashFiles(inputs);
+  if (existsSync(stamp) && readFileSync(stamp, 'utf8') === inputHash) return;
+  logStep(text);
+  action();
   mkdirSync(join(stamp, '..'), { recursive: true });
-  writeFileSync(stamp, now);
+  writeFileSync(stamp, inputHash);
 }
 
 export async function setup() {
   const [major, minor] = process.versions.node.split('.').map(Number);
   if (major < 20 || (major === 20 && minor < 19)) {
-    say(`Node ${process.version} is too old: lvslab needs 20.19 or newer`);
+    logStep(`Node ${process.version} is too old: lvslab needs 20.19 or newer`);
     process.exit(3);
   }
-  once('node_modules/.lvslab', ['package-lock.json', 'package.json'], 'installing npm packages', () =>
-    must('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']),
+  runIfChanged('node_modules/.lvslab', ['package-lock.json', 'package.json'], 'installing npm packages', () =>
+    runOrExit('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']),
   );
-  once('dist/.lvslab', [...filesOf('src'), 'scripts/build.mjs', 'package-lock.json'], 'building', () =>
-    must(process.execPath, ['scripts/build.mjs']),
+  runIfChanged('dist/.lvslab', [...listFiles('src'), 'scripts/build.mjs', 'package-lock.json'], 'building', () =>
+    runOrExit(process.execPath, ['scripts/build.mjs']),
   );
   const { ensureEngine } = await import('./engine.mjs');
-  await ensureEngine(say);
-  must(process.execPath, ['bin/lab', 'images', 'build']);
+  await ensureEngine(logStep);
+  runOrExit(process.execPath, ['bin/lab', 'images', 'build']);
 }

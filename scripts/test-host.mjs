@@ -5,15 +5,15 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { outcomeOf } from './outcome.mjs';
-import { must, say, setup } from './setup.mjs';
+import { classifyOutcome } from './outcome.mjs';
+import { logStep, runOrExit, setup } from './setup.mjs';
 
 await setup();
-const number = { passed: 0, failed: 0, skipped: 0 };
+const totals = { passed: 0, failed: 0, skipped: 0 };
 const labs = process.argv.length > 2 ? process.argv.slice(2) : readdirSync('labs');
 const reports = mkdtempSync(join(tmpdir(), 'lvslab-host-'));
 
-function countsOf(folder) {
+function readCounts(folder) {
   try {
     return JSON.parse(readFileSync(join(folder, 'results.json'), 'utf8')).counts;
   } catch {
@@ -23,7 +23,7 @@ function countsOf(folder) {
 
 let interrupted = false;
 for (const lab of labs) {
-  say(`lab test ${lab} --kernel host`);
+  logStep(`lab test ${lab} --kernel host`);
   const report = join(reports, lab);
   const { status } = spawnSync(
     process.execPath,
@@ -32,14 +32,14 @@ for (const lab of labs) {
   );
   interrupted = status === 130;
   if (interrupted) break;
-  const outcome = outcomeOf(status, countsOf(report));
-  number[outcome]++;
+  const outcome = classifyOutcome(status, readCounts(report));
+  totals[outcome]++;
   // Keep the captures and logs of failed labs.
   if (outcome !== 'failed') rmSync(report, { recursive: true, force: true });
 }
 if (interrupted) process.exit(130);
-must(process.execPath, ['bin/lab', 'ls']);
-process.stdout.write(`${number.passed} passed, ${number.failed} failed, ${number.skipped} skipped\n`);
-if (number.failed > 0) say(`reports of labs that failed: ${reports}`);
+runOrExit(process.execPath, ['bin/lab', 'ls']);
+process.stdout.write(`${totals.passed} passed, ${totals.failed} failed, ${totals.skipped} skipped\n`);
+if (totals.failed > 0) logStep(`reports of labs that failed: ${reports}`);
 else rmSync(reports, { recursive: true });
-process.exit(number.failed > 0 ? 1 : number.passed > 0 ? 0 : 3);
+process.exit(totals.failed > 0 ? 1 : totals.passed > 0 ? 0 : 3);

@@ -3,16 +3,16 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { must, say, setup } from './setup.mjs';
+import { logStep, runOrExit, setup } from './setup.mjs';
 
 await setup();
-say('types');
-must('node_modules/.bin/tsc', ['-p', '.']);
-must('node_modules/.bin/tsc', ['-p', 'web']);
-must('node_modules/.bin/tsc', ['-p', 'manual']);
-say('lint and format');
-must('node_modules/.bin/biome', ['ci', '--error-on-warnings', '.']);
-say('tests');
+logStep('types');
+runOrExit('node_modules/.bin/tsc', ['-p', '.']);
+runOrExit('node_modules/.bin/tsc', ['-p', 'web']);
+runOrExit('node_modules/.bin/tsc', ['-p', 'manual']);
+logStep('lint and format');
+runOrExit('node_modules/.bin/biome', ['ci', '--error-on-warnings', '.']);
+logStep('tests');
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-vitest-'));
 const file = join(folder, 'results.json');
 const { status } = spawnSync(
@@ -24,7 +24,7 @@ let counts;
 try {
   counts = JSON.parse(readFileSync(file, 'utf8'));
 } catch {
-  say('the tests ended without results');
+  logStep('the tests ended without results');
   process.exit(status || 1);
 } finally {
   rmSync(folder, { recursive: true, force: true });

@@ -1,2 +1,2 @@
 /** The hidden subcommand that shells call to get completions. */
-export const ASKING = '__complete';
+export const COMPLETION_COMMAND = '__complete';

@@ -1,32 +1,35 @@
 import { Command, CommanderError, Option } from 'commander';
 import type { CliCommand } from './commands/verb.ts';
-import { verbs } from './commands/verbs.ts';
-import { useSettings } from './config.ts';
+import { cliCommands } from './commands/verbs.ts';
+import { applyUserSettings } from './config.ts';
 import { describeAliasConflict, getAliases } from './deprecations.ts';
-import { EXIT, Failure } from './failure.ts';
+import { EXIT_CODES, Failure } from './failure.ts';
 import { warnDeprecated } from './output/deprecation-warnings.ts';
-import { complain, outputLost, print } from './output/print.ts';
-import { noAccess } from './own-file.ts';
+import { hasOutputFailed, print, printError } from './output/print.ts';
+import { toFileAccessFailure } from './own-file.ts';
 
 let exitCode = 0;
 
-function examples(command: Command, lines: readonly string[]): Command {
+function addExamples(command: Command, lines: readonly string[]): Command {
   return command.addHelpText('after', `\nExamples:\n${lines.map((l) => `  $ ${l}`).join('\n')}`);
 }
 
-function register(under: Command, verb: CliCommand): void {
-  const command = under.command(verb.name).description(verb.summary).passThroughOptions(verb.passThrough);
-  for (const { form, help } of Object.values(verb.arguments)) command.argument(form, help);
-  for (const { option, required } of Object.values(verb.flags))
+function registerCommand(parent: Command, definition: CliCommand): void {
+  const command = parent
+    .command(definition.name)
+    .description(definition.summary)
+    .passThroughOptions(definition.passThrough);
+  for (const { form: syntax, help } of Object.values(definition.arguments)) command.argument(syntax, help);
+  for (const { option, required } of Object.values(definition.flags))
     command.addOption(required ? option.makeOptionMandatory() : option);
   addDeprecatedFlags(command);
-  const names = Object.keys(verb.arguments);
-  command.action(async (...given: readonly unknown[]) => {
-    useSettings();
-    exitCode = await verb.run(Object.fromEntries(names.map((name, i) => [name, given[i]])), command.opts());
+  const names = Object.keys(definition.arguments);
+  command.action(async (...args: readonly unknown[]) => {
+    applyUserSettings();
+    exitCode = await definition.run(Object.fromEntries(names.map((name, i) => [name, args[i]])), command.opts());
   });
-  if (verb.notes.length > 0) command.addHelpText('after', `\n${verb.notes.join('\n')}`);
-  examples(command, verb.examples);
+  if (definition.notes.length > 0) command.addHelpText('after', `\n${definition.notes.join('\n')}`);
+  addExamples(command, definition.examples);
 }
 
 /** Accepts the old names of a command's flags without listing them in its help. */
@@ -47,7 +50,7 @@ function addDeprecatedFlags(command: Command): void {
   }
 }
 
-function program(): Command {
+function createProgram(): Command {
   const lab = new Command('lab')
     .description(
       'Run real LVS clusters in containers: start them in seconds, verify them with packet captures, and measure failover.',
@@ -56,19 +59,19 @@ function program(): Command {
     .enablePositionalOptions()
     .showSuggestionAfterError(true)
     .exitOverride()
-    .configureOutput({ writeOut: print, writeErr: complain, outputError: () => undefined });
-  examples(lab, [
+    .configureOutput({ writeOut: print, writeErr: printError, outputError: () => undefined });
+  addExamples(lab, [
     'lab up fnat-keepalived',
     'lab exec fnat-keepalived client -- curl 192.168.100.254',
     'lab test fnat-keepalived',
     'lab down fnat-keepalived',
   ]);
 
-  for (const each of verbs) {
-    if ('run' in each) register(lab, each);
+  for (const entry of cliCommands) {
+    if ('run' in entry) registerCommand(lab, entry);
     else {
-      const group = lab.command(each.name).description(each.summary);
-      for (const verb of each.verbs) register(group, verb);
+      const group = lab.command(entry.name).description(entry.summary);
+      for (const definition of entry.verbs) registerCommand(group, definition);
     }
   }
   return lab;
@@ -76,32 +79,32 @@ function program(): Command {
 
 /** Runs `lab` with these arguments. Returns the exit code. */
 export async function main(argv: readonly string[]): Promise<number> {
-  const lab = program();
+  const lab = createProgram();
   try {
     await lab.parseAsync(argv as string[], { from: 'user' });
-    return exitCode || (outputLost() ? EXIT.environment : EXIT.ok);
+    return exitCode || (hasOutputFailed() ? EXIT_CODES.environment : EXIT_CODES.ok);
   } catch (error) {
-    return report(error);
+    return reportError(error);
   }
 }
 
-function report(error: unknown): number {
+function reportError(error: unknown): number {
   if (error instanceof CommanderError) {
     if (error.exitCode === 0) return 0;
     if (error.code === 'commander.help') return 2;
-    complain(
+    printError(
       `${error.message.replace(/^error: /, 'lab: ')}\nRun \`lab --help\` for a list of commands, or \`lab COMMAND --help\` for usage`,
     );
     return 2;
   }
-  const failure = error instanceof Failure ? error : noAccess(error as NodeJS.ErrnoException);
+  const failure = error instanceof Failure ? error : toFileAccessFailure(error as NodeJS.ErrnoException);
   if (failure) {
-    complain(`lab: ${failure.message}${failure.hint === undefined ? '' : `\n     ${failure.hint}`}`);
+    printError(`lab: ${failure.message}${failure.hint === undefined ? '' : `\n     ${failure.hint}`}`);
     return failure.exitCode;
   }
   const { message, stack } = error as Error;
-  complain(`lab: internal error: ${message ?? String(error)}`);
-  if (process.env['LAB_DEBUG'] && stack) complain(stack);
-  else complain('     please report this bug; set LAB_DEBUG=1 to see the stack trace');
+  printError(`lab: internal error: ${message ?? String(error)}`);
+  if (process.env['LAB_DEBUG'] && stack) printError(stack);
+  else printError('     please report this bug; set LAB_DEBUG=1 to see the stack trace');
   return 3;
 }

@@ -1,19 +1,19 @@
 import stringWidth from 'fast-string-width';
-import { visibleLine } from './visible.ts';
+import { escapeToSingleLine } from './visible.ts';
 
 /** Pads text with blanks, or `fill`, to a width in terminal columns. */
-export function padded(text: string, width: number, fill = ' '): string {
+export function padToWidth(text: string, width: number, fill = ' '): string {
   return text + fill.repeat(Math.max(0, width - stringWidth(text)));
 }
 
 /** Formats rows as aligned columns. Each cell is escaped to a single line. */
-export function table(rows: readonly (readonly string[])[]): string {
-  const shown = rows.map((row) => row.map(visibleLine));
-  const widths = (shown[0] ?? []).map((_, i) => Math.max(...shown.map((r) => stringWidth(r[i] ?? ''))));
-  return shown
+export function formatColumns(rows: readonly (readonly string[])[]): string {
+  const escapedRows = rows.map((row) => row.map(escapeToSingleLine));
+  const widths = (escapedRows[0] ?? []).map((_, i) => Math.max(...escapedRows.map((r) => stringWidth(r[i] ?? ''))));
+  return escapedRows
     .map((row) =>
       row
-        .map((cell, i) => (i === row.length - 1 ? cell : padded(cell, widths[i] ?? 0)))
+        .map((cell, i) => (i === row.length - 1 ? cell : padToWidth(cell, widths[i] ?? 0)))
         .join('  ')
         .trimEnd(),
     )

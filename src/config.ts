@@ -2,7 +2,7 @@ import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { Failure } from './failure.ts';
-import { makeFolder } from './own-file.ts';
+import { ensureFolder } from './own-file.ts';
 
 /**
  * Persistent user settings. Each provides the default for an environment variable. `path` says when its value is
@@ -35,10 +35,10 @@ export const SETTING_NAMES = Object.keys(SETTINGS) as SettingName[];
 export type Settings = Readonly<Partial<Record<SettingName, string>>>;
 
 /** Returns the path of the settings file, under $XDG_CONFIG_HOME or ~/.config. */
-export function configFile(): string {
-  const given = process.env['XDG_CONFIG_HOME'];
+export function getSettingsPath(): string {
+  const configHome = process.env['XDG_CONFIG_HOME'];
   // The XDG specification says to ignore relative paths.
-  return join(given?.startsWith('/') ? given : join(homedir(), '.config'), 'lvslab', 'config.json');
+  return join(configHome?.startsWith('/') ? configHome : join(homedir(), '.config'), 'lvslab', 'config.json');
 }
 
 /**
@@ -46,7 +46,7 @@ export function configFile(): string {
  * @throws Failure if it is malformed or contains an unknown setting.
  */
 export function readSettings(): Settings {
-  const file = configFile();
+  const file = getSettingsPath();
   let text: string;
   try {
     text = readFileSync(file, 'utf8');
@@ -72,16 +72,16 @@ export function readSettings(): Settings {
 
 /** Writes the settings file atomically, or removes it if there are no settings. */
 export function writeSettings(settings: Settings): void {
-  const file = configFile();
+  const file = getSettingsPath();
   try {
     if (Object.keys(settings).length === 0) {
       rmSync(file, { force: true });
       return;
     }
-    makeFolder(dirname(file));
-    const other = `${file}.${process.pid}`;
-    writeFileSync(other, `${JSON.stringify(settings, null, 2)}\n`, { mode: 0o600 });
-    renameSync(other, file);
+    ensureFolder(dirname(file));
+    const tempFile = `${file}.${process.pid}`;
+    writeFileSync(tempFile, `${JSON.stringify(settings, null, 2)}\n`, { mode: 0o600 });
+    renameSync(tempFile, file);
   } catch (error) {
     throw new Failure('config-file', { file, why: (error as Error).message });
   }
@@ -94,7 +94,7 @@ let applied: Settings = {};
  * Copies the saved settings into unset environment variables. Flags override the environment, which overrides the file.
  * An empty variable counts as set.
  */
-export function useSettings(): void {
+export function applyUserSettings(): void {
   const settings = readSettings();
   applied = {};
   for (const name of SETTING_NAMES) {
@@ -106,10 +106,14 @@ export function useSettings(): void {
 }
 
 /** Returns the settings in effect and the source of each: an environment variable or the settings file. */
-export function inForce(): readonly { readonly name: SettingName; readonly value: string; readonly from: string }[] {
+export function getEffectiveSettings(): readonly {
+  readonly name: SettingName;
+  readonly value: string;
+  readonly from: string;
+}[] {
   return SETTING_NAMES.flatMap((name) => {
     const value = process.env[SETTINGS[name].env];
     if (!value) return [];
-    return [{ name, value, from: name in applied ? configFile() : SETTINGS[name].env }];
+    return [{ name, value, from: name in applied ? getSettingsPath() : SETTINGS[name].env }];
   });
 }

@@ -1,5 +1,8 @@
 /** Formats a count with its noun: `1 node`, `5 nodes`, `1,200 nodes`. */
-export function counted(n: number, noun: string): string {
+export function pluralize(count: number, noun: string): string {
   // Skip toLocaleString for small numbers, because locale data is slow to load.
-  return `${n < 1000 ? n : n.toLocaleString('en')} ${noun}${n === 1 ? '' : 's'}`.replace(/([^aeiou])ys$/, '$1ies');
+  return `${count < 1000 ? count : count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`.replace(
+    /([^aeiou])ys$/,
+    '$1ies',
+  );
 }

@@ -86,8 +86,13 @@ export interface CheckResult {
 
 /** Counts the results of each verdict. */
 export function countResults(results: readonly Pick<CheckResult, 'verdict'>[]): Counts {
-  const of = (verdict: Verdict) => results.filter((r) => r.verdict === verdict).length;
-  return { passed: of('passed'), failed: of('failed'), inconclusive: of('inconclusive'), skipped: of('skipped') };
+  const count = (verdict: Verdict) => results.filter((r) => r.verdict === verdict).length;
+  return {
+    passed: count('passed'),
+    failed: count('failed'),
+    inconclusive: count('inconclusive'),
+    skipped: count('skipped'),
+  };
 }
 
 /** A frame in a report's captures. */
@@ -100,8 +105,8 @@ export interface FrameRef {
 }
 
 /** Returns the sum of the counts of several runs. */
-export function sumCounts(all: readonly Counts[]): Counts {
-  const sum = (of: (c: Counts) => number) => all.reduce((total, c) => total + of(c), 0);
+export function sumCounts(counts: readonly Counts[]): Counts {
+  const sum = (select: (c: Counts) => number) => counts.reduce((total, c) => total + select(c), 0);
   return {
     passed: sum((c) => c.passed),
     failed: sum((c) => c.failed),

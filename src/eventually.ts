@@ -10,17 +10,17 @@ export interface PollUntilOptions {
  * Calls `poll` immediately and then at intervals until it returns something other than undefined. Returns that value,
  * or undefined on timeout. Throws when aborted.
  */
-export async function eventually<T>(
-  look: () => T | undefined | Promise<T | undefined>,
+export async function pollUntil<T>(
+  poll: () => T | undefined | Promise<T | undefined>,
   options: PollUntilOptions,
 ): Promise<T | undefined> {
-  const deadline = performance.now() + options.within;
+  const deadlineMs = performance.now() + options.within;
   for (;;) {
     options.signal?.throwIfAborted();
-    const value = await look();
+    const value = await poll();
     if (value !== undefined) return value;
-    const left = deadline - performance.now();
-    if (left <= 0) return undefined;
-    await delay(Math.min(options.every, left), undefined, options.signal ? { signal: options.signal } : {});
+    const remainingMs = deadlineMs - performance.now();
+    if (remainingMs <= 0) return undefined;
+    await delay(Math.min(options.every, remainingMs), undefined, options.signal ? { signal: options.signal } : {});
   }
 }

@@ -9,9 +9,9 @@ export interface FailureDescription {
 }
 
 /** An error that the user can fix in the command line or the lab file. */
-export const usage = (message: string, hint?: string): FailureDescription => ({ ending: 'usage', message, hint });
+export const usageError = (message: string, hint?: string): FailureDescription => ({ ending: 'usage', message, hint });
 /** An error caused by the machine or its software. */
-export const environment = (message: string, hint?: string): FailureDescription => ({
+export const environmentError = (message: string, hint?: string): FailureDescription => ({
   ending: 'environment',
   message,
   hint,

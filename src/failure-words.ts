@@ -1,5 +1,5 @@
-import { environment, type FailureCategory, type FailureDescription, usage } from './failure-kinds.ts';
-import { JOB_WORDS } from './job-words.ts';
+import { environmentError, type FailureCategory, type FailureDescription, usageError } from './failure-kinds.ts';
+import { JOB_FAILURE_MESSAGES } from './job-words.ts';
 import { didYouMean } from './nearest.ts';
 
 /** The lab and node that a container belongs to. */
@@ -9,372 +9,424 @@ export interface ContainerOwner {
   readonly node: string | undefined;
 }
 
-const ALLOWS_HINT = 'run `lab doctor` to see what the engine supports';
+const DOCTOR_HINT = 'run `lab doctor` to see what the engine supports';
 
-const whose = ({ lab, node }: ContainerOwner) =>
+const describeOwner = ({ lab, node }: ContainerOwner) =>
   node === undefined ? `the fabric of lab "${lab}"` : `node "${node}" of lab "${lab}"`;
-const wiresOf = ({ node }: ContainerOwner) => (node === undefined ? ', so all links are down' : '');
-const back = ({ node }: ContainerOwner) =>
+const describeLinkLoss = ({ node }: ContainerOwner) => (node === undefined ? ', so all links are down' : '');
+const getRestartHint = ({ node }: ContainerOwner) =>
   node === undefined ? 'run `lab up` to recreate the lab' : 'run `lab up` to restart it';
-const logsOf = ({ lab, node }: ContainerOwner) => `\`lab logs ${[lab, node ?? []].flat().join(' ')}\``;
+const formatLogsCommand = ({ lab, node }: ContainerOwner) => `\`lab logs ${[lab, node ?? []].flat().join(' ')}\``;
 
 /** The message and hint for every failure reason. All failure text is defined here. */
-const WORDS = {
+const FAILURE_MESSAGES = {
   // Invalid user input.
-  'invalid-lab-name': (f: { name: string }) =>
-    usage(
-      `invalid lab name "${f.name}"`,
+  'invalid-lab-name': (facts: { name: string }) =>
+    usageError(
+      `invalid lab name "${facts.name}"`,
       'use up to 41 lower-case letters, digits and hyphens, starting with a letter',
     ),
-  'no-lab-file': (f: { path: string }) =>
-    usage(
-      `no lab file found at ${f.path}`,
+  'no-lab-file': (facts: { path: string }) =>
+    usageError(
+      `no lab file found at ${facts.path}`,
       'specify a lab.yaml file, a folder that contains one, or the name of a lab in labs/',
     ),
-  'no-such-lab': (f: { name: string; labs: readonly string[]; here?: string }) =>
-    f.here === undefined
-      ? usage(`unknown lab "${f.name}"${didYouMean(f.name, f.labs)}`, `available labs: ${f.labs.join(', ') || 'none'}`)
-      : usage(
-          `lab "${f.name}" not found in labs/; did you mean ${f.here}?`,
+  'no-such-lab': (facts: { name: string; labs: readonly string[]; here?: string }) =>
+    facts.here === undefined
+      ? usageError(
+          `unknown lab "${facts.name}"${didYouMean(facts.name, facts.labs)}`,
+          `available labs: ${facts.labs.join(', ') || 'none'}`,
+        )
+      : usageError(
+          `lab "${facts.name}" not found in labs/; did you mean ${facts.here}?`,
           'an argument is only treated as a path if it contains a slash',
         ),
-  'invalid-lab-file': (f: { mistakes: string; summary: string }) => usage(f.mistakes, f.summary),
-  'no-lab-named': (f: { command: 'test' | 'down' }) =>
-    usage(
+  'invalid-lab-file': (facts: { mistakes: string; summary: string }) => usageError(facts.mistakes, facts.summary),
+  'no-lab-named': (facts: { command: 'test' | 'down' }) =>
+    usageError(
       'no lab specified',
-      `use \`lab ${f.command} NAME\` or \`lab ${f.command} --all\`${f.command === 'down' ? '; `lab ls` lists running labs' : ''}`,
+      `use \`lab ${facts.command} NAME\` or \`lab ${facts.command} --all\`${facts.command === 'down' ? '; `lab ls` lists running labs' : ''}`,
     ),
-  'all-and-named': () => usage('--all cannot be combined with lab names'),
+  'all-and-named': () => usageError('--all cannot be combined with lab names'),
   'kernel-version-twice': () =>
-    usage('--matrix kernel=VERSION and --matrix qemu both specify kernel versions', 'use only one of them'),
-  'name-for-several': () => usage('--name can only be used with a single lab', 'several labs cannot share one name'),
-  'no-repository': (f: { folder: string; said: string }) =>
-    usage(`${f.folder} is not a git repository: ${f.said}`, 'name the repository of the program with --repo'),
-  'repository-changed': (f: { folder: string; files: readonly string[] }) =>
-    usage(
-      `${f.folder} has uncommitted changes: ${f.files.map((file) => file.trim()).join(', ')}`,
+    usageError('--matrix kernel=VERSION and --matrix qemu both specify kernel versions', 'use only one of them'),
+  'name-for-several': () =>
+    usageError('--name can only be used with a single lab', 'several labs cannot share one name'),
+  'no-repository': (facts: { folder: string; said: string }) =>
+    usageError(
+      `${facts.folder} is not a git repository: ${facts.said}`,
+      'name the repository of the program with --repo',
+    ),
+  'repository-changed': (facts: { folder: string; files: readonly string[] }) =>
+    usageError(
+      `${facts.folder} has uncommitted changes: ${facts.files.map((file) => file.trim()).join(', ')}`,
       'commit or stash them first, because bisecting checks out other commits',
     ),
-  'repository-bisected': (f: { folder: string }) =>
-    usage(`a git bisect is already in progress in ${f.folder}`, 'run `git bisect reset` to end it'),
-  'not-bisected': (f: { folder: string; said: string }) => usage(`git cannot bisect ${f.folder}: ${f.said}`),
-  'nothing-bisected': (f: { lab: string }) =>
-    usage(
-      `no node in ${f.lab} uses the build that is being bisected`,
+  'repository-bisected': (facts: { folder: string }) =>
+    usageError(`a git bisect is already in progress in ${facts.folder}`, 'run `git bisect reset` to end it'),
+  'not-bisected': (facts: { folder: string; said: string }) =>
+    usageError(`git cannot bisect ${facts.folder}: ${facts.said}`),
+  'nothing-bisected': (facts: { lab: string }) =>
+    usageError(
+      `no node in ${facts.lab} uses the build that is being bisected`,
       'specify the build output with --keepalived, --frr, --dpvs or --qemu; it does not have to exist yet',
     ),
-  'no-such-check': (f: { lab: string; check: string; near?: string | undefined; there: readonly string[] }) =>
-    usage(
-      `no step of ${f.lab} has check ${f.check}${f.near === undefined ? '' : `; did you mean ${f.near}?`}`,
-      `available checks: ${f.there.join(', ')}; use \`up\` for lab start-up`,
+  'no-such-check': (facts: { lab: string; check: string; near?: string | undefined; there: readonly string[] }) =>
+    usageError(
+      `no step of ${facts.lab} has check ${facts.check}${facts.near === undefined ? '' : `; did you mean ${facts.near}?`}`,
+      `available checks: ${facts.there.join(', ')}; use \`up\` for lab start-up`,
     ),
-  'bisected-lab-runs': (f: { lab: string }) =>
-    usage(
-      `lab ${f.lab} is already running and would not use the new builds`,
-      `run \`lab down ${f.lab}\`, or test a separate instance with --name`,
+  'bisected-lab-runs': (facts: { lab: string }) =>
+    usageError(
+      `lab ${facts.lab} is already running and would not use the new builds`,
+      `run \`lab down ${facts.lab}\`, or test a separate instance with --name`,
     ),
-  'lab-named-twice': (f: { lab: string }) => usage(`lab "${f.lab}" is specified twice`),
-  'two-pictures': () => usage('--svg and --mermaid cannot be used together'),
-  'bad-choices': (f: { why: string }) => usage(`incompatible options: ${f.why}`),
-  'bad-setting': (f: { name: string; why: string }) => usage(`cannot set ${f.name}: ${f.why}`),
-  disposed: (f: { lab: string }) =>
-    usage(`the Lab object for "${f.lab}" has been disposed`, 'get a new one with Lab.up or Lab.running'),
-  'no-command': (f: { node: string }) =>
-    usage(`no command specified for node "${f.node}"`, "lab.exec('client', 'ip', 'addr')"),
-  'no-access': (f: { path: string; said: string }) =>
-    environment(`${f.path}: ${f.said}`, 'check the permissions and free disk space, or choose another location'),
-  'file-exists': (f: { file: string }) =>
-    usage(`${f.file} already exists`, 'nothing was changed; choose another name or --dir'),
-  'no-report': (f: { path: string; why: string }) =>
-    usage(
-      `${f.path} is not a report: ${f.why}`,
+  'lab-named-twice': (facts: { lab: string }) => usageError(`lab "${facts.lab}" is specified twice`),
+  'two-pictures': () => usageError('--svg and --mermaid cannot be used together'),
+  'bad-choices': (facts: { why: string }) => usageError(`incompatible options: ${facts.why}`),
+  'bad-setting': (facts: { name: string; why: string }) => usageError(`cannot set ${facts.name}: ${facts.why}`),
+  disposed: (facts: { lab: string }) =>
+    usageError(`the Lab object for "${facts.lab}" has been disposed`, 'get a new one with Lab.up or Lab.running'),
+  'no-command': (facts: { node: string }) =>
+    usageError(`no command specified for node "${facts.node}"`, "lab.exec('client', 'ip', 'addr')"),
+  'no-access': (facts: { path: string; said: string }) =>
+    environmentError(
+      `${facts.path}: ${facts.said}`,
+      'check the permissions and free disk space, or choose another location',
+    ),
+  'file-exists': (facts: { file: string }) =>
+    usageError(`${facts.file} already exists`, 'nothing was changed; choose another name or --dir'),
+  'no-report': (facts: { path: string; why: string }) =>
+    usageError(
+      `${facts.path} is not a report: ${facts.why}`,
       'specify a folder created by `lab test --report` or `lab measure --report`, or a file with --json output',
     ),
-  'unknown-shell': (f: { shell: string; shells: readonly string[] }) =>
-    usage(
-      f.shell === '' ? 'cannot detect the shell from $SHELL' : `completion is not available for ${f.shell}`,
-      `use --shell with one of ${f.shells.join(', ')}`,
+  'unknown-shell': (facts: { shell: string; shells: readonly string[] }) =>
+    usageError(
+      facts.shell === '' ? 'cannot detect the shell from $SHELL' : `completion is not available for ${facts.shell}`,
+      `use --shell with one of ${facts.shells.join(', ')}`,
     ),
-  'no-page': (f: { folder: string }) =>
-    usage(
-      `${f.folder} has no report.html: the report was written without an HTML page`,
+  'no-page': (facts: { folder: string }) =>
+    usageError(
+      `${facts.folder} has no report.html: the report was written without an HTML page`,
       'the same results are in results.json and junit.xml',
     ),
-  'no-manual': (f: { folder: string }) =>
-    usage(
-      `manual not found in ${f.folder}`,
+  'no-manual': (facts: { folder: string }) =>
+    usageError(
+      `manual not found in ${facts.folder}`,
       'run `npm run docs` in a clone to build it; `lab --help` lists every command',
     ),
-  'no-docs-page': (f: { word: string; words: readonly string[] }) =>
-    usage(
-      `the manual has no page "${f.word}"${didYouMean(f.word, f.words)}`,
+  'no-docs-page': (facts: { word: string; words: readonly string[] }) =>
+    usageError(
+      `the manual has no page "${facts.word}"${didYouMean(facts.word, facts.words)}`,
       'run `lab docs` to open and search the manual',
     ),
-  'reports-differ': (f: { why: string }) =>
-    usage(
-      `these reports are not from the same run: ${f.why}`,
+  'reports-differ': (facts: { why: string }) =>
+    usageError(
+      `these reports are not from the same run: ${facts.why}`,
       'every machine must use the same labs, the same N in --shard I/N, and the same --durations',
     ),
-  'folder-not-empty': (f: { folder: string }) =>
-    usage(`${f.folder} is not empty`, 'nothing was written; specify a new folder with --out'),
-  'no-durations': (f: { path: string; why: string }) =>
-    usage(
-      `${f.path} has no durations: ${f.why}`,
+  'folder-not-empty': (facts: { folder: string }) =>
+    usageError(`${facts.folder} is not empty`, 'nothing was written; specify a new folder with --out'),
+  'no-durations': (facts: { path: string; why: string }) =>
+    usageError(
+      `${facts.path} has no durations: ${facts.why}`,
       'specify a report folder, or a durations.json written by `lab report merge`',
     ),
-  'nothing-matches': (f: { pattern: string; labs: number }) =>
-    usage(
-      `--grep ${f.pattern} matches no step of ${f.labs === 1 ? 'the lab' : `the ${f.labs} labs`}`,
+  'nothing-matches': (facts: { pattern: string; labs: number }) =>
+    usageError(
+      `--grep ${facts.pattern} matches no step of ${facts.labs === 1 ? 'the lab' : `the ${facts.labs} labs`}`,
       'the pattern is matched case-insensitively against LAB STEP and LAB STEP ID SUBJECT, as printed by `lab test`',
     ),
   'durations-without-shard': () =>
-    usage('--durations requires --shard', 'lab test --all --shard 1/4 --durations FOLDER'),
-  'too-few-runs': () => usage('--runs must be at least 1'),
-  'flows-out-of-range': (f: { flows: number; most: number }) =>
-    usage(`--flows must be between 1 and ${f.most}, got ${f.flows}`),
-  'invalid-fault': (f: { mistake: string }) => usage(f.mistake, '`lab fault` lists every kind of fault'),
-  'no-service': (f: { lab: string; service: string | undefined }) =>
-    usage(
-      f.service === undefined ? `lab "${f.lab}" has no service` : `lab "${f.lab}" has no service "${f.service}"`,
+    usageError('--durations requires --shard', 'lab test --all --shard 1/4 --durations FOLDER'),
+  'too-few-runs': () => usageError('--runs must be at least 1'),
+  'flows-out-of-range': (facts: { flows: number; most: number }) =>
+    usageError(`--flows must be between 1 and ${facts.most}, got ${facts.flows}`),
+  'invalid-fault': (facts: { mistake: string }) => usageError(facts.mistake, '`lab fault` lists every kind of fault'),
+  'no-service': (facts: { lab: string; service: string | undefined }) =>
+    usageError(
+      facts.service === undefined
+        ? `lab "${facts.lab}" has no service`
+        : `lab "${facts.lab}" has no service "${facts.service}"`,
       'the impact of a fault is measured at the clients of a service',
     ),
-  'nothing-to-explain': (f: { lab: string; wanted: string | undefined; names: readonly string[] }) =>
-    f.wanted === undefined
-      ? usage(`lab "${f.lab}" has no service and no SNAT rule`, 'run `lab graph` to see its topology')
-      : usage(
-          `lab "${f.lab}" has no service or SNAT rule "${f.wanted}"${didYouMean(f.wanted, f.names)}`,
-          `available: ${f.names.join(', ') || 'none'}`,
+  'nothing-to-explain': (facts: { lab: string; wanted: string | undefined; names: readonly string[] }) =>
+    facts.wanted === undefined
+      ? usageError(`lab "${facts.lab}" has no service and no SNAT rule`, 'run `lab graph` to see its topology')
+      : usageError(
+          `lab "${facts.lab}" has no service or SNAT rule "${facts.wanted}"${didYouMean(facts.wanted, facts.names)}`,
+          `available: ${facts.names.join(', ') || 'none'}`,
         ),
-  'no-client': (f: { lab: string; client: string; clients: readonly string[] }) =>
-    usage(
-      `lab "${f.lab}" has no client "${f.client}"${didYouMean(f.client, f.clients)}`,
-      `available clients: ${f.clients.join(', ')}`,
+  'no-client': (facts: { lab: string; client: string; clients: readonly string[] }) =>
+    usageError(
+      `lab "${facts.lab}" has no client "${facts.client}"${didYouMean(facts.client, facts.clients)}`,
+      `available clients: ${facts.clients.join(', ')}`,
     ),
-  'no-node': (f: { lab: string; node: string; nodes: readonly string[] }) =>
-    usage(
-      `lab "${f.lab}" has no node "${f.node}"${didYouMean(f.node, f.nodes)}`,
-      `available nodes: ${f.nodes.join(', ')}`,
+  'no-node': (facts: { lab: string; node: string; nodes: readonly string[] }) =>
+    usageError(
+      `lab "${facts.lab}" has no node "${facts.node}"${didYouMean(facts.node, facts.nodes)}`,
+      `available nodes: ${facts.nodes.join(', ')}`,
     ),
-  'no-place-for-container': (f: { lab: string; node: string; why: string }) =>
-    usage(
-      `cannot replace ${f.node} of lab "${f.lab}" with a container: ${f.why}`,
+  'no-place-for-container': (facts: { lab: string; node: string; why: string }) =>
+    usageError(
+      `cannot replace ${facts.node} of lab "${facts.lab}" with a container: ${facts.why}`,
       'a container can only replace a real server or client that has nothing but interfaces, addresses and routes',
     ),
-  'container-silent': (f: { node: string; port: string; service: string }) =>
-    usage(
-      `the container for ${f.node} is not listening on port ${f.port}, which service ${f.service} forwards to`,
+  'container-silent': (facts: { node: string; port: string; service: string }) =>
+    usageError(
+      `the container for ${facts.node} is not listening on port ${facts.port}, which service ${facts.service} forwards to`,
       "make it listen on that port on 0.0.0.0, or change the real server's port in the lab file",
     ),
-  'too-many-containers': (f: { lab: string; kind: 'realserver' | 'client'; nodes: readonly string[] }) =>
-    usage(
-      `lab "${f.lab}" has no ${f.kind === 'client' ? 'client' : 'real server'} left for another container`,
-      `it has ${f.nodes.join(', ') || 'none'}; use \`lab init\` to create a lab with as many as you need`,
+  'too-many-containers': (facts: { lab: string; kind: 'realserver' | 'client'; nodes: readonly string[] }) =>
+    usageError(
+      `lab "${facts.lab}" has no ${facts.kind === 'client' ? 'client' : 'real server'} left for another container`,
+      `it has ${facts.nodes.join(', ') || 'none'}; use \`lab init\` to create a lab with as many as you need`,
     ),
-  'no-device': (f: { node: string; device: string; devices: readonly string[]; segments: readonly string[] }) =>
-    usage(
-      `node "${f.node}" has no device "${f.device}"${didYouMean(f.device, [...f.devices, ...f.segments])}`,
-      `available devices: ${f.devices.join(', ')}; segments: ${f.segments.join(', ')}`,
+  'no-device': (facts: { node: string; device: string; devices: readonly string[]; segments: readonly string[] }) =>
+    usageError(
+      `node "${facts.node}" has no device "${facts.device}"${didYouMean(facts.device, [...facts.devices, ...facts.segments])}`,
+      `available devices: ${facts.devices.join(', ')}; segments: ${facts.segments.join(', ')}`,
     ),
 
   // The running lab is not in the state that the command needs.
-  'lab-not-running': (f: { name: string; running: readonly string[] }) =>
-    usage(
-      `lab "${f.name}" is not running${didYouMean(f.name, f.running)}`,
-      f.running.length > 0 ? `running: ${f.running.join(', ')}` : `run \`lab up ${f.name}\` to start it`,
+  'lab-not-running': (facts: { name: string; running: readonly string[] }) =>
+    usageError(
+      `lab "${facts.name}" is not running${didYouMean(facts.name, facts.running)}`,
+      facts.running.length > 0 ? `running: ${facts.running.join(', ')}` : `run \`lab up ${facts.name}\` to start it`,
     ),
-  'lab-broken': (f: { name: string; what: string | undefined; mend: string | undefined }) =>
-    usage(`lab "${f.name}" is broken: ${f.what}`, f.mend),
-  'lab-changed': (f: { lab: string; changed: readonly string[]; up: string }) =>
-    usage(
-      `the lab file of "${f.lab}" has changed since the lab was started: ${f.changed.join(', ')}`,
-      `nothing was changed; run \`${f.up} --recreate\` to recreate the lab`,
+  'lab-broken': (facts: { name: string; what: string | undefined; mend: string | undefined }) =>
+    usageError(`lab "${facts.name}" is broken: ${facts.what}`, facts.mend),
+  'lab-changed': (facts: { lab: string; changed: readonly string[]; up: string }) =>
+    usageError(
+      `the lab file of "${facts.lab}" has changed since the lab was started: ${facts.changed.join(', ')}`,
+      `nothing was changed; run \`${facts.up} --recreate\` to recreate the lab`,
     ),
-  'nodes-not-running': (f: { lab: string; nodes: readonly string[]; up: string }) =>
-    usage(`some nodes of lab "${f.lab}" are not running: ${f.nodes.join(', ')}`, `run \`${f.up}\` to restart them`),
-  'node-gone': (f: { lab: string; node: string }) =>
-    usage(
-      `node "${f.node}" of lab "${f.lab}" has no container: it was removed or has not been created yet`,
-      `\`lab inspect ${f.lab}\` shows what is broken, and how to repair it`,
+  'nodes-not-running': (facts: { lab: string; nodes: readonly string[]; up: string }) =>
+    usageError(
+      `some nodes of lab "${facts.lab}" are not running: ${facts.nodes.join(', ')}`,
+      `run \`${facts.up}\` to restart them`,
     ),
-  'node-ended': (f: { lab: string; node: string; up: string }) =>
-    usage(`node "${f.node}" of lab "${f.lab}" has exited`, `run \`${f.up}\` to restart it`),
-  'being-brought-up': (f: { lab: string; by: string }) =>
-    environment(`lab "${f.lab}" is being started by ${f.by}`, `wait for it, or stop it with \`lab down ${f.lab}\``),
-  'taken-down': (f: { lab: string; meanwhile: 'brought up' | 'tested' }) =>
-    environment(
-      `${f.lab} was taken down while it was being ${f.meanwhile}`,
+  'node-gone': (facts: { lab: string; node: string }) =>
+    usageError(
+      `node "${facts.node}" of lab "${facts.lab}" has no container: it was removed or has not been created yet`,
+      `\`lab inspect ${facts.lab}\` shows what is broken, and how to repair it`,
+    ),
+  'node-ended': (facts: { lab: string; node: string; up: string }) =>
+    usageError(`node "${facts.node}" of lab "${facts.lab}" has exited`, `run \`${facts.up}\` to restart it`),
+  'being-brought-up': (facts: { lab: string; by: string }) =>
+    environmentError(
+      `lab "${facts.lab}" is being started by ${facts.by}`,
+      `wait for it, or stop it with \`lab down ${facts.lab}\``,
+    ),
+  'taken-down': (facts: { lab: string; meanwhile: 'brought up' | 'tested' }) =>
+    environmentError(
+      `${facts.lab} was taken down while it was being ${facts.meanwhile}`,
       'try again; use a unique `--name` to avoid conflicts with other runs',
     ),
-  'not-removed': (f: { lab: string }) =>
-    environment(`cannot remove lab "${f.lab}": its containers keep reappearing`, 'another `lab up` may be running'),
-  'fabric-ended': () => environment("the lab's fabric container exited", '`lab inspect` shows what is left of the lab'),
-  'not-undone': (f: {
+  'not-removed': (facts: { lab: string }) =>
+    environmentError(
+      `cannot remove lab "${facts.lab}": its containers keep reappearing`,
+      'another `lab up` may be running',
+    ),
+  'fabric-ended': () =>
+    environmentError("the lab's fabric container exited", '`lab inspect` shows what is left of the lab'),
+  'not-undone': (facts: {
     lab: string;
     left: readonly string[];
     beside?: { message: string; ending: FailureCategory };
   }) => ({
-    ending: f.beside?.ending ?? 'environment',
-    message: `${f.beside === undefined ? '' : `${f.beside.message}; `}could not undo changes in ${f.lab}: ${f.left.join('; ')}`,
-    hint: `run \`lab heal ${f.lab}\` to undo them, or \`lab fault ${f.lab}\` to list them`,
+    ending: facts.beside?.ending ?? 'environment',
+    message: `${facts.beside === undefined ? '' : `${facts.beside.message}; `}could not undo changes in ${facts.lab}: ${facts.left.join('; ')}`,
+    hint: `run \`lab heal ${facts.lab}\` to undo them, or \`lab fault ${facts.lab}\` to list them`,
   }),
-  'nodes-not-up': (f: { nodes: readonly string[]; output: string; why?: string | undefined }): FailureDescription => ({
+  'nodes-not-up': (facts: {
+    nodes: readonly string[];
+    output: string;
+    why?: string | undefined;
+  }): FailureDescription => ({
     ending: 'failed',
-    message: `nodes failed to start: ${f.nodes.join('; ')}\n${f.output}`,
-    hint: f.why ?? "see the output above, fix the node's setup script or configuration, and try again",
+    message: `nodes failed to start: ${facts.nodes.join('; ')}\n${facts.output}`,
+    hint: facts.why ?? "see the output above, fix the node's setup script or configuration, and try again",
   }),
-  'no-wires': (f: { said: string }) => environment(`cannot create the lab's links: ${f.said}`, ALLOWS_HINT),
-  'wrong-wires': (f: { wrong: readonly string[] }) =>
-    environment(`the links do not match the lab definition: ${f.wrong.join('; ')}`),
-  'no-capture': (f: { segment: string; said: string }) =>
-    environment(`cannot capture on segment ${f.segment}: ${f.said || 'tcpdump printed nothing'}`),
-  'not-observed': (f: { what: string; hint?: string | undefined }) => environment(f.what, f.hint),
-  overrun: (f: { what: string }) => environment(`a command in a container ${f.what}`),
+  'no-wires': (facts: { said: string }) =>
+    environmentError(`cannot create the lab's links: ${facts.said}`, DOCTOR_HINT),
+  'wrong-wires': (facts: { wrong: readonly string[] }) =>
+    environmentError(`the links do not match the lab definition: ${facts.wrong.join('; ')}`),
+  'no-capture': (facts: { segment: string; said: string }) =>
+    environmentError(`cannot capture on segment ${facts.segment}: ${facts.said || 'tcpdump printed nothing'}`),
+  'not-observed': (facts: { what: string; hint?: string | undefined }) => environmentError(facts.what, facts.hint),
+  overrun: (facts: { what: string }) => environmentError(`a command in a container ${facts.what}`),
 
   // Limits of the machine and its engine.
-  'kernel-not-usable': (f: { node: string; kernel: string; why: string }) =>
-    environment(
-      `node "${f.node}" needs kernel ${f.kernel}, which does not work on this engine: ${f.why}`,
+  'kernel-not-usable': (facts: { node: string; kernel: string; why: string }) =>
+    environmentError(
+      `node "${facts.node}" needs kernel ${facts.kernel}, which does not work on this engine: ${facts.why}`,
       '`lab doctor` shows every kernel; `--kernel auto` chooses one that works',
     ),
-  'no-extra': (f: { node: string; key: string; why: string; wanted: string }) =>
-    environment(`node "${f.node}" uses \`${f.key}\`, which does not work on this engine: ${f.why}`, f.wanted),
-  'no-usable-kernel': (f: { node?: string | undefined; reasons: readonly string[]; wanted: readonly string[] }) =>
-    environment(
-      `no available kernel can ${f.node === undefined ? 'run a director' : `meet the requirements of "${f.node}"`} (${f.reasons.join('; ')})`,
-      f.wanted.join('; '),
+  'no-extra': (facts: { node: string; key: string; why: string; wanted: string }) =>
+    environmentError(
+      `node "${facts.node}" uses \`${facts.key}\`, which does not work on this engine: ${facts.why}`,
+      facts.wanted,
     ),
-  'capture-refused': (f: { said: string }) =>
-    usage(`cannot start the capture: ${f.said}`, 'see pcap-filter(7) for filters'),
-  'no-driver': (f: { driver: string; why: string }) =>
-    environment(`driver ${f.driver} is not available: ${f.why}`, '`lab doctor` shows every driver and kernel'),
-  'no-routing': (f: { program: string; why: string }) =>
-    environment(
-      `the custom build of ${f.program} is not available: ${f.why}`,
+  'no-usable-kernel': (facts: { node?: string | undefined; reasons: readonly string[]; wanted: readonly string[] }) =>
+    environmentError(
+      `no available kernel can ${facts.node === undefined ? 'run a director' : `meet the requirements of "${facts.node}"`} (${facts.reasons.join('; ')})`,
+      facts.wanted.join('; '),
+    ),
+  'capture-refused': (facts: { said: string }) =>
+    usageError(`cannot start the capture: ${facts.said}`, 'see pcap-filter(7) for filters'),
+  'no-driver': (facts: { driver: string; why: string }) =>
+    environmentError(
+      `driver ${facts.driver} is not available: ${facts.why}`,
+      '`lab doctor` shows every driver and kernel',
+    ),
+  'no-routing': (facts: { program: string; why: string }) =>
+    environmentError(
+      `the custom build of ${facts.program} is not available: ${facts.why}`,
       'omit it to use the FRR bundled in the node image',
     ),
-  'invalid-docker-host': (f: { why: string }) =>
-    environment(`invalid DOCKER_HOST: ${f.why}`, 'set it to unix:///PATH, tcp://HOST:PORT or ssh://[USER@]HOST'),
-  'no-context': (f: { name: string; by: string }) =>
-    environment(
-      `no endpoint found for Docker context "${f.name}" (set in ${f.by})`,
+  'invalid-docker-host': (facts: { why: string }) =>
+    environmentError(
+      `invalid DOCKER_HOST: ${facts.why}`,
+      'set it to unix:///PATH, tcp://HOST:PORT or ssh://[USER@]HOST',
+    ),
+  'no-context': (facts: { name: string; by: string }) =>
+    environmentError(
+      `no endpoint found for Docker context "${facts.name}" (set in ${facts.by})`,
       '`docker context ls` lists contexts; DOCKER_HOST takes precedence over them',
     ),
-  'no-ssh': (f: { address: string; said: string }) =>
-    environment(
-      `cannot reach the engine at ${f.address} over SSH: ${f.said}`,
+  'no-ssh': (facts: { address: string; said: string }) =>
+    environmentError(
+      `cannot reach the engine at ${facts.address} over SSH: ${facts.said}`,
       'check that `ssh` can connect and that the server allows socket forwarding (AllowStreamLocalForwarding)',
     ),
-  'no-engine': (f: { address: string; code: string }) =>
-    environment(
-      `cannot connect to the container engine at ${f.address} (${f.code})`,
+  'no-engine': (facts: { address: string; code: string }) =>
+    environmentError(
+      `cannot connect to the container engine at ${facts.address} (${facts.code})`,
       'start Docker, or point DOCKER_HOST at another engine; run `lab doctor` for details',
     ),
-  'no-port': (f: { port: number; code: string }) =>
-    environment(`cannot listen on port ${f.port} (${f.code})`, 'choose another --port, or omit it to use a free one'),
+  'no-port': (facts: { port: number; code: string }) =>
+    environmentError(
+      `cannot listen on port ${facts.port} (${facts.code})`,
+      'choose another --port, or omit it to use a free one',
+    ),
   'no-exit-code': () =>
-    environment("the container engine did not report a command's exit code", 'the machine may be overloaded'),
-  'image-not-built': (f: { image: string; said: string; own?: boolean }) =>
-    environment(
-      `failed to build image ${f.image}: ${f.said}`,
-      f.own
+    environmentError("the container engine did not report a command's exit code", 'the machine may be overloaded'),
+  'image-not-built': (facts: { image: string; said: string; own?: boolean }) =>
+    environmentError(
+      `failed to build image ${facts.image}: ${facts.said}`,
+      facts.own
         ? 'the image includes a custom build; fix it or specify another one'
         : 'the build needs a Debian mirror; run `lab images build --all --verbose` for the full log, or import images from another machine with `lab images load`',
     ),
-  'disk-full': (f: { said: string }) =>
-    environment(
-      `the engine's disk is full: ${f.said}`,
+  'disk-full': (facts: { said: string }) =>
+    environmentError(
+      `the engine's disk is full: ${facts.said}`,
       '`docker system df` shows disk usage; `lab images prune` removes images of other versions',
     ),
-  'invalid-registry': (f: { given: string }) =>
-    usage(
-      `invalid registry name "${f.given}"`,
+  'invalid-registry': (facts: { given: string }) =>
+    usageError(
+      `invalid registry name "${facts.given}"`,
       'LAB_REGISTRY and --registry take HOST[:PORT][/FOLDER] without http://, such as registry.example.org/team or 127.0.0.1:5000',
     ),
-  'no-registry': (f: { verb: string }) =>
-    usage('no registry specified', `lab images ${f.verb} --registry HOST[:PORT][/FOLDER], or set LAB_REGISTRY`),
-  'no-image-record': (f: { file: string; why: string }) =>
-    environment(
-      `cannot read the image digest file ${f.file}: ${f.why}`,
+  'no-registry': (facts: { verb: string }) =>
+    usageError(
+      'no registry specified',
+      `lab images ${facts.verb} --registry HOST[:PORT][/FOLDER], or set LAB_REGISTRY`,
+    ),
+  'no-image-record': (facts: { file: string; why: string }) =>
+    environmentError(
+      `cannot read the image digest file ${facts.file}: ${facts.why}`,
       'it is written by `lab images push`; set LAB_PUSHED to use another file',
     ),
-  'image-refused': (f: { image: string; why: string }) =>
-    environment(
-      `${f.image} failed verification: ${f.why}`,
+  'image-refused': (facts: { image: string; why: string }) =>
+    environmentError(
+      `${facts.image} failed verification: ${facts.why}`,
       'the tag was overwritten or the digest file is out of date; run `lab images push` on a trusted machine to update both',
     ),
-  'images-not-pulled': (f: { registry: string; reasons: readonly string[] }) =>
-    environment(
-      `some images could not be pulled from ${f.registry}:\n${f.reasons.join('\n')}`,
+  'images-not-pulled': (facts: { registry: string; reasons: readonly string[] }) =>
+    environmentError(
+      `some images could not be pulled from ${facts.registry}:\n${facts.reasons.join('\n')}`,
       'run `lab images build` to build them locally',
     ),
-  'image-not-pushed': (f: { image: string; said: string }) =>
-    environment(
-      `failed to push ${f.image}: ${f.said}`,
+  'image-not-pushed': (facts: { image: string; said: string }) =>
+    environmentError(
+      `failed to push ${facts.image}: ${facts.said}`,
       'a registry without TLS must be on 127.0.0.1 or configured as an insecure registry; use `docker login` to store credentials',
     ),
-  'image-file': (f: { file: string; why: string }) =>
-    usage(
-      `cannot load ${f.file}: ${f.why}`,
+  'image-file': (facts: { file: string; why: string }) =>
+    usageError(
+      `cannot load ${facts.file}: ${facts.why}`,
       'create the file with `lab images save FILE`, using the same version of lvslab',
     ),
-  'no-images': () => environment('no lvslab images found in the engine', 'run `lab images build` to build them'),
-  'config-file': (f: { file: string; why: string }) =>
-    usage(`cannot use the settings in ${f.file}: ${f.why}`, 'fix or remove the file'),
-  'no-setting': (f: { given: string; names: readonly string[] }) =>
-    usage(`unknown setting "${f.given}"${didYouMean(f.given, f.names)}`, `settings: ${f.names.join(', ')}`),
-  'empty-setting': (f: { name: string }) =>
-    usage(`${f.name} needs a value`, `run \`lab config unset ${f.name}\` to remove the setting`),
+  'no-images': () => environmentError('no lvslab images found in the engine', 'run `lab images build` to build them'),
+  'config-file': (facts: { file: string; why: string }) =>
+    usageError(`cannot use the settings in ${facts.file}: ${facts.why}`, 'fix or remove the file'),
+  'no-setting': (facts: { given: string; names: readonly string[] }) =>
+    usageError(
+      `unknown setting "${facts.given}"${didYouMean(facts.given, facts.names)}`,
+      `settings: ${facts.names.join(', ')}`,
+    ),
+  'empty-setting': (facts: { name: string }) =>
+    usageError(`${facts.name} needs a value`, `run \`lab config unset ${facts.name}\` to remove the setting`),
   'no-base-image': () =>
-    environment(
+    environmentError(
       'cannot pull the base image, and cannot build it because mmdebstrap is not installed',
       'on Debian or Ubuntu, as root: apt-get install mmdebstrap debian-archive-keyring',
     ),
-  'base-image-not-built': (f: { said: string }) =>
-    environment(
-      `failed to build the base image: ${f.said}`,
+  'base-image-not-built': (facts: { said: string }) =>
+    environmentError(
+      `failed to build the base image: ${facts.said}`,
       'a Debian mirror must be reachable, and mmdebstrap must run as root',
     ),
-  ...JOB_WORDS,
+  ...JOB_FAILURE_MESSAGES,
 
   // Engine errors, described in terms of the lab.
-  'container-gone': (f: { owner: ContainerOwner }) =>
-    environment(
-      `${whose(f.owner)} no longer exists: its container was removed${wiresOf(f.owner)}`,
-      `${back(f.owner)}; \`lab ls\` lists running labs`,
+  'container-gone': (facts: { owner: ContainerOwner }) =>
+    environmentError(
+      `${describeOwner(facts.owner)} no longer exists: its container was removed${describeLinkLoss(facts.owner)}`,
+      `${getRestartHint(facts.owner)}; \`lab ls\` lists running labs`,
     ),
-  'container-ended': (f: { owner: ContainerOwner }) =>
-    environment(
-      `${whose(f.owner)} is not running: its container has exited${wiresOf(f.owner)}`,
-      `${back(f.owner)}; ${logsOf(f.owner)} shows its last output`,
+  'container-ended': (facts: { owner: ContainerOwner }) =>
+    environmentError(
+      `${describeOwner(facts.owner)} is not running: its container has exited${describeLinkLoss(facts.owner)}`,
+      `${getRestartHint(facts.owner)}; ${formatLogsCommand(facts.owner)} shows its last output`,
     ),
-  'container-paused': (f: { owner: ContainerOwner }) =>
-    environment(
-      `${whose(f.owner)} is paused`,
-      `run \`lab heal ${f.owner.lab}\` if a fault paused it, or \`docker unpause\` if it was paused manually`,
+  'container-paused': (facts: { owner: ContainerOwner }) =>
+    environmentError(
+      `${describeOwner(facts.owner)} is paused`,
+      `run \`lab heal ${facts.owner.lab}\` if a fault paused it, or \`docker unpause\` if it was paused manually`,
     ),
-  'container-going': (f: { owner: ContainerOwner }) =>
-    environment(`${whose(f.owner)} is being removed`, 'the lab may be shutting down; `lab ls` lists running labs'),
-  'engine-forbids': (f: { said: string; owner?: ContainerOwner | undefined }) =>
-    environment(
-      `the container engine denied a request${f.owner === undefined ? '' : ` for ${whose(f.owner)}`}: ${f.said}`,
+  'container-going': (facts: { owner: ContainerOwner }) =>
+    environmentError(
+      `${describeOwner(facts.owner)} is being removed`,
+      'the lab may be shutting down; `lab ls` lists running labs',
+    ),
+  'engine-forbids': (facts: { said: string; owner?: ContainerOwner | undefined }) =>
+    environmentError(
+      `the container engine denied a request${facts.owner === undefined ? '' : ` for ${describeOwner(facts.owner)}`}: ${facts.said}`,
       'ask its administrator for permission to create, start, exec into and remove containers, or point DOCKER_HOST at another engine',
     ),
-  'engine-refuses': (f: { status: number; said: string; owner?: ContainerOwner | undefined }) =>
-    f.owner === undefined
-      ? environment(`the container engine returned status ${f.status}: ${f.said}`)
-      : environment(`the container engine returned status ${f.status} for ${whose(f.owner)}: ${f.said}`, ALLOWS_HINT),
+  'engine-refuses': (facts: { status: number; said: string; owner?: ContainerOwner | undefined }) =>
+    facts.owner === undefined
+      ? environmentError(`the container engine returned status ${facts.status}: ${facts.said}`)
+      : environmentError(
+          `the container engine returned status ${facts.status} for ${describeOwner(facts.owner)}: ${facts.said}`,
+          DOCTOR_HINT,
+        ),
 
   interrupted: (): FailureDescription => ({ ending: 'interrupted', message: 'interrupted' }),
 } satisfies Record<string, (facts: never) => FailureDescription>;
 
 /** Identifies why a command failed. */
-export type FailureReason = keyof typeof WORDS;
+export type FailureReason = keyof typeof FAILURE_MESSAGES;
 
 /** The values interpolated into the message for a reason. */
 export type FailureFacts<R extends FailureReason> =
-  Parameters<(typeof WORDS)[R]> extends [infer F] ? F : Record<never, never>;
+  Parameters<(typeof FAILURE_MESSAGES)[R]> extends [infer F] ? F : Record<never, never>;
 
 /** Returns the message of a failure. */
-export function failureWords<R extends FailureReason>(reason: R, facts: FailureFacts<R>): FailureDescription {
-  return (WORDS[reason] as (facts: FailureFacts<R>) => FailureDescription)(facts);
+export function describeFailureReason<R extends FailureReason>(reason: R, facts: FailureFacts<R>): FailureDescription {
+  return (FAILURE_MESSAGES[reason] as (facts: FailureFacts<R>) => FailureDescription)(facts);
 }

@@ -1,8 +1,8 @@
 import type { FailureCategory } from './failure-kinds.ts';
-import { type FailureFacts, type FailureReason, failureWords } from './failure-words.ts';
+import { describeFailureReason, type FailureFacts, type FailureReason } from './failure-words.ts';
 
 /** Exit codes of `lab`. */
-export const EXIT = { ok: 0, failed: 1, usage: 2, environment: 3, interrupted: 130 } as const satisfies Record<
+export const EXIT_CODES = { ok: 0, failed: 1, usage: 2, environment: 3, interrupted: 130 } as const satisfies Record<
   'ok' | FailureCategory,
   number
 >;
@@ -24,7 +24,7 @@ export class Failure<R extends FailureReason = FailureReason> extends Error {
   readonly hint: string | undefined;
 
   constructor(reason: R, facts: FailureFacts<R>) {
-    const { ending, message, hint } = failureWords(reason, facts);
+    const { ending, message, hint } = describeFailureReason(reason, facts);
     super(message);
     this.reason = reason;
     this.details = facts;
@@ -34,6 +34,6 @@ export class Failure<R extends FailureReason = FailureReason> extends Error {
 
   /** The process's exit code for this failure. */
   get exitCode(): number {
-    return EXIT[this.kind];
+    return EXIT_CODES[this.kind];
   }
 }

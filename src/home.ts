@@ -4,4 +4,4 @@ import { fileURLToPath } from 'node:url';
 const CODE_URL = import.meta.url.replace(/^(.*\/src\/).*\.ts$/, '$1');
 
 /** The root folder of the package, which contains labs/, images/, src/ and dist/. */
-export const HOME = fileURLToPath(new URL('..', CODE_URL));
+export const PACKAGE_ROOT = fileURLToPath(new URL('..', CODE_URL));

@@ -1,12 +1,12 @@
-import { ASKING } from './asking.ts';
+import { COMPLETION_COMMAND } from './asking.ts';
 
 // Shell completion must be fast, so avoid loading the full CLI for it.
-if (process.argv[2] === ASKING)
-  process.exitCode = await (await import('./commands/complete.ts')).complete(process.argv.slice(3));
+if (process.argv[2] === COMPLETION_COMMAND)
+  process.exitCode = await (await import('./commands/complete.ts')).runComplete(process.argv.slice(3));
 else {
   const { main } = await import('./cli.ts');
-  const { outliveReader, showWarnings } = await import('./output/print.ts');
-  outliveReader();
-  showWarnings();
+  const { tolerateOutputErrors, installWarningHandler } = await import('./output/print.ts');
+  tolerateOutputErrors();
+  installWarningHandler();
   process.exitCode = await main(process.argv.slice(2));
 }

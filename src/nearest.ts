@@ -1,28 +1,31 @@
 import { distance } from 'fastest-levenshtein';
 
-const BEGINNING = 3;
+const MIN_PREFIX_LENGTH = 3;
 
 /**
  * Returns the closest candidate that differs in at most a third of its letters or, failing that, the only candidate
  * that starts with `word`.
  */
-export function nearest(word: string, candidates: Iterable<string>): string | undefined {
+export function findClosestMatch(word: string, candidates: Iterable<string>): string | undefined {
   let best: string | undefined;
-  let least = Number.POSITIVE_INFINITY;
-  const begun: string[] = [];
+  let minDistance = Number.POSITIVE_INFINITY;
+  const prefixMatches: string[] = [];
   for (const candidate of candidates) {
-    const d = distance(word.toLowerCase(), candidate.toLowerCase());
-    if (d < least && d <= Math.max(1, Math.floor(Math.max(word.length, candidate.length) / 3))) {
-      least = d;
+    const editDistance = distance(word.toLowerCase(), candidate.toLowerCase());
+    if (
+      editDistance < minDistance &&
+      editDistance <= Math.max(1, Math.floor(Math.max(word.length, candidate.length) / 3))
+    ) {
+      minDistance = editDistance;
       best = candidate;
     }
-    if (word.length >= BEGINNING && candidate.startsWith(word)) begun.push(candidate);
+    if (word.length >= MIN_PREFIX_LENGTH && candidate.startsWith(word)) prefixMatches.push(candidate);
   }
-  return best ?? (begun.length === 1 ? begun[0] : undefined);
+  return best ?? (prefixMatches.length === 1 ? prefixMatches[0] : undefined);
 }
 
 /** Returns `; did you mean "x"?` if a candidate is near, else an empty string. */
 export function didYouMean(word: string, candidates: Iterable<string>): string {
-  const near = nearest(word, candidates);
-  return near === undefined ? '' : `; did you mean "${near}"?`;
+  const suggestion = findClosestMatch(word, candidates);
+  return suggestion === undefined ? '' : `; did you mean "${suggestion}"?`;
 }

@@ -13,7 +13,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join, resolve, sep } from 'node:path';
-import { makeFolder } from './own-file.ts';
+import { ensureFolder } from './own-file.ts';
 
 /** The most that new files and folders may allow; the umask applies as well. */
 export interface OutputModes {
@@ -97,7 +97,7 @@ export function copyRestricted(source: string, destination: string, modes = DEFA
   const entries = readdirSync(source).filter(
     (name) => !join(resolve(destination), sep).startsWith(resolve(source, name) + sep),
   );
-  makeFolder(destination, (mode | 0o700) & modes.folder);
+  ensureFolder(destination, (mode | 0o700) & modes.folder);
   for (const name of entries) copyRestricted(join(source, name), join(destination, name), modes);
 }
 

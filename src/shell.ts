@@ -8,7 +8,7 @@ type StringLiteral<S extends string> = Record<never, never> extends Record<S, 1>
  * Builds the argv for a shell snippet that exits on the first error. Data must be passed as arguments ($1, $2, ...).
  * The type rejects interpolation to prevent shell injection.
  */
-export function shell<const S extends string>(
+export function shellCommand<const S extends string>(
   program: S & StringLiteral<S>,
   ...args: readonly string[]
 ): readonly string[] {
@@ -19,7 +19,7 @@ export function shell<const S extends string>(
  * Builds the argv that runs a command line from the lab file unchanged. Stdin is /dev/null so that it cannot block on
  * input.
  */
-export function asWritten(command: string): readonly string[] {
+export function userShellCommand(command: string): readonly string[] {
   return ['sh', '-c', 'exec sh -c "$1" < /dev/null', 'sh', command];
 }
 
@@ -27,8 +27,8 @@ export function asWritten(command: string): readonly string[] {
  * Builds the argv for a script in images/node/lib. Anything longer than a line or two belongs there, where shellcheck
  * covers it.
  */
-export function script(name: string, ...args: readonly string[]): readonly [string, ...string[]] {
-  return [`${SCRIPTS}/${name}.sh`, ...args];
+export function scriptCommand(name: string, ...args: readonly string[]): readonly [string, ...string[]] {
+  return [`${NODE_SCRIPTS_FOLDER}/${name}.sh`, ...args];
 }
 
-export const SCRIPTS = '/usr/local/lib/lab';
+export const NODE_SCRIPTS_FOLDER = '/usr/local/lib/lab';

@@ -2,28 +2,28 @@
  * Characters that a terminal interprets or hides: C0, DEL and C1 controls (callers handle newline and tab), lone
  * surrogates, bidirectional marks, line separators and invisible characters.
  */
-const HIDDEN =
+const UNPRINTABLE =
   /[\p{Cc}\p{Cs}\u00ad\u061c\u115f\u1160\u180e\u200b\u200e\u200f\u2028-\u202e\u2060-\u206f\u3164\ufeff\uffa0\ufff9-\ufffb\u{1d173}-\u{1d17a}\u{e0000}-\u{e0fff}]/gu;
 
-function written(c: string): string {
-  const code = c.codePointAt(0) ?? 0;
+function escapeCharacter(character: string): string {
+  const code = character.codePointAt(0) ?? 0;
   if (code < 0x100) return `\\x${code.toString(16).padStart(2, '0')}`;
   return code < 0x10000 ? `\\u${code.toString(16).padStart(4, '0')}` : `\\u{${code.toString(16)}}`;
 }
 
 /** Escapes unprintable characters, for example ESC as `\x1b`. Preserves newlines and tabs. */
-export function visible(text: string): string {
-  return text.replaceAll(HIDDEN, (c) => (c === '\n' || c === '\t' ? c : written(c)));
+export function escapeUnprintable(text: string): string {
+  return text.replaceAll(UNPRINTABLE, (c) => (c === '\n' || c === '\t' ? c : escapeCharacter(c)));
 }
 
 /** Like `escapeUnprintable`, but also escapes newlines and replaces tabs with spaces. */
-export function visibleLine(text: string): string {
-  return text.replaceAll(HIDDEN, (c) => (c === '\t' ? ' ' : c === '\n' ? '\\n' : written(c)));
+export function escapeToSingleLine(text: string): string {
+  return text.replaceAll(UNPRINTABLE, (c) => (c === '\t' ? ' ' : c === '\n' ? '\\n' : escapeCharacter(c)));
 }
 
 /** Serializes a value as JSON that is safe to print and parses back to the same value. */
-export function visibleJson(value: unknown, indent?: number): string {
-  return JSON.stringify(value, null, indent).replaceAll(HIDDEN, (c) =>
+export function toPrintableJson(value: unknown, indent?: number): string {
+  return JSON.stringify(value, null, indent).replaceAll(UNPRINTABLE, (c) =>
     c === '\n'
       ? c
       : [...Array(c.length).keys()].map((i) => `\\u${c.charCodeAt(i).toString(16).padStart(4, '0')}`).join(''),
@@ -31,9 +31,9 @@ export function visibleJson(value: unknown, indent?: number): string {
 }
 
 /** Recursively transforms every string in a value. */
-export function mapStrings<T>(value: T, change: (text: string) => string): T {
-  if (typeof value === 'string') return change(value) as T;
-  if (Array.isArray(value)) return value.map((v: unknown) => mapStrings(v, change)) as T;
+export function mapStrings<T>(value: T, transform: (text: string) => string): T {
+  if (typeof value === 'string') return transform(value) as T;
+  if (Array.isArray(value)) return value.map((v: unknown) => mapStrings(v, transform)) as T;
   if (value === null || typeof value !== 'object') return value;
-  return Object.fromEntries(Object.entries(value).map(([k, v]) => [k, mapStrings(v, change)])) as T;
+  return Object.fromEntries(Object.entries(value).map(([k, v]) => [k, mapStrings(v, transform)])) as T;
 }

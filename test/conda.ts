@@ -4,7 +4,7 @@ import { resolve } from 'node:path';
 import { promisify } from 'node:util';
 
 /** Caches conda-forge packages between runs, in one folder per package. */
-const FOLDER = resolve('node_modules/.cache/conda');
+const CACHE_FOLDER = resolve('node_modules/.cache/conda');
 
 /**
  * Installs packages, starting over after an interrupted attempt. Runs under `flock` because test files may share
@@ -17,15 +17,15 @@ rm -rf "$0" && micromamba create -y -q -p "$0" --override-channels -c conda-forg
  * Installs a conda-forge package and returns the path of `program`, or the reason it is unavailable. `extraPackages`
  * are installed into the same prefix.
  */
-export async function fromConda(
+export async function installFromConda(
   name: string,
   program: string,
-  beside: readonly string[] = [],
+  extraPackages: readonly string[] = [],
 ): Promise<{ readonly path: string } | { readonly missing: string }> {
-  const prefix = `${FOLDER}/${name}`;
-  mkdirSync(FOLDER, { recursive: true });
+  const prefix = `${CACHE_FOLDER}/${name}`;
+  mkdirSync(CACHE_FOLDER, { recursive: true });
   try {
-    const sh = ['sh', '-c', INSTALL, prefix, name, ...beside];
+    const sh = ['sh', '-c', INSTALL, prefix, name, ...extraPackages];
     await promisify(execFile)('flock', [`${prefix}.lock`, ...sh], { timeout: 60_000 });
     return { path: `${prefix}/bin/${program}` };
   } catch (error) {

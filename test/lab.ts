@@ -18,15 +18,15 @@ export interface CliRunOptions {
   readonly deadline?: number;
 }
 
-const LAB = resolve('bin/lab');
+const CLI_PATH = resolve('bin/lab');
 
 /** Starts the built CLI. `npm test` builds it first. */
-export function startLab(
+export function spawnLab(
   args: readonly string[],
   options: CliRunOptions = {},
 ): { child: ChildProcess; done: Promise<CliResult> } {
   if (!existsSync('dist/main.js')) throw new Error('dist/ is missing: npm run build');
-  const child = spawn(process.execPath, [LAB, ...args], {
+  const child = spawn(process.execPath, [CLI_PATH, ...args], {
     cwd: options.cwd ?? process.cwd(),
     env: { ...process.env, NO_COLOR: '1', ...options.env },
     stdio: ['pipe', 'pipe', 'pipe'],
@@ -38,56 +38,57 @@ export function startLab(
   child.stderr.on('data', (chunk: Buffer) => (stderr += chunk.toString()));
   child.stdin.on('error', () => undefined); // the process may exit before reading all its input
   child.stdin.end(options.input ?? '');
-  const done = new Promise<CliResult>((resolved) =>
-    child.once('close', (code, signal) => resolved({ code, signal, stdout, stderr })),
+  const done = new Promise<CliResult>((settle) =>
+    child.once('close', (code, signal) => settle({ code, signal, stdout, stderr })),
   );
   return { child, done };
 }
 
 /** Makes the CLI log every command that it starts in a container. See `onContainerCommand`. */
-export const TELLS_COMMANDS = { NODE_DEBUG: 'lvslab' };
+export const TRACE_COMMANDS_ENV = { NODE_DEBUG: 'lvslab' };
 
 /** Calls `listener` with each command that the CLI starts in a container, prefixed with the container ID. */
-export function eachCommand(child: ChildProcess, tell: (command: string) => void): void {
-  let open = '';
+export function onContainerCommand(child: ChildProcess, listener: (command: string) => void): void {
+  let partialLine = '';
   child.stderr?.on('data', (chunk: Buffer) => {
-    const lines = (open + chunk.toString()).split('\n');
-    open = lines.pop() ?? '';
+    const lines = (partialLine + chunk.toString()).split('\n');
+    partialLine = lines.pop() ?? '';
     for (const line of lines) {
       const [, command] = /^LVSLAB \d+: (.*)$/.exec(line) ?? [];
-      if (command !== undefined) tell(command);
+      if (command !== undefined) listener(command);
     }
   });
 }
 
 /** Runs the CLI and waits for it to exit. */
-export async function lab(args: readonly string[], options: CliRunOptions = {}): Promise<CliResult> {
-  return startLab(args, options).done;
+export async function runLab(args: readonly string[], options: CliRunOptions = {}): Promise<CliResult> {
+  return spawnLab(args, options).done;
 }
 
 /**
  * Returns the result unchanged.
  * @throws Error with the output if the exit code is not 0.
  */
-export function succeeded(args: readonly string[], outcome: CliResult): CliResult {
+export function assertCliSuccess(args: readonly string[], outcome: CliResult): CliResult {
   if (outcome.code === 0) return outcome;
   throw new Error(`lab ${args.join(' ')} exited with code ${outcome.code}\n${outcome.stdout}\n${outcome.stderr}`);
 }
 
 /** Like `runLab`, but throws with the output if the exit code is not 0. */
-export async function labOk(args: readonly string[], options: CliRunOptions = {}): Promise<CliResult> {
-  return succeeded(args, await lab(args, options));
+export async function runLabOk(args: readonly string[], options: CliRunOptions = {}): Promise<CliResult> {
+  return assertCliSuccess(args, await runLab(args, options));
 }
 
 /** Reads the fnat-keepalived lab file as a plain object that tests can modify. */
-export function fnatFile(): LabFile {
-  return withoutFiles(parse(readFileSync('labs/fnat-keepalived/lab.yaml', 'utf8')) as LabFile);
+export function readFnatLabFile(): LabFile {
+  return withoutFileSteps(parse(readFileSync('labs/fnat-keepalived/lab.yaml', 'utf8')) as LabFile);
 }
 
 /** Removes the steps that compare output with a file next to the lab file. */
-export function withoutFiles(file: LabFile): LabFile {
-  const shows = (step: unknown) => typeof step === 'object' && 'output' in ((step as { check?: object }).check ?? {});
-  return { ...file, scenario: (file.scenario ?? []).filter((step) => !shows(step)) };
+export function withoutFileSteps(file: LabFile): LabFile {
+  const needsFile = (step: unknown) =>
+    typeof step === 'object' && 'output' in ((step as { check?: object }).check ?? {});
+  return { ...file, scenario: (file.scenario ?? []).filter((step) => !needsFile(step)) };
 }
 
 export interface LabFile {
@@ -103,11 +104,11 @@ export interface LabFile {
 export function writeLab(
   folder: string,
   file: LabFile,
-  beside: Readonly<Record<string, string | Buffer>> = {},
+  extraFiles: Readonly<Record<string, string | Buffer>> = {},
 ): string {
   const path = join(folder, file.lab, 'lab.yaml');
   mkdirSync(dirname(path), { recursive: true });
   writeFileSync(path, stringify(file, { aliasDuplicateObjects: false }));
-  for (const [name, content] of Object.entries(beside)) writeFileSync(join(dirname(path), name), content);
+  for (const [name, content] of Object.entries(extraFiles)) writeFileSync(join(dirname(path), name), content);
   return path;
 }

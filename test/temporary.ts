@@ -9,7 +9,7 @@ const PREFIX = 'lvslab-tests-';
  * Gives all tests and their child processes a shared temporary folder. It is removed at the end, unless a test failed
  * and it is needed for debugging.
  */
-export default function oneFolder({ vitest }: TestProject): (() => void) | undefined {
+export default function setUpTempFolder({ vitest }: TestProject): (() => void) | undefined {
   if (basename(tmpdir()).startsWith(PREFIX)) return undefined; // already created by another vitest project
   const folder = mkdtempSync(join(tmpdir(), PREFIX));
   process.env['TMPDIR'] = folder;

@@ -15,8 +15,8 @@ process.on('message', async ({ args, cwd, env }) => {
   for (const channel of ['stdout', 'stderr'])
     process[channel].write = (chunk, encoding, done) => {
       written[channel].push(Buffer.from(chunk));
-      const end = typeof encoding === 'function' ? encoding : done;
-      if (end) process.nextTick(end);
+      const callback = typeof encoding === 'function' ? encoding : done;
+      if (callback) process.nextTick(callback);
       return true;
     };
   for (const name of Object.keys(process.env)) if (!(name in env)) delete process.env[name];

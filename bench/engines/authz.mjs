@@ -9,9 +9,9 @@ const NAME = 'readers';
  * Starts an authorisation plugin named `readers` for the Docker installation under `root`. It allows all requests until
  * `forbid` is called, and only reads after that.
  */
-export async function authorisation(root) {
+export async function startAuthzPlugin(root) {
   let readOnly = false;
-  const answers = {
+  const handlers = {
     '/Plugin.Activate': () => ({ Implements: ['authz'] }),
     '/AuthZPlugin.AuthZReq': ({ RequestMethod: method }) =>
       readOnly && !['GET', 'HEAD'].includes(method)
@@ -20,8 +20,8 @@ export async function authorisation(root) {
     '/AuthZPlugin.AuthZRes': () => ({ Allow: true }),
   };
   const server = createServer(async (request, response) => {
-    const asked = request.url === '/Plugin.Activate' ? {} : await json(request);
-    response.end(JSON.stringify(answers[request.url](asked)));
+    const body = request.url === '/Plugin.Activate' ? {} : await json(request);
+    response.end(JSON.stringify(handlers[request.url](body)));
   });
   const socket = join(root, 'run', `${NAME}.sock`);
   rmSync(socket, { force: true });

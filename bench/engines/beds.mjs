@@ -4,35 +4,35 @@ import { request } from 'node:http';
 import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { authorisation } from './authz.mjs';
+import { startAuthzPlugin } from './authz.mjs';
 
-const BED = join(dirname(fileURLToPath(import.meta.url)), 'engine-sandbox.sh');
+const ENGINE_SCRIPT = join(dirname(fileURLToPath(import.meta.url)), 'engine-sandbox.sh');
 /** Allows time for Podman to create its database on first start. */
-const START_MS = 60_000;
+const START_TIMEOUT_MS = 60_000;
 
 /**
  * Runs a program and appends its output to a file.
  * @throws Error with the last output line if the program fails.
  */
-async function logged(file, program, args) {
-  const out = openSync(file, 'a');
-  const child = spawn(program, args, { stdio: ['ignore', out, out] });
+async function runLogged(file, program, args) {
+  const logFd = openSync(file, 'a');
+  const child = spawn(program, args, { stdio: ['ignore', logFd, logFd] });
   const code = await new Promise((done) => child.once('close', done));
-  if (code !== 0) throw new Error(`${program} ${args[0]}: ${lastLine(file)}`);
+  if (code !== 0) throw new Error(`${program} ${args[0]}: ${readLastLine(file)}`);
 }
 
-const lastLine = (file) => readFileSync(file, 'utf8').trim().split('\n').at(-1);
+const readLastLine = (file) => readFileSync(file, 'utf8').trim().split('\n').at(-1);
 
 /** Returns whether an engine responds on a socket. */
-function answers(socketPath) {
+function pingEngine(socketPath) {
   return new Promise((done) => {
-    const asked = request({ socketPath, path: '/_ping', timeout: 2000 }, (answer) => {
-      answer.resume();
-      done(answer.statusCode === 200);
+    const ping = request({ socketPath, path: '/_ping', timeout: 2000 }, (response) => {
+      response.resume();
+      done(response.statusCode === 200);
     });
-    asked.on('timeout', () => asked.destroy());
-    asked.on('error', () => done(false));
-    asked.end();
+    ping.on('timeout', () => ping.destroy());
+    ping.on('error', () => done(false));
+    ping.end();
   });
 }
 
@@ -40,28 +40,28 @@ function answers(socketPath) {
  * Starts an engine (such as `podman-rootless`) from a Debian release (such as `trixie`), unpacking the release if
  * needed. Returns its socket and a `stop` function. With an authorisation plugin, `forbid` makes it read-only.
  */
-export async function startBed(kind, suite, folder) {
+export async function startTestEngine(kind, suite, folder) {
   const root = join(folder, suite);
   mkdirSync(folder, { recursive: true });
   const log = join(folder, `${suite}-${kind}.log`);
   if (!existsSync(join(root, 'home/lab')))
-    await logged(join(folder, `${suite}.log`), 'sh', [BED, 'unpack', suite, root]);
-  const plugin = kind === 'docker-authz' ? await authorisation(root) : undefined;
-  const out = openSync(log, 'w');
-  const child = spawn('sh', [BED, 'serve', root, kind], { stdio: ['ignore', out, out] });
-  const ended = new Promise((done) => child.once('close', done));
+    await runLogged(join(folder, `${suite}.log`), 'sh', [ENGINE_SCRIPT, 'unpack', suite, root]);
+  const plugin = kind === 'docker-authz' ? await startAuthzPlugin(root) : undefined;
+  const logFd = openSync(log, 'w');
+  const child = spawn('sh', [ENGINE_SCRIPT, 'serve', root, kind], { stdio: ['ignore', logFd, logFd] });
+  const exited = new Promise((done) => child.once('close', done));
   const stop = async () => {
     child.kill('SIGKILL');
-    await ended;
+    await exited;
     plugin?.close();
-    await logged(log, 'sh', [BED, 'sweep']);
+    await runLogged(log, 'sh', [ENGINE_SCRIPT, 'sweep']);
   };
   const socket = join(root, 'run/engine/docker.sock');
-  const deadline = Date.now() + START_MS;
-  while (!(await answers(socket))) {
-    if (Date.now() > deadline || child.exitCode !== null) {
+  const deadlineMs = Date.now() + START_TIMEOUT_MS;
+  while (!(await pingEngine(socket))) {
+    if (Date.now() > deadlineMs || child.exitCode !== null) {
       await stop();
-      throw new Error(`the engine failed to start: ${lastLine(log)}`);
+      throw new Error(`the engine failed to start: ${readLastLine(log)}`);
     }
     await delay(200);
   }
@@ -72,14 +72,14 @@ export async function startBed(kind, suite, folder) {
  * Returns the environment variables for reaching an engine over SSH. sshd runs as a ProxyCommand, so no port is opened.
  * Keys and settings are stored in `folder`.
  */
-export async function overSsh({ pid, root }, folder) {
+export async function exposeOverSsh({ pid, root }, folder) {
   const key = join(folder, 'key');
-  await logged(join(folder, 'log'), 'ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', key]);
-  const inside = join(root, 'root/.ssh');
-  mkdirSync(inside, { recursive: true, mode: 0o700 });
-  writeFileSync(join(inside, 'authorized_keys'), readFileSync(`${key}.pub`), { mode: 0o600 });
-  const first = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').trim();
-  const sshd = `nsenter --target ${first} --all sh -c "mkdir -p /run/sshd && exec /usr/sbin/sshd -i"`;
+  await runLogged(join(folder, 'log'), 'ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', key]);
+  const sshDir = join(root, 'root/.ssh');
+  mkdirSync(sshDir, { recursive: true, mode: 0o700 });
+  writeFileSync(join(sshDir, 'authorized_keys'), readFileSync(`${key}.pub`), { mode: 0o600 });
+  const initPid = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').trim();
+  const sshd = `nsenter --target ${initPid} --all sh -c "mkdir -p /run/sshd && exec /usr/sbin/sshd -i"`;
   const settings = ['Host bed', `ProxyCommand ${sshd}`, `IdentityFile ${key}`, `UserKnownHostsFile ${folder}/known`];
   writeFileSync(
     join(folder, 'config'),

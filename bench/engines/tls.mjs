@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { createServer } from 'node:tls';
 
 /** Creates CA, loopback server and client certificates with the file names that the Docker CLI expects. */
-function certificates(folder) {
+function createCertificates(folder) {
   const openssl = (...args) => execFileSync('openssl', args, { cwd: folder, stdio: 'ignore' });
   const request = ['req', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes'];
   openssl(...request, '-x509', '-days', '2', '-subj', '/CN=lvslab-ca', '-keyout', 'ca-key.pem', '-out', 'ca.pem');
@@ -15,8 +15,8 @@ function certificates(folder) {
     ['', []],
   ]) {
     openssl(...request, '-subj', '/CN=lvslab', '-keyout', `${name}key.pem`, '-out', `${name}req.pem`);
-    const signed = ['-CA', 'ca.pem', '-CAkey', 'ca-key.pem', '-CAcreateserial', '-days', '2', ...extra];
-    openssl('x509', '-req', '-in', `${name}req.pem`, ...signed, '-out', `${name}cert.pem`);
+    const signingArgs = ['-CA', 'ca.pem', '-CAkey', 'ca-key.pem', '-CAcreateserial', '-days', '2', ...extra];
+    openssl('x509', '-req', '-in', `${name}req.pem`, ...signingArgs, '-out', `${name}cert.pem`);
   }
 }
 
@@ -24,8 +24,8 @@ function certificates(folder) {
  * Proxies a socket over mutual TLS, with certificates generated in `folder`. Returns the client's environment
  * variables.
  */
-export async function overTls(socket, folder) {
-  certificates(folder);
+export async function exposeOverTls(socket, folder) {
+  createCertificates(folder);
   const read = (name) => readFileSync(join(folder, name));
   const options = { key: read('server-key.pem'), cert: read('server-cert.pem'), ca: read('ca.pem') };
   const server = createServer(

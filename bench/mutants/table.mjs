@@ -1,44 +1,44 @@
 // Formats the results of bench/mutants as the table of docs/mutants.md.
 
 /** Returns the latest result of each mutation, with a reason if it is a known equivalent. */
-export function judged(results, equivalent) {
-  const last = new Map(results.map((r) => [r.id, r]));
-  return [...last.values()].map((r) => ({
+export function classifyResults(results, equivalent) {
+  const latestById = new Map(results.map((r) => [r.id, r]));
+  return [...latestById.values()].map((r) => ({
     ...r,
     reason: r.result === 'survived' ? equivalent.find((e) => e.of.test(r.id))?.reason : undefined,
   }));
 }
 
-const count = (rows, of) => rows.filter(of).length;
+const count = (rows, predicate) => rows.filter(predicate).length;
 
 /** Returns lines of Markdown: counts by lab and by kind, the checks that detect most, and every survivor. */
-export function table(results, equivalent) {
-  const rows = judged(results, equivalent);
-  const by = (key) => [...new Set(rows.map((r) => r[key]))].sort();
-  const line = (name, of) => {
-    const n = (f) => count(of, f);
-    return `| ${name} | ${of.length} | ${n((r) => r.result === 'caught')} | ${n((r) => r.reason)} | ${n((r) => r.result === 'survived' && !r.reason)} | ${n((r) => r.result === 'inconclusive' || r.result === 'no verdict')} | ${n((r) => r.result === 'not applicable')} |`;
+export function renderMutationTable(results, equivalent) {
+  const rows = classifyResults(results, equivalent);
+  const distinctValues = (key) => [...new Set(rows.map((r) => r[key]))].sort();
+  const renderRow = (name, group) => {
+    const n = (f) => count(group, f);
+    return `| ${name} | ${group.length} | ${n((r) => r.result === 'caught')} | ${n((r) => r.reason)} | ${n((r) => r.result === 'survived' && !r.reason)} | ${n((r) => r.result === 'inconclusive' || r.result === 'no verdict')} | ${n((r) => r.result === 'not applicable')} |`;
   };
-  const head = (what) => [
-    `| ${what} | tried | caught | equivalent | survived | no verdict | not applicable |`,
+  const renderHeader = (title) => [
+    `| ${title} | tried | caught | equivalent | survived | no verdict | not applicable |`,
     '| --- | --- | --- | --- | --- | --- | --- |',
   ];
   const checks = new Map();
   for (const id of rows.flatMap((r) => r.by)) checks.set(id, (checks.get(id) ?? 0) + 1);
-  const only = (id) => count(rows, (r) => r.by.length === 1 && r.by[0] === id);
+  const countSoleDetections = (id) => count(rows, (r) => r.by.length === 1 && r.by[0] === id);
   return [
-    ...head('lab'),
-    ...by('lab').map((l) =>
-      line(
+    ...renderHeader('lab'),
+    ...distinctValues('lab').map((l) =>
+      renderRow(
         l,
         rows.filter((r) => r.lab === l),
       ),
     ),
-    line('**all**', rows),
+    renderRow('**all**', rows),
     '',
-    ...head('kind'),
-    ...by('kind').map((k) =>
-      line(
+    ...renderHeader('kind'),
+    ...distinctValues('kind').map((k) =>
+      renderRow(
         k,
         rows.filter((r) => r.kind === k),
       ),
@@ -46,7 +46,7 @@ export function table(results, equivalent) {
     '',
     '| check | caught | caught by this check only |',
     '| --- | --- | --- |',
-    ...[...checks].sort((a, b) => b[1] - a[1]).map(([id, n]) => `| ${id} | ${n} | ${only(id)} |`),
+    ...[...checks].sort((a, b) => b[1] - a[1]).map(([id, n]) => `| ${id} | ${n} | ${countSoleDetections(id)} |`),
     '',
     '| survivor | reason |',
     '| --- | --- |',

@@ -1,4 +1,4 @@
 import type { LabFile } from '../../test/lab.ts';
 
 /** Generates a lab deterministically from a seed. */
-export function strangerOf(number: number): LabFile;
+export function generateLab(seed: number): LabFile;

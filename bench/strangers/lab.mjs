@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 
 /** Network topologies and the forwarding modes that each supports. */
-const SHAPES = {
+const TOPOLOGIES = {
   'all on one segment': { modes: ['dr', 'tun', 'fnat'] },
   'clients behind a router': { modes: ['dr', 'tun', 'nat', 'fnat'], router: true },
   'directors between two segments': { modes: ['nat', 'fnat'], twoArms: true },
@@ -13,11 +13,20 @@ const SHAPES = {
 const SCHEDULERS = ['rr', 'wrr', 'lc', 'wlc', 'sh', 'mh', 'sed', 'nq', 'dh', 'fo', 'ovf', 'lblc', 'lblcr'];
 const PORTS = [80, 8080, 443, 53, 3306, 8000, 9000];
 const WEIGHTS = [0, 1, 2, 3, 4, 10, 100, 1000, 65535];
-const FAULTS = [
+const DIRECTOR_FAULTS = [
   ...['kill:lb1', 'stop:lb1', 'pause:lb1', 'stop:lb1/keepalived', 'kill:lb1/keepalived', 'hang:lb1/keepalived'],
   ...['cut:lb1@lan', 'mute:lb1@lan', 'deaf:lb1@lan', 'partition:lb1+lb2', 'reload:lb1/keepalived', 'kill:lb2'],
 ];
-const LOSSES = ['kill:rs1', 'stop:rs1', 'pause:rs1', 'cut:rs1', 'drain:rs1', 'reset:rs1', 'halfopen:rs1', 'slow:rs1'];
+const REAL_SERVER_FAULTS = [
+  'kill:rs1',
+  'stop:rs1',
+  'pause:rs1',
+  'cut:rs1',
+  'drain:rs1',
+  'reset:rs1',
+  'halfopen:rs1',
+  'slow:rs1',
+];
 
 /** The source of random choices for one lab. */
 class Random {
@@ -31,42 +40,48 @@ class Random {
   from(min, max) {
     return this.#gen(fc.integer, { min, max });
   }
-  percent(share) {
-    return this.from(1, 100) <= share;
+  percent(probability) {
+    return this.from(1, 100) <= probability;
   }
   /** Returns `entry()` with the given probability in percent, or else an empty object. */
-  maybe(share, entry) {
-    return this.percent(share) ? entry() : {};
+  maybe(probability, entry) {
+    return this.percent(probability) ? entry() : {};
   }
 }
 
 /** `seed` is only used in the lab name. */
-function labOf(chance, number) {
-  const [six, small] = [chance.percent(20), chance.percent(15)];
-  const address = (net, host) => (six ? `fd00:0:0:${net}::${host.toString(16)}` : `10.${net}.0.${host}`);
-  const subnet = (net) => (six ? `fd00:0:0:${net}::/64` : `10.${net}.0.0/24`);
-  const route = (via) => ({ routes: { [six ? '::/0' : 'default']: via } });
+function buildLab(random, seed) {
+  const [isIpv6, hasSmallSubnet] = [random.percent(20), random.percent(15)];
+  const address = (net, host) => (isIpv6 ? `fd00:0:0:${net}::${host.toString(16)}` : `10.${net}.0.${host}`);
+  const subnet = (net) => (isIpv6 ? `fd00:0:0:${net}::/64` : `10.${net}.0.0/24`);
+  const route = (via) => ({ routes: { [isIpv6 ? '::/0' : 'default']: via } });
   const [LAN, OUTSIDE, FAR, VIPS] = [1, 2, 3, 4];
-  const shape = SHAPES[chance.of(Object.keys(SHAPES))];
-  const { modes, router = false, twoArms = false, far = false, announced = false, local = false } = shape;
-  const directors = announced || local || chance.percent(50) ? ['lb1', 'lb2'] : ['lb1'];
-  const reals = local ? directors : ['rs1', 'rs2', 'rs3'].slice(0, chance.from(1, 3));
+  const topology = TOPOLOGIES[random.of(Object.keys(TOPOLOGIES))];
+  const { modes, router = false, twoArms = false, far = false, announced = false, local = false } = topology;
+  const directors = announced || local || random.percent(50) ? ['lb1', 'lb2'] : ['lb1'];
+  const realServers = local ? directors : ['rs1', 'rs2', 'rs3'].slice(0, random.from(1, 3));
   const outside = twoArms ? 'wan' : 'outside';
   const gateway = directors.length > 1 ? address(LAN, 250) : address(LAN, 11);
 
   const services = Object.fromEntries(
-    ['one', 'two', 'three'].slice(0, chance.from(1, 3)).map((name, i) => {
-      const vip = address(announced ? VIPS : twoArms ? OUTSIDE : LAN, 100 + chance.from(0, 1));
-      return [name, { vip, ...serviceOf(chance, { mode: chance.of(modes), modes, reals, six, mark: 7 + i }) }];
+    ['one', 'two', 'three'].slice(0, random.from(1, 3)).map((name, i) => {
+      const vip = address(announced ? VIPS : twoArms ? OUTSIDE : LAN, 100 + random.from(0, 1));
+      return [
+        name,
+        {
+          vip,
+          ...generateService(random, { mode: random.of(modes), modes, reals: realServers, six: isIpv6, mark: 7 + i }),
+        },
+      ];
     }),
   );
-  const all = Object.values(services);
-  const uses = (mode, of = all) => of.some((s) => s.mode === mode);
+  const serviceList = Object.values(services);
+  const usesMode = (mode, candidates = serviceList) => candidates.some((s) => s.mode === mode);
 
   const nodes = {
     client: { kind: 'client', [router || twoArms ? outside : 'lan']: address(router || twoArms ? OUTSIDE : LAN, 9) },
   };
-  const edge = small ? 14 : 254;
+  const edge = hasSmallSubnet ? 14 : 254;
   if (router) {
     Object.assign(nodes.client, route(address(OUTSIDE, edge)));
     nodes.gw = { kind: 'switch', lan: address(LAN, 254), outside: address(OUTSIDE, edge) };
@@ -78,115 +93,118 @@ function labOf(chance, number) {
       lan: address(LAN, 11 + i),
       ...(twoArms ? { wan: address(OUTSIDE, 11 + i) } : {}),
       ...(router ? route(address(LAN, 254)) : {}),
-      ...(uses('fnat')
-        ? { lips: [201, 202].slice(0, chance.from(1, 2)).map((host) => address(LAN, host + 10 * i)) }
+      ...(usesMode('fnat')
+        ? { lips: [201, 202].slice(0, random.from(1, 2)).map((host) => address(LAN, host + 10 * i)) }
         : {}),
     };
-  for (const [i, name] of (local ? [] : reals).entries()) {
-    const translated = uses(
+  for (const [i, name] of (local ? [] : realServers).entries()) {
+    const usesNat = usesMode(
       'nat',
-      all.filter((s) => Object.hasOwn(s.reals, name)),
+      serviceList.filter((s) => Object.hasOwn(s.reals, name)),
     );
     const net = far ? FAR : LAN;
     nodes[name] = {
       kind: 'realserver',
       [far ? 'far' : 'lan']: address(net, 2 + i),
-      ...(translated ? route(gateway) : router ? route(address(net, 254)) : {}),
+      ...(usesNat ? route(gateway) : router ? route(address(net, 254)) : {}),
     };
   }
-  const moved = uses('nat') ? [gateway] : [];
-  if (all.some((s) => s.sorry))
+  const gatewayAddresses = usesMode('nat') ? [gateway] : [];
+  if (serviceList.some((s) => s.sorry))
     nodes.sorry = {
       kind: 'host',
       [far ? 'far' : 'lan']: address(far ? FAR : LAN, 30),
-      ...(uses('nat') ? route(gateway) : router ? route(address(far ? FAR : LAN, 254)) : {}),
-      serve: [...new Set(all.filter((s) => s.sorry).map((s) => `${s.port}/${s.protocol}`))],
+      ...(usesMode('nat') ? route(gateway) : router ? route(address(far ? FAR : LAN, 254)) : {}),
+      serve: [...new Set(serviceList.filter((s) => s.sorry).map((s) => `${s.port}/${s.protocol}`))],
     };
   return {
-    lab: `stranger${number}`,
+    lab: `stranger${seed}`,
     segments: {
-      lan: chance.percent(10) ? { subnet: subnet(LAN), mtu: chance.of([9000, 1400]) } : subnet(LAN),
+      lan: random.percent(10) ? { subnet: subnet(LAN), mtu: random.of([9000, 1400]) } : subnet(LAN),
       ...(router || twoArms
-        ? { [outside]: small && router ? subnet(OUTSIDE).replace('/24', '/28') : subnet(OUTSIDE) }
+        ? { [outside]: hasSmallSubnet && router ? subnet(OUTSIDE).replace('/24', '/28') : subnet(OUTSIDE) }
         : {}),
       ...(far ? { far: subnet(FAR) } : {}),
     },
     nodes,
     services,
     ...(announced
-      ? announcedBy(chance, Object.keys(services))
+      ? generateRouting(random, Object.keys(services))
       : directors.length > 1
-        ? vrrpOf(chance, { six, twoArms, local, moves: Object.keys(services), moved })
+        ? generateVrrp(random, { six: isIpv6, twoArms, local, moves: Object.keys(services), moved: gatewayAddresses })
         : {}),
-    ...chance.maybe(10, () => ({ timeouts: { tcp: '15m', fin: '30s', udp: '1m' } })),
+    ...random.maybe(10, () => ({ timeouts: { tcp: '15m', fin: '30s', udp: '1m' } })),
   };
 }
 
 /** Announces services by OSPF or BGP on the segment that the directors share with the router. */
-function announcedBy(chance, addresses) {
-  const domain = { on: ['lan'], addresses, ...chance.maybe(50, () => ({ bfd: { interval: '300ms', multiplier: 3 } })) };
+function generateRouting(random, addresses) {
+  const domain = { on: ['lan'], addresses, ...random.maybe(50, () => ({ bfd: { interval: '300ms', multiplier: 3 } })) };
   const scenario = [
     ...addresses.map((contract) => ({ contract })),
-    { fault: { inject: chance.of(['kill:lb1', 'withdraw:lb1', 'drain:lb1', 'pause:lb1']), service: addresses[0] } },
+    { fault: { inject: random.of(['kill:lb1', 'withdraw:lb1', 'drain:lb1', 'pause:lb1']), service: addresses[0] } },
   ];
-  const by = chance.of([
+  const routing = random.of([
     { ospf: { up: { ...domain, hello: '1s', dead: '4s' } } },
-    { bgp: { up: { ...domain, as: 64512, peer: chance.of([64512, 64513]), hold: '6s' } } },
+    { bgp: { up: { ...domain, as: 64512, peer: random.of([64512, 64513]), hold: '6s' } } },
   ]);
-  return { ...by, ...chance.maybe(40, () => ({ scenario })) };
+  return { ...routing, ...random.maybe(40, () => ({ scenario })) };
 }
 
-function serviceOf(chance, { mode, modes, reals, six, mark }) {
-  const protocol = chance.percent(3) ? 'sctp' : chance.of(['tcp', 'tcp', 'tcp', 'udp']);
-  const every = chance.percent(5) && protocol !== 'sctp';
-  const port = every ? 0 : chance.of(PORTS);
-  const scheduler = chance.of(SCHEDULERS);
+function generateService(random, { mode, modes, reals: realServers, six: isIpv6, mark }) {
+  const protocol = random.percent(3) ? 'sctp' : random.of(['tcp', 'tcp', 'tcp', 'udp']);
+  const isAllPorts = random.percent(5) && protocol !== 'sctp';
+  const port = isAllPorts ? 0 : random.of(PORTS);
+  const scheduler = random.of(SCHEDULERS);
   const mapped =
-    ['nat', 'fnat'].includes(mode) && !every && chance.percent(30) ? { port: chance.of([8081, 81, 8888]) } : undefined;
-  const used = reals.length > 1 && chance.percent(30) ? reals.slice(1) : reals;
-  const weights = used.map((_, i) => (chance.percent(75) ? 1 : chance.of(i === 0 ? WEIGHTS.slice(1) : WEIGHTS)));
-  const health = !every && chance.percent(40) ? healthOf(chance, { protocol, six, port }) : undefined;
+    ['nat', 'fnat'].includes(mode) && !isAllPorts && random.percent(30)
+      ? { port: random.of([8081, 81, 8888]) }
+      : undefined;
+  const used = realServers.length > 1 && random.percent(30) ? realServers.slice(1) : realServers;
+  const weights = used.map((_, i) => (random.percent(75) ? 1 : random.of(i === 0 ? WEIGHTS.slice(1) : WEIGHTS)));
+  const health =
+    !isAllPorts && random.percent(40) ? generateHealthCheck(random, { protocol, six: isIpv6, port }) : undefined;
   const plain = protocol === 'tcp' && (health === undefined || health.tcp !== undefined || health.ping !== undefined);
   const app = { 443: 'https', 3306: 'mysql' }[port];
   return {
     port,
     mode,
     protocol,
-    ...chance.maybe(70, () => ({
+    ...random.maybe(70, () => ({
       scheduler,
-      ...(['sh', 'mh'].includes(scheduler) ? chance.maybe(50, () => ({ hash: 'port' })) : {}),
+      ...(['sh', 'mh'].includes(scheduler) ? random.maybe(50, () => ({ hash: 'port' })) : {}),
     })),
     reals: Object.fromEntries(
       used.map((name, i) => {
-        const own =
-          i > 0 && mode !== 'fnat' && chance.percent(10) ? { mode: chance.of(modes.filter((m) => m !== 'fnat')) } : {};
-        return [name, mapped || own.mode ? { weight: weights[i], ...mapped, ...own } : weights[i]];
+        const overrides =
+          i > 0 && mode !== 'fnat' && random.percent(10) ? { mode: random.of(modes.filter((m) => m !== 'fnat')) } : {};
+        return [name, mapped || overrides.mode ? { weight: weights[i], ...mapped, ...overrides } : weights[i]];
       }),
     ),
-    ...chance.maybe(every ? 100 : 25, () => ({
-      persistence: chance.of(['30s', { time: '30s', mask: six ? 64 : 24 }]),
+    ...random.maybe(isAllPorts ? 100 : 25, () => ({
+      persistence: random.of(['30s', { time: '30s', mask: isIpv6 ? 64 : 24 }]),
     })),
     ...(health
       ? {
           health,
-          ...chance.maybe(20, () => ({ quorum: { weight: 1 }, ...chance.maybe(50, () => ({ sorry: 'sorry' })) })),
+          ...random.maybe(20, () => ({ quorum: { weight: 1 }, ...random.maybe(50, () => ({ sorry: 'sorry' })) })),
         }
       : {}),
-    ...(protocol === 'udp' && ['dr', 'tun'].includes(mode) ? chance.maybe(40, () => ({ ops: true })) : {}),
+    ...(protocol === 'udp' && ['dr', 'tun'].includes(mode) ? random.maybe(40, () => ({ ops: true })) : {}),
     ...(mode === 'tun'
-      ? chance.maybe(40, () => ({ tunnel: chance.of(['gre', 'gue', { kind: 'gre', checksum: true }]) }))
+      ? random.maybe(40, () => ({ tunnel: random.of(['gre', 'gue', { kind: 'gre', checksum: true }]) }))
       : {}),
-    ...(plain && app ? chance.maybe(50, () => ({ app })) : {}),
-    ...chance.maybe(every ? 0 : 10, () => ({ mark })),
+    ...(plain && app ? random.maybe(50, () => ({ app })) : {}),
+    ...random.maybe(isAllPorts ? 0 : 10, () => ({ mark })),
   };
 }
 
-function healthOf(chance, { protocol, six, port }) {
-  const every = chance.of(['500ms', '1s', '2s']);
+function generateHealthCheck(random, { protocol, six: isIpv6, port }) {
+  const every = random.of(['500ms', '1s', '2s']);
   if (protocol === 'sctp') return { misc: 'request -p {address} {port}', interval: every };
-  if (port === 53 && chance.percent(50)) return { dns: { name: 'www.lab' }, interval: every };
-  const url = `http://${six ? '[{address}]' : '{address}'}:{port}/`;
-  return chance.of([
+  if (port === 53 && random.percent(50)) return { dns: { name: 'www.lab' }, interval: every };
+  const url = `http://${isIpv6 ? '[{address}]' : '{address}'}:{port}/`;
+  return random.of([
     { ping: '1s', interval: every },
     ...(protocol === 'udp'
       ? [{ udp: '1s', interval: every }]
@@ -200,56 +218,58 @@ function healthOf(chance, { protocol, six, port }) {
   ]);
 }
 
-function vrrpOf(chance, { six, twoArms, local, moves, moved }) {
-  const version = six || chance.percent(40) ? 3 : 2;
+function generateVrrp(random, { six: isIpv6, twoArms, local, moves: serviceNames, moved: gatewayAddresses }) {
+  const version = isIpv6 || random.percent(40) ? 3 : 2;
   const common = {
     version,
-    advert: chance.of(version === 3 ? ['200ms', '500ms', '1s'] : ['1s', '2s']),
-    priorities: { lb1: 100, lb2: chance.percent(10) ? 100 : 90 },
-    ...(version === 2 ? chance.maybe(30, () => ({ password: 'secret1' })) : {}),
-    ...chance.maybe(25, () => ({ unicast: true })),
-    ...chance.maybe(15, () => ({ preempt: false })),
-    ...chance.maybe(15, () => ({ refresh: '5s' })),
-    ...chance.maybe(20, () => ({ vmac: chance.of([true, 'xmit_base']) })),
+    advert: random.of(version === 3 ? ['200ms', '500ms', '1s'] : ['1s', '2s']),
+    priorities: { lb1: 100, lb2: random.percent(10) ? 100 : 90 },
+    ...(version === 2 ? random.maybe(30, () => ({ password: 'secret1' })) : {}),
+    ...random.maybe(25, () => ({ unicast: true })),
+    ...random.maybe(15, () => ({ preempt: false })),
+    ...random.maybe(15, () => ({ refresh: '5s' })),
+    ...random.maybe(20, () => ({ vmac: random.of([true, 'xmit_base']) })),
   };
-  const turned = { ...common, priorities: { lb1: 90, lb2: 100 } };
-  const shares = moves.length > 1 && !twoArms && chance.percent(25);
-  const vrrp = shares
+  const reversed = { ...common, priorities: { lb1: 90, lb2: 100 } };
+  const isActiveActive = serviceNames.length > 1 && !twoArms && random.percent(25);
+  const vrrp = isActiveActive
     ? {
-        ONE: { on: 'lan', id: 10, ...common, addresses: moves.slice(0, 1) },
-        TWO: { on: 'lan', id: 20, ...turned, addresses: [...moves.slice(1), ...moved] },
+        ONE: { on: 'lan', id: 10, ...common, addresses: serviceNames.slice(0, 1) },
+        TWO: { on: 'lan', id: 20, ...reversed, addresses: [...serviceNames.slice(1), ...gatewayAddresses] },
       }
-    : twoArms && moved.length > 0 && chance.percent(60)
+    : twoArms && gatewayAddresses.length > 0 && random.percent(60)
       ? {
-          VIP: { on: 'wan', id: 51, ...common, addresses: moves, sync: 'G' },
-          GW: { on: 'lan', id: 52, ...common, addresses: moved, sync: 'G' },
+          VIP: { on: 'wan', id: 51, ...common, addresses: serviceNames, sync: 'G' },
+          GW: { on: 'lan', id: 52, ...common, addresses: gatewayAddresses, sync: 'G' },
         }
       : {
           VI: {
-            on: twoArms ? chance.of(['lan', 'wan']) : 'lan',
-            id: chance.from(1, 255),
+            on: twoArms ? random.of(['lan', 'wan']) : 'lan',
+            id: random.from(1, 255),
             ...common,
-            ...chance.maybe(20, () => ({ syncdaemon: true })),
-            addresses: [...moves, ...moved],
+            ...random.maybe(20, () => ({ syncdaemon: true })),
+            addresses: [...serviceNames, ...gatewayAddresses],
           },
         };
-  const fault = chance.of(chance.percent(70) ? FAULTS : LOSSES).replace('rs1', local ? 'lb2' : 'rs1');
-  const more = {
-    ...chance.maybe(15, () => ({ repeat: 2 })),
-    ...chance.maybe(15, () => ({ flows: 8 })),
+  const fault = random
+    .of(random.percent(70) ? DIRECTOR_FAULTS : REAL_SERVER_FAULTS)
+    .replace('rs1', local ? 'lb2' : 'rs1');
+  const faultOptions = {
+    ...random.maybe(15, () => ({ repeat: 2 })),
+    ...random.maybe(15, () => ({ flows: 8 })),
   };
   const scenario = [
-    ...moves.map((contract) => ({ contract })),
-    { fault: { inject: fault, service: moves[0], ...more } },
+    ...serviceNames.map((contract) => ({ contract })),
+    { fault: { inject: fault, service: serviceNames[0], ...faultOptions } },
   ];
-  return { vrrp, ...chance.maybe(40, () => ({ scenario })) };
+  return { vrrp, ...random.maybe(40, () => ({ scenario })) };
 }
 
 /** Generates a lab deterministically from a seed. */
-export function strangerOf(number) {
-  const [made] = fc.sample(
-    fc.gen().map((gen) => labOf(new Random(gen), number)),
-    { seed: number, numRuns: 1 },
+export function generateLab(seed) {
+  const [lab] = fc.sample(
+    fc.gen().map((gen) => buildLab(new Random(gen), seed)),
+    { seed, numRuns: 1 },
   );
-  return made;
+  return lab;
 }

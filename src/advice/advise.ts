@@ -1,11 +1,11 @@
 import { describeDeprecation, getAliases, getOldNames } from '../deprecations.ts';
-import { type ConfigLocation, shownPath } from '../import/source-location.ts';
+import { type ConfigLocation, toDisplayPath } from '../import/source-location.ts';
 import { type Diagnostic, redactDiagnostic } from '../lab/diagnostic.ts';
 import type { LabFile } from '../lab/read.ts';
 import { collectLabSecrets } from '../model/lab-secrets.ts';
-import { ADVICE, type LintRuleId } from '../model/words.ts';
-import { type CustomConfigs, confsOf } from './confs.ts';
-import { rules } from './index.ts';
+import { LINT_RULE_IDS, type LintRuleId } from '../model/words.ts';
+import { type CustomConfigs, readCustomConfigs } from './confs.ts';
+import { lintRules } from './index.ts';
 
 const IGNORE_DIRECTIVES = ['lint_ignore', ...getOldNames('lintComment', 'lint_ignore')].join('|');
 
@@ -22,37 +22,40 @@ export interface LintWarning extends Diagnostic {
  * Returns a lab's lint warnings, except those suppressed globally or inline. Ordered by rule, then by position in the
  * lab.
  */
-export function adviceOn({ lab, source, folder }: LabFile): readonly LintWarning[] {
-  const confs = confsOf(lab, folder);
+export function lintLab({ lab, source, folder }: LabFile): readonly LintWarning[] {
+  const confs = readCustomConfigs(lab, folder);
   const subject = { lab, confs: confs.directors, refused: confs.refused };
   const redactor = collectLabSecrets(lab);
-  return ADVICE.filter((id) => lab.advice?.[id] === undefined).flatMap((id) => {
-    const { why, instead, find } = rules[id];
+  return LINT_RULE_IDS.filter((id) => lab.advice?.[id] === undefined).flatMap((id) => {
+    const { why: reason, instead, find } = lintRules[id];
     const off = `lint_ignore: { ${id}: "the reason" }`;
-    const all = find(subject).flatMap(({ at, message }) => {
-      const inLab = 'path' in at;
-      const diagnostic = inLab ? source.at(at.path, message, at.where) : atLine(confs, at.place, message);
-      const lines = inLab ? source.lines : linesOf(confs, at.place.file);
-      return isOffAt(lines, diagnostic.place?.line ?? 0, id)
+    const warnings = find(subject).flatMap(({ at: location, message }) => {
+      const isInLabFile = 'path' in location;
+      const diagnostic = isInLabFile
+        ? source.at(location.path, message, location.where)
+        : createLineDiagnostic(confs, location.place, message);
+      const lines = isInLabFile ? source.lines : getConfigLines(confs, location.place.file);
+      return isSuppressedInline(lines, diagnostic.place?.line ?? 0, id)
         ? []
-        : [{ ...redactDiagnostic(diagnostic, redactor), id, reason: why, fix: instead, suppression: off }];
+        : [{ ...redactDiagnostic(diagnostic, redactor), id, reason, fix: instead, suppression: off }];
     });
     // Members of a virtual_server_group share source lines, so remove duplicates.
-    const key = ({ file, place, message }: LintWarning) => `${file}:${place?.line}:${place?.column} ${message}`;
-    return all.filter((a, i) => all.findIndex((b) => key(a) === key(b)) === i);
+    const toKey = ({ file, place: location, message }: LintWarning) =>
+      `${file}:${location?.line}:${location?.column} ${message}`;
+    return warnings.filter((a, i) => warnings.findIndex((b) => toKey(a) === toKey(b)) === i);
   });
 }
 
 /** Returns whether a suppression comment with a reason is on the line, or in the comment block above it. */
-function isOffAt(lines: readonly string[], line: number, id: LintRuleId): boolean {
+function isSuppressedInline(lines: readonly string[], line: number, id: LintRuleId): boolean {
   const ids = [id, ...getOldNames('lintRule', id)].join('|');
-  const reason = new RegExp(`[#!]\\s*(?:${IGNORE_DIRECTIVES}) (?:${ids}):\\s*\\S`);
-  let above = line - 1;
-  while (/^\s*[#!]/.test(lines[above - 1] ?? '')) above--;
-  return lines.slice(above, line).some((text) => reason.test(text));
+  const suppression = new RegExp(`[#!]\\s*(?:${IGNORE_DIRECTIVES}) (?:${ids}):\\s*\\S`);
+  let start = line - 1;
+  while (/^\s*[#!]/.test(lines[start - 1] ?? '')) start--;
+  return lines.slice(start, line).some((text) => suppression.test(text));
 }
 
-function linesOf({ files }: CustomConfigs, file: string): readonly string[] {
+function getConfigLines({ files }: CustomConfigs, file: string): readonly string[] {
   return (
     files
       .find((f) => f.local === file)
@@ -62,11 +65,11 @@ function linesOf({ files }: CustomConfigs, file: string): readonly string[] {
 }
 
 /** Creates a diagnostic that spans one line of a keepalived configuration. */
-function atLine(confs: CustomConfigs, { file, line }: ConfigLocation, message: string): Diagnostic {
-  const text = linesOf(confs, file)[line - 1]?.trimEnd() ?? '';
+function createLineDiagnostic(confs: CustomConfigs, { file, line }: ConfigLocation, message: string): Diagnostic {
+  const text = getConfigLines(confs, file)[line - 1]?.trimEnd() ?? '';
   const indent = text.length - text.trimStart().length;
   return {
-    file: shownPath(file),
+    file: toDisplayPath(file),
     message,
     place: { line, column: indent + 1, length: Math.max(1, text.length - indent) },
     source: text,
@@ -75,11 +78,13 @@ function atLine(confs: CustomConfigs, { file, line }: ConfigLocation, message: s
 
 /** Finds deprecated names in a lab file, and in the suppression comments of it and its keepalived configurations. */
 export function findDeprecations({ lab, source, folder }: LabFile): readonly Diagnostic[] {
-  const confs = confsOf(lab, folder);
+  const confs = readCustomConfigs(lab, folder);
   return [
     ...source.deprecations,
     ...findDeprecatedComments(source.file, source.lines),
-    ...confs.files.flatMap(({ local }) => findDeprecatedComments(shownPath(local), linesOf(confs, local))),
+    ...confs.files.flatMap(({ local: localPath }) =>
+      findDeprecatedComments(toDisplayPath(localPath), getConfigLines(confs, localPath)),
+    ),
   ];
 }
 

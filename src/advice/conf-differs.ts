@@ -1,35 +1,35 @@
-import { silentBudget } from '../faults/health-budget.ts';
+import { getSilentServerBudget } from '../faults/health-budget.ts';
 import type { RealServerConfig, VirtualServerConfig } from '../import/conf.ts';
-import { timeText } from '../import/time-format.ts';
-import { bestOf, modeOf } from '../model/lookup.ts';
+import { formatLabDuration } from '../import/time-format.ts';
+import { getForwardingMode, getPreferredMasters } from '../model/lookup.ts';
 import type { RealServer, Service } from '../model/service.ts';
 import { modes } from '../modes/index.ts';
-import { endpoint } from '../net/cidr.ts';
+import { formatEndpoint } from '../net/cidr.ts';
 import { formatMs } from '../net/duration.ts';
-import { isOf } from './confs.ts';
-import { electionsOf, fromLab, type VrrpElection } from './elections.ts';
+import { matchesLabService } from './confs.ts';
+import { buildCandidateFromLab, getVrrpElections, type VrrpElection } from './elections.ts';
 import type { LintFinding, LintRule, LintSubject } from './rule.ts';
 
-export const confDiffers: LintRule = {
+export const configMismatchRule: LintRule = {
   id: 'config-mismatch',
   title: 'keepalived.conf does not match the lab file',
   why: 'A director with a custom keepalived.conf runs the services and instances defined there, but contracts verify them against the lab file and fail on any difference. If two directors have different tables, clients reach different real servers after a failover. If they have different addresses, some become unreachable (and keepalived before 2.3.3 rejects adverts whose addresses differ from its own).',
   instead: "Keep the lab file and every director's keepalived.conf consistent.",
   find: (subject) => {
-    const elections = electionsOf(subject);
+    const elections = getVrrpElections(subject);
     return [
-      ...elections.flatMap(ofInstance),
-      ...elections.flatMap(ofAddresses),
+      ...elections.flatMap(compareInstance),
+      ...elections.flatMap(compareAddresses),
       ...elections.flatMap(({ name, candidates }) =>
         candidates
           .filter((c) => c.lacks.length > 0)
-          .map(({ node, lacks, at }) => ({
-            at: at.instance,
-            message: `${name} on ${node}: it is missing ${lacks.join(' and ')}`,
+          .map(({ node, lacks: missingKeywords, at: locations }) => ({
+            at: locations.instance,
+            message: `${name} on ${node}: it is missing ${missingKeywords.join(' and ')}`,
           })),
       ),
-      ...ofStart(subject),
-      ...ofServices(subject),
+      ...compareStartupDelay(subject),
+      ...compareServices(subject),
     ];
   },
 };
@@ -37,44 +37,44 @@ export const confDiffers: LintRule = {
 /**
  * Compares the highest-priority director's settings with the lab file. Other rules cover differences between directors.
  */
-function ofInstance({ name, vrrp, candidates: [best] }: VrrpElection): readonly LintFinding[] {
+function compareInstance({ name, vrrp, candidates: [best] }: VrrpElection): readonly LintFinding[] {
   const member = vrrp.members.find((m) => m.node === best?.node);
   if (!best || !member) return [];
-  const meant = fromLab(vrrp, member);
-  const rightful = bestOf(vrrp).map((m) => m.node);
-  const others = best.claims.flatMap(({ what, value, secret, at }, i) => {
-    const right = meant.claims[i]?.value;
-    if (value === right) return [];
+  const expected = buildCandidateFromLab(vrrp, member);
+  const expectedMasters = getPreferredMasters(vrrp).map((m) => m.node);
+  const mismatches = best.claims.flatMap(({ what: label, value, secret, at: location }, i) => {
+    const expectedValue = expected.claims[i]?.value;
+    if (value === expectedValue) return [];
     return [
       {
-        at,
+        at: location,
         text: secret
-          ? `the ${what} does not match the lab file`
-          : `the ${what} is ${value}, but ${right} in the lab file`,
+          ? `the ${label} does not match the lab file`
+          : `the ${label} is ${value}, but ${expectedValue} in the lab file`,
       },
     ];
   });
   // keepalived ignores nopreempt on a director that starts as master.
   const preempts = best.preempt || best.startsAsMaster;
   return [
-    ...others,
-    ...(rightful.includes(best.node)
+    ...mismatches,
+    ...(expectedMasters.includes(best.node)
       ? []
       : [
           {
             at: best.at.priority,
-            text: `it has the highest priority, but the lab file gives that to ${rightful.join(' and ')}`,
+            text: `it has the highest priority, but the lab file gives that to ${expectedMasters.join(' and ')}`,
           },
         ]),
-    ...(best.advert === meant.advert
+    ...(best.advert === expected.advert
       ? []
       : [
           {
             at: best.at.advert,
-            text: `the advert interval is ${formatMs(best.advert)}, but ${formatMs(meant.advert)} in the lab file`,
+            text: `the advert interval is ${formatMs(best.advert)}, but ${formatMs(expected.advert)} in the lab file`,
           },
         ]),
-    ...(preempts === meant.preempt
+    ...(preempts === expected.preempt
       ? []
       : [
           {
@@ -88,135 +88,156 @@ function ofInstance({ name, vrrp, candidates: [best] }: VrrpElection): readonly 
 }
 
 /** Finds virtual addresses that appear only in keepalived.conf or only in the lab file. */
-function ofAddresses({ name, vrrp, candidates }: VrrpElection): readonly LintFinding[] {
-  const meant = vrrp.addresses.map((a) => a.address);
-  return candidates.flatMap(({ node, addresses, at }) => {
-    const more = [...new Set(addresses)].filter((a) => !meant.includes(a));
-    const less = meant.filter((a) => !addresses.includes(a));
+function compareAddresses({ name, vrrp, candidates }: VrrpElection): readonly LintFinding[] {
+  const expected = vrrp.addresses.map((a) => a.address);
+  return candidates.flatMap(({ node, addresses, at: locations }) => {
+    const extra = [...new Set(addresses)].filter((a) => !expected.includes(a));
+    const missing = expected.filter((a) => !addresses.includes(a));
     const text = [
-      ...(less.length > 0 ? [`it does not manage ${less.join(' and ')}`] : []),
-      ...(more.length > 0
-        ? [`it manages ${more.join(' and ')}, which the lab file does not list for this instance`]
+      ...(missing.length > 0 ? [`it does not manage ${missing.join(' and ')}`] : []),
+      ...(extra.length > 0
+        ? [`it manages ${extra.join(' and ')}, which the lab file does not list for this instance`]
         : []),
     ].join('; ');
-    return text === '' ? [] : [{ at: at.addresses, message: `${name} on ${node}: ${text}` }];
+    return text === '' ? [] : [{ at: locations.addresses, message: `${name} on ${node}: ${text}` }];
   });
 }
 
 /** Finds directors with a longer startup delay than the lab file declares. A contract would then find no master. */
-function ofStart({ lab, confs }: LintSubject): readonly LintFinding[] {
+function compareStartupDelay({ lab, confs: configs }: LintSubject): readonly LintFinding[] {
   // All instances share the same startup delay.
   const [vrrp] = lab.vrrp;
-  return [...confs].flatMap(([node, { instances }]) => {
-    const [own] = instances;
-    if (!vrrp || !own || own.startupDelay <= vrrp.startupDelay) return [];
-    const waits = `${node} waits ${formatMs(own.startupDelay)} after startup (vrrp_startup_delay)`;
-    return [{ at: { place: own.place }, message: `${waits}; set startup: ${timeText(own.startupDelay)}` }];
+  return [...configs].flatMap(([node, { instances }]) => {
+    const [configured] = instances;
+    if (!vrrp || !configured || configured.startupDelay <= vrrp.startupDelay) return [];
+    const description = `${node} waits ${formatMs(configured.startupDelay)} after startup (vrrp_startup_delay)`;
+    return [
+      {
+        at: { place: configured.place },
+        message: `${description}; set startup: ${formatLabDuration(configured.startupDelay)}`,
+      },
+    ];
   });
 }
 
-function ofServices({ lab, confs }: LintSubject): readonly LintFinding[] {
-  return [...confs].flatMap(([node, { services }]) =>
+function compareServices({ lab, confs: configs }: LintSubject): readonly LintFinding[] {
+  return [...configs].flatMap(([node, { services }]) =>
     lab.services.flatMap((service) => {
-      const own = services.find((s) => isOf(s, service));
-      const differences = own && !own.beyond ? differencesOf(own, service) : [];
-      return own && differences.length > 0
-        ? [{ at: { place: own.place }, message: `${service.name} on ${node}: ${differences.join('; ')}` }]
+      const configured = services.find((s) => matchesLabService(s, service));
+      const differences = configured && !configured.beyond ? describeServiceDifferences(configured, service) : [];
+      return configured && differences.length > 0
+        ? [{ at: { place: configured.place }, message: `${service.name} on ${node}: ${differences.join('; ')}` }]
         : [];
     }),
   );
 }
 
 /** Describes how a virtual_server differs from the service in the lab file. */
-function differencesOf(own: VirtualServerConfig, service: Service): readonly string[] {
+function describeServiceDifferences(configured: VirtualServerConfig, service: Service): readonly string[] {
   const { scheduler, persistence } = service;
   // Real server ports matter only if the director rewrites ports.
   const byPort = service.entry === undefined && modes[service.mode].mapsPorts;
-  const name = (address: string, port: number) => (byPort ? endpoint(address, port) : address);
-  const there = new Map(own.reals.map((r) => [name(r.address.text, r.port), r]));
-  const meant = new Map(service.reals.map((r) => [name(r.address, r.port), r]));
-  const more = [...there.keys()].filter((key) => !meant.has(key));
-  const less = [...meant.keys()].filter((key) => !there.has(key));
-  const times = [own.persistence, persistence].map((p) => (p ? formatMs(p.time) : 'none'));
+  const toKey = (address: string, port: number) => (byPort ? formatEndpoint(address, port) : address);
+  const actual = new Map(configured.reals.map((r) => [toKey(r.address.text, r.port), r]));
+  const expected = new Map(service.reals.map((r) => [toKey(r.address, r.port), r]));
+  const extra = [...actual.keys()].filter((key) => !expected.has(key));
+  const missing = [...expected.keys()].filter((key) => !actual.has(key));
+  const persistenceTimeouts = [configured.persistence, persistence].map((p) => (p ? formatMs(p.time) : 'none'));
   return [
-    ...(less.length > 0 ? [`it is missing real server ${less.join(' and ')}`] : []),
-    ...(more.length > 0 ? [`it has real server ${more.join(' and ')}, which the lab file does not list`] : []),
-    ...[...meant].flatMap(([key, real]) => ofReal(key, there.get(key), real, service)),
-    ...ofHealth(own, service),
-    ...ofWarmup(own, service),
-    ...ofSupervision(own, service),
-    ...ofFlags(own, service),
-    ...(own.scheduler === scheduler ? [] : [`its scheduler is ${own.scheduler}, not ${scheduler}`]),
-    ...(times[0] === times[1] ? [] : [`its persistence is ${times[0]}, not ${times[1]}`]),
+    ...(missing.length > 0 ? [`it is missing real server ${missing.join(' and ')}`] : []),
+    ...(extra.length > 0 ? [`it has real server ${extra.join(' and ')}, which the lab file does not list`] : []),
+    ...[...expected].flatMap(([key, realServer]) => compareRealServer(key, actual.get(key), realServer, service)),
+    ...compareDetectionTime(configured, service),
+    ...compareWarmup(configured, service),
+    ...compareHealthOptions(configured, service),
+    ...compareFlags(configured, service),
+    ...(configured.scheduler === scheduler ? [] : [`its scheduler is ${configured.scheduler}, not ${scheduler}`]),
+    ...(persistenceTimeouts[0] === persistenceTimeouts[1]
+      ? []
+      : [`its persistence is ${persistenceTimeouts[0]}, not ${persistenceTimeouts[1]}`]),
     // Lab files do support connection thresholds.
-    ...own.unsupported.filter(({ at }) => !at.words[0]?.endsWith('threshold')).map(({ text }) => text),
+    ...configured.unsupported
+      .filter(({ at: statement }) => !statement.words[0]?.endsWith('threshold'))
+      .map(({ text }) => text),
   ];
 }
 
 /** Finds health and quorum options in the lab file that the configuration does not match. */
-function ofSupervision(own: VirtualServerConfig, { health, quorum, alpha, omega, sorry }: Service): readonly string[] {
+function compareHealthOptions(
+  configured: VirtualServerConfig,
+  { health, quorum, alpha, omega, sorry }: Service,
+): readonly string[] {
   if (!health) return [];
-  const weight = own.quorum?.weight ?? 1;
-  const words: readonly (readonly [string, unknown, unknown])[] = [
-    ['alpha', alpha, own.alpha],
-    ['omega', omega, own.omega],
-    ['quorum_up', quorum?.up, own.quorum?.up],
-    ['quorum_down', quorum?.down, own.quorum?.down],
-    ['inhibit_on_failure', health.inhibit, own.reals.every((r) => r.inhibit)],
-    [`sorry_server ${sorry?.address}`, sorry, own.sorry?.address.text === sorry?.address],
+  const weight = configured.quorum?.weight ?? 1;
+  const settings: readonly (readonly [string, unknown, unknown])[] = [
+    ['alpha', alpha, configured.alpha],
+    ['omega', omega, configured.omega],
+    ['quorum_up', quorum?.up, configured.quorum?.up],
+    ['quorum_down', quorum?.down, configured.quorum?.down],
+    ['inhibit_on_failure', health.inhibit, configured.reals.every((r) => r.inhibit)],
+    [`sorry_server ${sorry?.address}`, sorry, configured.sorry?.address.text === sorry?.address],
   ];
-  const lacks = words.flatMap(([word, meant, there]) => (meant && !there ? [word] : []));
+  const missing = settings.flatMap(([keyword, expected, actual]) => (expected && !actual ? [keyword] : []));
   return [
-    ...(lacks.length > 0 ? [`it is missing ${lacks.join(' and ')}`] : []),
+    ...(missing.length > 0 ? [`it is missing ${missing.join(' and ')}`] : []),
     ...(quorum && quorum.weight !== weight ? [`its quorum is ${weight}, not ${quorum.weight}`] : []),
   ];
 }
 
 /** Returns how the flags of a service differ. */
-function ofFlags(own: VirtualServerConfig, service: Service): readonly string[] {
-  const words = [
-    [`${service.scheduler}-port`, service.hashesPort, own.hashesPort],
-    [`${service.scheduler}-fallback`, service.fallsBack === true, own.fallsBack],
-    ['ops', service.ops === true, own.ops],
+function compareFlags(configured: VirtualServerConfig, service: Service): readonly string[] {
+  const settings = [
+    [`${service.scheduler}-port`, service.hashesPort, configured.hashesPort],
+    [`${service.scheduler}-fallback`, service.fallsBack === true, configured.fallsBack],
+    ['ops', service.ops === true, configured.ops],
   ] as const;
-  return words.flatMap(([word, meant, there]) =>
-    meant === there ? [] : [`it ${there ? 'has' : 'is missing'} ${word}`],
+  return settings.flatMap(([keyword, expected, actual]) =>
+    expected === actual ? [] : [`it ${actual ? 'has' : 'is missing'} ${keyword}`],
   );
 }
 
 /** Reports a configuration whose first checks start later than the lab file declares. */
-function ofWarmup({ reals, every }: VirtualServerConfig, { health }: Service): readonly string[] {
+function compareWarmup(
+  { reals: realServers, every: intervalMs }: VirtualServerConfig,
+  { health }: Service,
+): readonly string[] {
   if (!health) return [];
-  const waits = Math.max(0, ...reals.flatMap((r) => r.checkers.map((c) => c.warmup ?? c.every ?? every)));
-  if (waits <= Math.max(health.every, health.warmup ?? 0)) return [];
+  const warmupMs = Math.max(0, ...realServers.flatMap((r) => r.checkers.map((c) => c.warmup ?? c.every ?? intervalMs)));
+  if (warmupMs <= Math.max(health.every, health.warmup ?? 0)) return [];
   return [
-    `its first checks are delayed by up to ${formatMs(waits)} (warmup); set warmup: ${timeText(waits)} under health`,
+    `its first checks are delayed by up to ${formatMs(warmupMs)} (warmup); set warmup: ${formatLabDuration(warmupMs)} under health`,
   ];
 }
 
 /** Reports a configuration that detects a failed real server later than the lab file declares, or never. */
-function ofHealth({ reals, every }: VirtualServerConfig, { health }: Service): readonly string[] {
+function compareDetectionTime(
+  { reals: realServers, every: intervalMs }: VirtualServerConfig,
+  { health }: Service,
+): readonly string[] {
   if (!health) return [];
-  const promised = silentBudget(health).ms;
-  const noticed = reals.map(({ checkers }) =>
-    Math.min(...checkers.map((c) => silentBudget({ ...c, every: c.every ?? every }).ms)),
+  const expectedMs = getSilentServerBudget(health).ms;
+  const detectionTimesMs = realServers.map(({ checkers }) =>
+    Math.min(...checkers.map((c) => getSilentServerBudget({ ...c, every: c.every ?? intervalMs }).ms)),
   );
-  const slowest = Math.max(0, ...noticed);
-  if (slowest <= promised) return [];
-  const takes = slowest === Number.POSITIVE_INFINITY ? 'never detects' : `takes up to ${formatMs(slowest)} to detect`;
-  return [`it ${takes} an unresponsive real server, but the lab file allows ${formatMs(promised)}`];
+  const slowestMs = Math.max(0, ...detectionTimesMs);
+  if (slowestMs <= expectedMs) return [];
+  const detection =
+    slowestMs === Number.POSITIVE_INFINITY ? 'never detects' : `takes up to ${formatMs(slowestMs)} to detect`;
+  return [`it ${detection} an unresponsive real server, but the lab file allows ${formatMs(expectedMs)}`];
 }
 
-function ofReal(
+function compareRealServer(
   name: string,
-  own: RealServerConfig | undefined,
-  real: RealServer,
+  configured: RealServerConfig | undefined,
+  realServer: RealServer,
   service: Service,
 ): readonly string[] {
-  if (!own) return [];
-  const mode = modeOf(service, real);
+  if (!configured) return [];
+  const mode = getForwardingMode(service, realServer);
   return [
-    ...(own.mode === mode ? [] : [`it forwards to ${name} in ${own.mode} mode, not ${mode}`]),
-    ...(own.weight === real.weight ? [] : [`${name} has weight ${own.weight}, not ${real.weight}`]),
+    ...(configured.mode === mode ? [] : [`it forwards to ${name} in ${configured.mode} mode, not ${mode}`]),
+    ...(configured.weight === realServer.weight
+      ? []
+      : [`${name} has weight ${configured.weight}, not ${realServer.weight}`]),
   ];
 }

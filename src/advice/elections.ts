@@ -1,8 +1,8 @@
 import type { DirectorConfig, TrackedItemConfig, VrrpInstanceConfig } from '../import/conf.ts';
-import { plainDevice } from '../import/device-name.ts';
-import { familyOf } from '../model/lookup.ts';
-import { OWNER, type VrrpInstance, type VrrpMember, type VrrpTrack } from '../model/vrrp.ts';
-import { keyAt, type LintLocation, type LintSubject, valueAt } from './rule.ts';
+import { stripDeviceAlias } from '../import/device-name.ts';
+import { getAddressFamily } from '../model/lookup.ts';
+import { VRRP_OWNER_PRIORITY, type VrrpInstance, type VrrpMember, type VrrpTrack } from '../model/vrrp.ts';
+import { type LintLocation, type LintSubject, locateKey, locateValue } from './rule.ts';
 
 /** A tracked script or interface that changes a director's priority. */
 export interface WeightedTrack {
@@ -52,139 +52,144 @@ export interface VrrpElection {
 }
 
 /** Returns one election per VRRP instance. */
-export function electionsOf({ lab, confs }: LintSubject): readonly VrrpElection[] {
+export function getVrrpElections({ lab, confs: configs }: LintSubject): readonly VrrpElection[] {
   return lab.vrrp.map((vrrp) => ({
     name: vrrp.name,
     vrrp,
     candidates: vrrp.members
       .map((member) => {
-        const conf = confs.get(member.node);
-        const named = conf?.instances.filter((i) => i.name === vrrp.name) ?? [];
-        const onDevice = conf?.instances.filter((i) => plainDevice(i.device ?? '') === member.device) ?? [];
+        const conf = configs.get(member.node);
+        const sameName = conf?.instances.filter((i) => i.name === vrrp.name) ?? [];
+        const onDevice = conf?.instances.filter((i) => stripDeviceAlias(i.device ?? '') === member.device) ?? [];
         // An IPv4 and an IPv6 instance may have the same id.
-        const family = familyOf(vrrp.addresses[0]?.address ?? '');
-        const same = (i: VrrpInstanceConfig) => i.id === vrrp.id && i.vips[0]?.address.family === family;
-        const own = [...named, ...onDevice].find(same) ?? named[0];
-        return conf && own
-          ? { ...fromConf(member.node, own, conf), lacks: lackingIn(own, vrrp) }
-          : fromLab(vrrp, member);
+        const family = getAddressFamily(vrrp.addresses[0]?.address ?? '');
+        const isSameRouter = (i: VrrpInstanceConfig) => i.id === vrrp.id && i.vips[0]?.address.family === family;
+        const instance = [...sameName, ...onDevice].find(isSameRouter) ?? sameName[0];
+        return conf && instance
+          ? { ...buildCandidateFromConfig(member.node, instance, conf), lacks: findMissingKeywords(instance, vrrp) }
+          : buildCandidateFromLab(vrrp, member);
       })
       .sort((a, b) => b.priority - a.priority),
   }));
 }
 
 /** Builds a candidate from the lab file alone. */
-export function fromLab(vrrp: VrrpInstance, { node, priority }: VrrpMember): ElectionCandidate {
-  const { name, advert, version, preempt, track } = vrrp;
+export function buildCandidateFromLab(vrrp: VrrpInstance, { node, priority }: VrrpMember): ElectionCandidate {
+  const { name, advert: advertIntervalMs, version, preempt, track } = vrrp;
   const path = ['vrrp', name];
   const addresses = vrrp.addresses.map((a) => a.address);
   return {
     node,
     priority,
-    advert,
+    advert: advertIntervalMs,
     version,
     preempt,
     startsAsMaster: false,
     weighed: track.flatMap((t, i) =>
-      t.weight === 0 ? [] : [{ what: trackWords(t), drop: Math.abs(t.weight), at: valueAt(...path, 'track', i) }],
+      t.weight === 0
+        ? []
+        : [{ what: describeTrack(t), drop: Math.abs(t.weight), at: locateValue(...path, 'track', i) }],
     ),
-    claims: claimsOf({ ...vrrp, family: familyOf(addresses[0] ?? '') }, () => keyAt(...path)),
+    claims: getAdvertSettings({ ...vrrp, family: getAddressFamily(addresses[0] ?? '') }, () => locateKey(...path)),
     addresses,
     lacks: [],
     // Generated configurations always list the correct peers.
     peers: [],
     at: {
-      instance: keyAt(...path),
-      peers: keyAt(...path, 'unicast'),
-      addresses: keyAt(...path, 'addresses'),
-      priority: valueAt(...path, 'priorities', node),
-      advert: valueAt(...path, 'advert'),
-      preempt: keyAt(...path, 'preempt'),
+      instance: locateKey(...path),
+      peers: locateKey(...path, 'unicast'),
+      addresses: locateKey(...path, 'addresses'),
+      priority: locateValue(...path, 'priorities', node),
+      advert: locateValue(...path, 'advert'),
+      preempt: locateKey(...path, 'preempt'),
     },
   };
 }
 
-function trackWords(track: VrrpTrack): string {
+function describeTrack(track: VrrpTrack): string {
   return 'script' in track ? `the script "${track.script}"` : `the interface on "${track.segment}"`;
 }
 
 /** Returns the settings that must match on all directors, with their locations. */
-function claimsOf(
-  said: Pick<VrrpInstance, 'id' | 'version' | 'unicast'> & {
+function getAdvertSettings(
+  settings: Pick<VrrpInstance, 'id' | 'version' | 'unicast'> & {
     readonly password?: string | undefined;
     readonly group?: string | undefined;
     readonly family: 4 | 6;
   },
-  at: (word: string) => LintLocation,
+  locate: (keyword: string) => LintLocation,
 ): readonly AdvertSetting[] {
-  const { id, version, password, unicast, family } = said;
+  const { id, version, password, unicast, family } = settings;
   // A custom group applies only to IPv4 (vrrp_mcast_group4).
-  const group = family === 6 ? 'ff02::12' : (said.group ?? '224.0.0.18');
+  const group = family === 6 ? 'ff02::12' : (settings.group ?? '224.0.0.18');
   return [
-    { what: 'virtual_router_id', value: String(id), at: at('virtual_router_id') },
-    { what: 'version', value: String(version), at: at('version') },
+    { what: 'virtual_router_id', value: String(id), at: locate('virtual_router_id') },
+    { what: 'version', value: String(version), at: locate('version') },
     // Only version 2 adverts carry a password.
-    { what: 'auth_pass', value: version === 2 ? (password ?? '') : '', secret: true, at: at('authentication') },
+    { what: 'auth_pass', value: version === 2 ? (password ?? '') : '', secret: true, at: locate('authentication') },
     {
       what: 'advert destination',
       value: unicast ? 'unicast' : `multicast to ${group}`,
-      at: at('unicast_peer'),
+      at: locate('unicast_peer'),
     },
   ];
 }
 
 /** Lists the keywords that the lab file implies but the configuration omits. */
-function lackingIn(own: VrrpInstanceConfig, vrrp: VrrpInstance): readonly string[] {
-  const words: readonly (readonly [string, unknown, unknown])[] = [
-    ['use_vmac', vrrp.vmac, own.vmac],
-    ['lvs_sync_daemon', vrrp.syncDaemon, own.syncDaemon],
-    ['a vrrp_sync_group', vrrp.sync, own.sync],
-    ['preempt_delay', vrrp.preemptDelay > 0, own.preemptDelay > 0],
-    ['track_script', vrrp.track.some((t) => 'script' in t), own.tracked.some((t) => t.kind === 'script')],
-    ['track_interface', vrrp.track.some((t) => 'segment' in t), own.tracked.some((t) => t.kind === 'device')],
-    ['promote_secondaries', vrrp.promote, own.promote],
-    ['garp_master_refresh', vrrp.refresh > 0, own.refresh > 0],
+function findMissingKeywords(instance: VrrpInstanceConfig, vrrp: VrrpInstance): readonly string[] {
+  const options: readonly (readonly [string, unknown, unknown])[] = [
+    ['use_vmac', vrrp.vmac, instance.vmac],
+    ['lvs_sync_daemon', vrrp.syncDaemon, instance.syncDaemon],
+    ['a vrrp_sync_group', vrrp.sync, instance.sync],
+    ['preempt_delay', vrrp.preemptDelay > 0, instance.preemptDelay > 0],
+    ['track_script', vrrp.track.some((t) => 'script' in t), instance.tracked.some((t) => t.kind === 'script')],
+    ['track_interface', vrrp.track.some((t) => 'segment' in t), instance.tracked.some((t) => t.kind === 'device')],
+    ['promote_secondaries', vrrp.promote, instance.promote],
+    ['garp_master_refresh', vrrp.refresh > 0, instance.refresh > 0],
   ];
-  return words.flatMap(([word, meant, there]) => (meant && !there ? [word] : []));
+  return options.flatMap(([keyword, expected, actual]) => (expected && !actual ? [keyword] : []));
 }
 
-function fromConf(
+function buildCandidateFromConfig(
   node: string,
-  own: VrrpInstanceConfig,
+  instance: VrrpInstanceConfig,
   { scripts }: DirectorConfig,
 ): Omit<ElectionCandidate, 'lacks'> {
-  const at = (word: string): LintLocation => ({ place: own.places.get(word) ?? own.place });
-  const family = own.vips[0]?.address.family ?? 4;
+  const locate = (keyword: string): LintLocation => ({ place: instance.places.get(keyword) ?? instance.place });
+  const family = instance.vips[0]?.address.family ?? 4;
   // keepalived automatically uses version 3 for IPv6.
-  const version = family === 6 ? 3 : (own.version ?? 2);
-  const weightOf = ({ kind, name, weight }: TrackedItemConfig) =>
+  const version = family === 6 ? 3 : (instance.version ?? 2);
+  const getWeight = ({ kind, name, weight }: TrackedItemConfig) =>
     weight ?? (kind === 'script' ? (scripts.get(name)?.weight ?? 0) : 0);
-  const gained = own.tracked.reduce((sum, t) => sum + Math.max(0, weightOf(t)), 0);
+  const positiveWeights = instance.tracked.reduce((sum, t) => sum + Math.max(0, getWeight(t)), 0);
   return {
     node,
-    priority: own.priority === OWNER ? OWNER : Math.min(own.priority + gained, OWNER - 1),
-    advert: own.advert,
+    priority:
+      instance.priority === VRRP_OWNER_PRIORITY
+        ? VRRP_OWNER_PRIORITY
+        : Math.min(instance.priority + positiveWeights, VRRP_OWNER_PRIORITY - 1),
+    advert: instance.advert,
     version,
-    preempt: own.preempt,
-    startsAsMaster: own.master,
-    weighed: own.tracked.flatMap((tracked) => {
-      const { kind, name, place } = tracked;
+    preempt: instance.preempt,
+    startsAsMaster: instance.master,
+    weighed: instance.tracked.flatMap((tracked) => {
+      const { kind, name, place: location } = tracked;
       // A positive weight applies while healthy, so a failure lowers the priority by the same amount
       // (keepalived.conf(5)).
-      const drop = Math.abs(weightOf(tracked));
-      const what = kind === 'script' ? `script "${name}"` : `interface "${name}"`;
-      return drop === 0 ? [] : [{ what, drop, at: { place } }];
+      const priorityDrop = Math.abs(getWeight(tracked));
+      const label = kind === 'script' ? `script "${name}"` : `interface "${name}"`;
+      return priorityDrop === 0 ? [] : [{ what: label, drop: priorityDrop, at: { place: location } }];
     }),
-    claims: claimsOf({ ...own, version, family, unicast: own.peers.length > 0 }, at),
-    addresses: own.vips.map((v) => v.address.text),
-    peers: own.peers.map(({ address }) => address.text),
+    claims: getAdvertSettings({ ...instance, version, family, unicast: instance.peers.length > 0 }, locate),
+    addresses: instance.vips.map((v) => v.address.text),
+    peers: instance.peers.map(({ address }) => address.text),
     at: {
-      instance: { place: own.place },
-      priority: at('priority'),
-      advert: at('advert_int'),
-      preempt: at('nopreempt'),
-      peers: at('unicast_peer'),
-      addresses: at('virtual_ipaddress'),
+      instance: { place: instance.place },
+      priority: locate('priority'),
+      advert: locate('advert_int'),
+      preempt: locate('nopreempt'),
+      peers: locate('unicast_peer'),
+      addresses: locate('virtual_ipaddress'),
     },
   };
 }

@@ -1,24 +1,24 @@
-import { takers } from '../model/turn.ts';
-import { keyAt, type LintRule } from './rule.ts';
+import { getSchedulableServers } from '../model/turn.ts';
+import { type LintRule, locateKey } from './rule.ts';
 
 /** Warn below this capacity, which a single busy client can exhaust. */
-const FEW = 32;
+const MIN_CONCURRENT_CONNECTIONS = 32;
 
-export const fewConnections: LintRule = {
+export const fewConnectionsRule: LintRule = {
   id: 'ovf-low-weights',
   title: 'ovf weights that allow only a few connections',
   why: 'With ovf, the weight is the number of active connections above which traffic overflows to the next real server. When all servers exceed their weight, the kernel rejects new connections with "no destination available" (ip_vs_ovf.c).',
   instead: 'Set each weight to the number of connections that the real server can handle, or use wlc.',
   find: ({ lab }) =>
     lab.services
-      .filter((s) => s.scheduler === 'ovf' && takers(s).length > 0)
+      .filter((s) => s.scheduler === 'ovf' && getSchedulableServers(s).length > 0)
       .flatMap((s) => {
-        const all = takers(s).reduce((sum, r) => sum + r.weight + 1, 0);
-        if (all >= FEW) return [];
+        const capacity = getSchedulableServers(s).reduce((sum, r) => sum + r.weight + 1, 0);
+        if (capacity >= MIN_CONCURRENT_CONNECTIONS) return [];
         return [
           {
-            at: keyAt('services', s.name, 'reals'),
-            message: `with ovf, the weights of ${s.name} allow only ${all} concurrent connections; further clients get no response`,
+            at: locateKey('services', s.name, 'reals'),
+            message: `with ovf, the weights of ${s.name} allow only ${capacity} concurrent connections; further clients get no response`,
           },
         ];
       }),

@@ -1,9 +1,9 @@
-import { modesUsed } from '../drivers/entry.ts';
+import { getServiceModes } from '../drivers/entry.ts';
 import { isFtp } from '../model/lookup.ts';
 import { modes } from '../modes/index.ts';
-import { keyAt, type LintRule } from './rule.ts';
+import { type LintRule, locateKey } from './rule.ts';
 
-export const ftpAddress: LintRule = {
+export const ftpAddressRule: LintRule = {
   id: 'ftp-address',
   title: 'FTP servers behind NAT',
   why: 'An FTP server tells the client over the control connection where to open the data connection. By default it advertises its own address. A NAT director rewrites that address only if the ip_vs_ftp module is loaded.',
@@ -11,9 +11,9 @@ export const ftpAddress: LintRule = {
     'Configure the FTP servers to advertise the VIP (`pasv_address` in vsftpd, `MasqueradeAddress` in ProFTPD), or use DR or tunnel mode, where they accept connections on the VIP.',
   find: ({ lab }) =>
     lab.services
-      .filter((s) => isFtp(s) && modesUsed(s).some((m) => modes[m].wire.target === 'real'))
+      .filter((s) => isFtp(s) && getServiceModes(s).some((m) => modes[m].wire.target === 'real'))
       .map((s) => ({
-        at: keyAt('services', s.name, 'port'),
+        at: locateKey('services', s.name, 'port'),
         message: `the FTP servers of ${s.name} advertise their own addresses for data connections, which clients cannot reach`,
       })),
 };

@@ -1,12 +1,12 @@
-import { HASH_ENTRIES, leastShares } from '../model/hash-shares.ts';
-import { realName } from '../model/lookup.ts';
-import { strandsClients, takers } from '../model/turn.ts';
-import { keyAt, type LintRule } from './rule.ts';
+import { HASH_ENTRIES, minSourceHashShares } from '../model/hash-shares.ts';
+import { getRealServerName } from '../model/lookup.ts';
+import { dropsClientsWhenDrained, getSchedulableServers } from '../model/turn.ts';
+import { type LintRule, locateKey } from './rule.ts';
 
 /** Warn if a server may get less than this fraction of the share that its weight implies. */
-const TOO_SMALL = 0.5;
+const MIN_SHARE_RATIO = 0.5;
 
-export const hashDrained: LintRule = {
+export const hashDrainedRule: LintRule = {
   id: 'hash-drained',
   title: 'a drained real server with sh, dh or mh',
   why: 'The sh and dh hash tables include every real server, even those with weight 0. Traffic that hashes to such a server gets no response, because the kernel does not try another one (ip_vs_sh.c and ip_vs_dh.c). The mh table omits servers that are added with weight 0, but keeps those whose weight later drops to 0 (`last_weight` in ip_vs_ctl.c).',
@@ -14,21 +14,23 @@ export const hashDrained: LintRule = {
   find: ({ lab }) => {
     const drained = lab.scenario.flatMap((s) => (s.kind === 'fault' && s.fault.kind === 'drain' ? [s.fault.node] : []));
     return lab.services
-      .filter((s) => strandsClients(s) && takers(s).length > 0)
+      .filter((s) => dropsClientsWhenDrained(s) && getSchedulableServers(s).length > 0)
       .flatMap((s) => {
-        const lost = s.scheduler === 'dh' ? `if ${s.vip} hashes to it, clients get` : 'its clients get';
+        const affected = s.scheduler === 'dh' ? `if ${s.vip} hashes to it, clients get` : 'its clients get';
         return s.reals.flatMap((r) => {
           const isLeftOut = s.scheduler === 'mh' && r.weight === 0;
           if (isLeftOut || (r.weight > 0 && !drained.includes(r.node))) return [];
-          const when = r.weight === 0 ? 'has weight 0' : 'is drained in the scenario';
-          const at = keyAt('services', s.name, 'reals', realName(r));
-          return [{ at, message: `${r.node} ${when} but stays in the ${s.scheduler} hash table: ${lost} no response` }];
+          const state = r.weight === 0 ? 'has weight 0' : 'is drained in the scenario';
+          const at = locateKey('services', s.name, 'reals', getRealServerName(r));
+          return [
+            { at, message: `${r.node} ${state} but stays in the ${s.scheduler} hash table: ${affected} no response` },
+          ];
         });
       });
   },
 };
 
-export const hashWeights: LintRule = {
+export const hashWeightsRule: LintRule = {
   id: 'hash-weights',
   title: 'weights too large for the sh hash table',
   why: `The kernel fills a table of ${HASH_ENTRIES} buckets by giving each real server in turn as many buckets as its weight (ip_vs_sh.c). If the weights add up to more than that, the last servers get few buckets or none.`,
@@ -37,14 +39,14 @@ export const hashWeights: LintRule = {
     lab.services
       .filter((s) => s.scheduler === 'sh')
       .flatMap((s) => {
-        const all = s.reals.reduce((sum, r) => sum + r.weight, 0);
-        const shares = leastShares(s);
-        const small = s.reals.filter((r, i) => (shares[i] ?? 0) < (TOO_SMALL * r.weight) / all);
-        if (small.length === 0) return [];
+        const totalWeight = s.reals.reduce((sum, r) => sum + r.weight, 0);
+        const shares = minSourceHashShares(s);
+        const underserved = s.reals.filter((r, i) => (shares[i] ?? 0) < (MIN_SHARE_RATIO * r.weight) / totalWeight);
+        if (underserved.length === 0) return [];
         return [
           {
-            at: keyAt('services', s.name, 'reals'),
-            message: `the weights of ${s.name} add up to ${all}, but the sh table has ${HASH_ENTRIES} buckets: ${small.map((r) => r.node).join(' or ')} may get few clients or none`,
+            at: locateKey('services', s.name, 'reals'),
+            message: `the weights of ${s.name} add up to ${totalWeight}, but the sh table has ${HASH_ENTRIES} buckets: ${underserved.map((r) => r.node).join(' or ')} may get few clients or none`,
           },
         ];
       }),

@@ -1,78 +1,78 @@
 import type { LintRuleId } from '../model/words.ts';
-import { ADVICE } from '../model/words.ts';
-import { advertDiffers } from './advert-differs.ts';
-import { advertsRefused } from './adverts-refused.ts';
-import { balancedTwice } from './balanced-twice.ts';
-import { checkedPort } from './checked-port.ts';
-import { confDiffers } from './conf-differs.ts';
-import { equalPriorities } from './equal-priorities.ts';
-import { fewConnections } from './few-connections.ts';
-import { ftpAddress } from './ftp-address.ts';
-import { hashDrained, hashWeights } from './hash-table.ts';
-import { inhibitPersistent } from './inhibit-persistent.ts';
-import { limitClosed } from './limit-closed.ts';
-import { mappedPort } from './mapped-port.ts';
-import { noRoute } from './no-route.ts';
-import { nopreemptMaster, nopreemptWeight, preemptDelay } from './nopreempt.ts';
-import { notServed } from './not-served.ts';
-import { quorumUnreached } from './quorum-unreached.ts';
+import { LINT_RULE_IDS } from '../model/words.ts';
+import { advertIntervalMismatchRule } from './advert-differs.ts';
+import { advertsRejectedRule } from './adverts-refused.ts';
+import { balancedTwiceRule } from './balanced-twice.ts';
+import { checkedPortRule } from './checked-port.ts';
+import { configMismatchRule } from './conf-differs.ts';
+import { equalPrioritiesRule } from './equal-priorities.ts';
+import { fewConnectionsRule } from './few-connections.ts';
+import { ftpAddressRule } from './ftp-address.ts';
+import { hashDrainedRule, hashWeightsRule } from './hash-table.ts';
+import { inhibitPersistentRule } from './inhibit-persistent.ts';
+import { limitClosedRule } from './limit-closed.ts';
+import { mappedPortRule } from './mapped-port.ts';
+import { noRouteRule } from './no-route.ts';
+import { nopreemptMasterRule, nopreemptWeightRule, preemptDelayRule } from './nopreempt.ts';
+import { notServedRule } from './not-served.ts';
+import { quorumUnreachableRule } from './quorum-unreached.ts';
 import type { LintRule } from './rule.ts';
-import { silenceUnnoticed } from './silence-unnoticed.ts';
-import { slowHealth } from './slow-health.ts';
-import { sorryUnreached } from './sorry-unreached.ts';
-import { suspendedChecks } from './suspended-checks.ts';
-import { trackWeight } from './track-weight.ts';
-import { trackedCable } from './tracked-cable.ts';
-import { tunnelMtu } from './tunnel-mtu.ts';
-import { unsynced } from './unsynced.ts';
-import { vipDropped } from './vip-dropped.ts';
-import { vipSends } from './vip-sends.ts';
-import { natClientSegment, replyDropped, routeAround } from './way-back.ts';
-import { secondWord, unknownWord } from './words-refused.ts';
+import { undetectedFailureRule } from './silence-unnoticed.ts';
+import { slowHealthRule } from './slow-health.ts';
+import { sorryUnreachableRule } from './sorry-unreached.ts';
+import { suspendedChecksRule } from './suspended-checks.ts';
+import { trackWeightRule } from './track-weight.ts';
+import { trackedDirectLinkRule } from './tracked-cable.ts';
+import { tunnelMtuRule } from './tunnel-mtu.ts';
+import { unsyncedRule } from './unsynced.ts';
+import { vipDroppedRule } from './vip-dropped.ts';
+import { vipAsSourceRule } from './vip-sends.ts';
+import { natClientSegmentRule, replyDroppedRule, routeAroundRule } from './way-back.ts';
+import { secondKeywordRule, unknownKeywordRule } from './words-refused.ts';
 
 /** Every rule by its ID. */
-export const rules: Readonly<Record<LintRuleId, LintRule>> = {
-  'equal-priorities': equalPriorities,
-  'track-weight': trackWeight,
-  'tracked-peer-link': trackedCable,
-  'nopreempt-weight': nopreemptWeight,
-  'nopreempt-master': nopreemptMaster,
-  'preempt-delay': preemptDelay,
-  'advert-interval-mismatch': advertDiffers,
-  'adverts-rejected': advertsRefused,
-  'slow-health': slowHealth,
-  'dead-host-undetected': silenceUnnoticed,
-  'config-mismatch': confDiffers,
-  'mapped-port': mappedPort,
-  'health-port-zero': checkedPort,
-  'multiple-keywords': secondWord,
-  'unknown-keyword': unknownWord,
-  'nat-client-segment': natClientSegment,
-  'asymmetric-route': routeAround,
-  'no-route': noRoute,
-  'reply-dropped': replyDropped,
-  'vip-dropped': vipDropped,
-  'vip-as-source': vipSends,
-  'balanced-twice': balancedTwice,
-  'suspended-checks': suspendedChecks,
-  unsynced,
-  'quorum-unreachable': quorumUnreached,
-  'sorry-unreachable': sorryUnreached,
-  'inhibit-persistent': inhibitPersistent,
-  'hash-drained': hashDrained,
-  'hash-weights': hashWeights,
-  'ovf-low-weights': fewConnections,
-  'limit-counts-inactive': limitClosed,
-  'tunnel-mtu': tunnelMtu,
-  'not-served': notServed,
-  'ftp-address': ftpAddress,
+export const lintRules: Readonly<Record<LintRuleId, LintRule>> = {
+  'equal-priorities': equalPrioritiesRule,
+  'track-weight': trackWeightRule,
+  'tracked-peer-link': trackedDirectLinkRule,
+  'nopreempt-weight': nopreemptWeightRule,
+  'nopreempt-master': nopreemptMasterRule,
+  'preempt-delay': preemptDelayRule,
+  'advert-interval-mismatch': advertIntervalMismatchRule,
+  'adverts-rejected': advertsRejectedRule,
+  'slow-health': slowHealthRule,
+  'dead-host-undetected': undetectedFailureRule,
+  'config-mismatch': configMismatchRule,
+  'mapped-port': mappedPortRule,
+  'health-port-zero': checkedPortRule,
+  'multiple-keywords': secondKeywordRule,
+  'unknown-keyword': unknownKeywordRule,
+  'nat-client-segment': natClientSegmentRule,
+  'asymmetric-route': routeAroundRule,
+  'no-route': noRouteRule,
+  'reply-dropped': replyDroppedRule,
+  'vip-dropped': vipDroppedRule,
+  'vip-as-source': vipAsSourceRule,
+  'balanced-twice': balancedTwiceRule,
+  'suspended-checks': suspendedChecksRule,
+  unsynced: unsyncedRule,
+  'quorum-unreachable': quorumUnreachableRule,
+  'sorry-unreachable': sorryUnreachableRule,
+  'inhibit-persistent': inhibitPersistentRule,
+  'hash-drained': hashDrainedRule,
+  'hash-weights': hashWeightsRule,
+  'ovf-low-weights': fewConnectionsRule,
+  'limit-counts-inactive': limitClosedRule,
+  'tunnel-mtu': tunnelMtuRule,
+  'not-served': notServedRule,
+  'ftp-address': ftpAddressRule,
 };
 
 /** Generates the Markdown reference of all lint rules. */
-export function adviceReference(): string {
-  const parts = ADVICE.map((id) => {
-    const { title, why, instead } = rules[id];
-    return `## ${id}\n\n${title.charAt(0).toUpperCase()}${title.slice(1)}.\n\n${why}\n\n**Fix:** ${instead}\n`;
+export function renderLintReference(): string {
+  const sections = LINT_RULE_IDS.map((id) => {
+    const { title, why: reason, instead } = lintRules[id];
+    return `## ${id}\n\n${title.charAt(0).toUpperCase()}${title.slice(1)}.\n\n${reason}\n\n**Fix:** ${instead}\n`;
   });
   return `# Advice
 
@@ -90,5 +90,5 @@ At one place only, a comment turns it off, in the lab file as in a keepalived.co
 
 This page is written from the rules in \`src/advice/\`: \`npx vitest run test/unit/advice.test.ts -u\`.
 
-${parts.join('\n')}`;
+${sections.join('\n')}`;
 }

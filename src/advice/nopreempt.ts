@@ -1,40 +1,40 @@
 import { formatMs } from '../net/duration.ts';
-import { electionsOf } from './elections.ts';
-import { type LintRule, valueAt } from './rule.ts';
+import { getVrrpElections } from './elections.ts';
+import { type LintRule, locateValue } from './rule.ts';
 
-export const nopreemptWeight: LintRule = {
+export const nopreemptWeightRule: LintRule = {
   id: 'nopreempt-weight',
   title: 'a track weight combined with nopreempt',
   why: "With nopreempt (`preempt: false`), a backup never takes over from a running master, however low the master's priority falls. A weight therefore has no effect (keepalived.conf(5), nopreempt).",
   instead: 'Remove the weight so that the master enters the FAULT state and steps down, or enable preemption.',
   find: (subject) =>
-    electionsOf(subject).flatMap(({ name, candidates: [best, ...others] }) =>
+    getVrrpElections(subject).flatMap(({ name, candidates: [best, ...others] }) =>
       !best || others.length === 0 || others.some((o) => o.preempt)
         ? []
-        : best.weighed.map(({ what, at }) => ({
-            at,
-            message: `${others.map((o) => o.node).join(' and ')} cannot preempt in ${name}: ${best.node} stays master when ${what} fails`,
+        : best.weighed.map(({ what: label, at: location }) => ({
+            at: location,
+            message: `${others.map((o) => o.node).join(' and ')} cannot preempt in ${name}: ${best.node} stays master when ${label} fails`,
           })),
     ),
 };
 
-export const nopreemptMaster: LintRule = {
+export const nopreemptMasterRule: LintRule = {
   id: 'nopreempt-master',
   title: 'nopreempt with state MASTER',
   why: 'keepalived logs a message and ignores nopreempt if the instance starts with state MASTER. The director takes the addresses back as soon as it recovers (keepalived.conf(5), nopreempt).',
   instead: 'Use state BACKUP on every director; the priority determines the initial master.',
   find: (subject) =>
-    electionsOf(subject).flatMap(({ name, candidates }) =>
+    getVrrpElections(subject).flatMap(({ name, candidates }) =>
       candidates
         .filter((c) => c.startsAsMaster && !c.preempt)
-        .map(({ node, at }) => ({
-          at: at.preempt,
+        .map(({ node, at: locations }) => ({
+          at: locations.preempt,
           message: `${node} starts ${name} with state MASTER, so nopreempt has no effect: it preempts when it returns`,
         })),
     ),
 };
 
-export const preemptDelay: LintRule = {
+export const preemptDelayRule: LintRule = {
   id: 'preempt-delay',
   title: 'a track weight combined with preempt_delay',
   why: "preempt_delay (`preempt: 30s`) delays every preemption, even when the master's priority has dropped because a tracked item failed. Clients stay on the unhealthy master until the delay expires. *Evidence:* with a delay of 10 seconds, keepalived 2.3.3 takes over 10 seconds after a track script fails.",
@@ -43,14 +43,14 @@ export const preemptDelay: LintRule = {
   find: ({ lab }) =>
     lab.vrrp
       .filter((v) => v.preemptDelay > 0 && v.members.length > 1)
-      .flatMap(({ name, preemptDelay: delay, track }) =>
+      .flatMap(({ name, preemptDelay: delayMs, track }) =>
         track.flatMap(({ weight }, i) =>
           weight === 0
             ? []
             : [
                 {
-                  at: valueAt('vrrp', name, 'track', i),
-                  message: `when this tracked item fails, the next director of ${name} still waits ${formatMs(delay)} before it takes over`,
+                  at: locateValue('vrrp', name, 'track', i),
+                  message: `when this tracked item fails, the next director of ${name} still waits ${formatMs(delayMs)} before it takes over`,
                 },
               ],
         ),

@@ -1,24 +1,25 @@
 import type { VirtualServerConfig } from '../import/conf.ts';
-import { endpoint } from '../net/cidr.ts';
+import { formatEndpoint } from '../net/cidr.ts';
 import type { LintRule } from './rule.ts';
 
-export const quorumUnreached: LintRule = {
+export const quorumUnreachableRule: LintRule = {
   id: 'quorum-unreachable',
   title: 'a quorum that real servers cannot reach',
   why: 'keepalived adds real servers to the table once the total weight of the healthy ones reaches `quorum` plus `hysteresis` (keepalived.conf(5)). If all servers together weigh less, only the sorry server ever responds, if there is one. *Evidence:* with two servers of weight 1, `quorum 2` and `hysteresis 1`, keepalived 2.3.3 lists only the sorry server.',
   instead: 'Keep quorum plus hysteresis at or below the total weight of the real servers.',
-  find: ({ confs }) =>
-    [...confs].flatMap(([node, { services }]) =>
+  find: ({ confs: configs }) =>
+    [...configs].flatMap(([node, { services }]) =>
       services.flatMap((service) => {
-        const { vip, port, hysteresis, reals } = service;
-        const whole = reals.reduce((sum, r) => sum + r.weight, 0);
-        const needed = neededBy(service, whole);
+        const { vip, port, hysteresis, reals: realServers } = service;
+        const totalWeight = realServers.reduce((sum, r) => sum + r.weight, 0);
+        const requiredWeight = getRequiredWeight(service, totalWeight);
         // A script may set other weights.
-        if (!hysteresis || needed <= whole || reals.some((r) => r.checkers.some((c) => c.dynamic))) return [];
+        if (!hysteresis || requiredWeight <= totalWeight || realServers.some((r) => r.checkers.some((c) => c.dynamic)))
+          return [];
         return [
           {
             at: { place: hysteresis.place },
-            message: `${endpoint(vip.text, port)} on ${node} needs a weight of ${needed} to gain quorum, but its real servers add up to ${whole}`,
+            message: `${formatEndpoint(vip.text, port)} on ${node} needs a weight of ${requiredWeight} to gain quorum, but its real servers add up to ${totalWeight}`,
           },
         ];
       }),
@@ -29,7 +30,7 @@ export const quorumUnreached: LintRule = {
  * Returns the weight needed to gain quorum. keepalived caps the quorum at the total weight, and the hysteresis below
  * the quorum (validate_check_config in check/check_data.c).
  */
-function neededBy({ quorum, hysteresis }: VirtualServerConfig, whole: number): number {
-  const weight = Math.min(quorum?.weight ?? 1, whole);
+function getRequiredWeight({ quorum, hysteresis }: VirtualServerConfig, totalWeight: number): number {
+  const weight = Math.min(quorum?.weight ?? 1, totalWeight);
   return weight + Math.min(hysteresis?.weight ?? 0, weight - 1);
 }

@@ -39,11 +39,11 @@ export interface LintRule {
 }
 
 /** Returns the location of a key in the lab file. */
-export function keyAt(...path: YamlPath): LintLocation {
+export function locateKey(...path: YamlPath): LintLocation {
   return { path, where: 'key' };
 }
 
 /** Returns the location of a value in the lab file. */
-export function valueAt(...path: YamlPath): LintLocation {
+export function locateValue(...path: YamlPath): LintLocation {
   return { path, where: 'value' };
 }

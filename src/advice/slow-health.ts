@@ -1,30 +1,30 @@
-import { silentBudget } from '../faults/health-budget.ts';
+import { getSilentServerBudget } from '../faults/health-budget.ts';
 import type { HealthTimers } from '../model/health.ts';
-import { moverOf } from '../model/lookup.ts';
+import { findVrrpInstanceByAddress } from '../model/lookup.ts';
 import type { Service } from '../model/service.ts';
-import { masterDownInterval, masterDownWords } from '../model/vrrp-timers.ts';
+import { describeMasterDownInterval, masterDownIntervalMs } from '../model/vrrp-timers.ts';
 import { formatMs } from '../net/duration.ts';
-import { keyAt, type LintLocation, type LintRule, type LintSubject } from './rule.ts';
+import { type LintLocation, type LintRule, type LintSubject, locateKey } from './rule.ts';
 
-export const slowHealth: LintRule = {
+export const slowHealthRule: LintRule = {
   id: 'slow-health',
   title: 'a health check slower than the failover',
   why: 'An unresponsive real server stays in the table for the check interval, plus the retries and the timeout of each attempt. If that exceeds the VRRP failover time, losing one server disrupts its clients for longer than losing a director.',
   instead:
     'Use a shorter interval, a shorter timeout or fewer retries, or accept the delay if servers rarely stop responding.',
-  find: ({ lab, confs }) =>
+  find: ({ lab, confs: configs }) =>
     lab.services.flatMap((service) => {
-      const vrrp = moverOf(lab, service.vip);
+      const vrrp = findVrrpInstanceByAddress(lab, service.vip);
       const [, next] = vrrp?.members ?? [];
       if (!vrrp || !next) return [];
-      const failover = masterDownInterval(vrrp, next.priority);
-      return checksOf(service, confs).flatMap(({ at, times }) => {
-        const removed = silentBudget(times);
-        if (removed.ms <= failover) return [];
+      const failoverMs = masterDownIntervalMs(vrrp, next.priority);
+      return getCheckTimers(service, configs).flatMap(({ at: location, times: timers }) => {
+        const detection = getSilentServerBudget(timers);
+        if (detection.ms <= failoverMs) return [];
         return [
           {
-            at,
-            message: `${service.name} takes up to ${formatMs(removed.ms)} to detect an unresponsive real server (${removed.words}), while a failover takes ${formatMs(failover)} (${masterDownWords(vrrp, next.priority)})`,
+            at: location,
+            message: `${service.name} takes up to ${formatMs(detection.ms)} to detect an unresponsive real server (${detection.words}), while a failover takes ${formatMs(failoverMs)} (${describeMasterDownInterval(vrrp, next.priority)})`,
           },
         ];
       });
@@ -34,18 +34,18 @@ export const slowHealth: LintRule = {
 /**
  * Returns a service's health check timers from the lab file, or else from the first check in each custom configuration.
  */
-function checksOf(
+function getCheckTimers(
   { name, health, vip, port, protocol }: Service,
-  confs: LintSubject['confs'],
+  configs: LintSubject['confs'],
 ): readonly { readonly at: LintLocation; readonly times: HealthTimers }[] {
   // A UDP check never detects an unresponsive server; see `undetectedFailureRule`.
   if (health?.probe.kind === 'udp') return [];
-  if (health) return [{ at: keyAt('services', name, 'health'), times: health }];
-  return [...confs.values()].flatMap(({ services }) => {
-    const own = services.find((s) => s.vip.text === vip && s.port === port && s.protocol === protocol);
-    const [first] = own?.reals.flatMap((r) => r.checkers) ?? [];
-    return own && first
-      ? [{ at: { place: first.at.place }, times: { ...first, every: first.every ?? own.every } }]
+  if (health) return [{ at: locateKey('services', name, 'health'), times: health }];
+  return [...configs.values()].flatMap(({ services }) => {
+    const configured = services.find((s) => s.vip.text === vip && s.port === port && s.protocol === protocol);
+    const [first] = configured?.reals.flatMap((r) => r.checkers) ?? [];
+    return configured && first
+      ? [{ at: { place: first.at.place }, times: { ...first, every: first.every ?? configured.every } }]
       : [];
   });
 }

@@ -1,7 +1,7 @@
-import { isCable } from '../model/lookup.ts';
-import { type LintRule, valueAt } from './rule.ts';
+import { isPointToPoint } from '../model/lookup.ts';
+import { type LintRule, locateValue } from './rule.ts';
 
-export const trackedCable: LintRule = {
+export const trackedDirectLinkRule: LintRule = {
   id: 'tracked-peer-link',
   title: 'a direct link between two directors that both depend on',
   why: 'When two directors are connected back to back, both lose carrier if either loses power or the link breaks. An instance that runs on that link, or tracks it without a weight, enters the FAULT state on both (keepalived.conf(5), track_interface), so neither has the addresses. *Evidence:* keepalived 2.3.3 tracking such a segment has no master until the link is restored.',
@@ -10,15 +10,15 @@ export const trackedCable: LintRule = {
   find: ({ lab }) =>
     lab.vrrp.flatMap((vrrp) => {
       const { name, segment, members, track } = vrrp;
-      const depends = [
-        { segment, at: valueAt('vrrp', name, 'on') },
+      const dependencies = [
+        { segment, at: locateValue('vrrp', name, 'on') },
         ...track.flatMap((t, i) =>
-          'segment' in t && t.weight === 0 ? [{ segment: t.segment, at: valueAt('vrrp', name, 'track', i) }] : [],
+          'segment' in t && t.weight === 0 ? [{ segment: t.segment, at: locateValue('vrrp', name, 'track', i) }] : [],
         ),
       ];
       const names = members.map((m) => m.node);
-      return depends
-        .filter((d) => isCable(lab, d.segment, names))
+      return dependencies
+        .filter((d) => isPointToPoint(lab, d.segment, names))
         .map((d) => ({
           at: d.at,
           message: `only ${names.join(' and ')} are on ${d.segment}: if one goes down, the other loses carrier and ${name} has no master`,

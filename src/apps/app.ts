@@ -2,7 +2,7 @@ import type { Image } from '../engine/images.ts';
 import type { LabNode } from '../model/node.ts';
 import type { Service } from '../model/service.ts';
 import type { App as AppWord, Protocol, ServedProtocol } from '../model/words.ts';
-import { type NodeConfig, nothing } from '../nodes/part.ts';
+import { EMPTY_NODE_CONFIG, type NodeConfig } from '../nodes/part.ts';
 
 /** What a port serves: a protocol from the node's `serve` list (`443/tls`), or the app of a service. */
 export type PortKind = ServedProtocol | AppWord;
@@ -32,7 +32,7 @@ export interface ServerDefinition {
   /** The program name in `svc`. Absent if a user script starts the server. */
   readonly program?: string;
   /** Adds the server to a node's image. Absent if the image already includes it. */
-  image?(on: Image): Image;
+  image?(parent: Image): Image;
   /** Builds the node configuration for serving one or more ports. */
   part(node: LabNode, ports: readonly ServerPort[]): NodeConfig;
   readonly bounds: readonly PortLimit[];
@@ -94,21 +94,21 @@ export interface AppDefinition extends ServerDefinition {
 }
 
 /** Builds the node configuration that runs one of lvslab's built-in servers. */
-export function ownProgram(
+export function buildBuiltInServerConfig(
   server: ServerDefinition & { readonly program: string },
   command: readonly string[],
   ports: readonly ServerPort[],
 ): NodeConfig {
   return {
-    ...nothing,
+    ...EMPTY_NODE_CONFIG,
     capabilities: ['NET_BIND_SERVICE'],
     programs: {
-      [server.program]: { command, ready: ports.map(({ port }) => listening(server, port)), after: [] },
+      [server.program]: { command, ready: ports.map(({ port }) => getListenCondition(server, port)), after: [] },
     },
   };
 }
 
 /** Returns the `nodectl await` condition for a listening port. */
-export function listening({ transports: [first] }: ServerDefinition, port: number): string {
+export function getListenCondition({ transports: [first] }: ServerDefinition, port: number): string {
   return `${first}:${port}`;
 }

@@ -1,11 +1,11 @@
-import { nothing } from '../nodes/part.ts';
+import { EMPTY_NODE_CONFIG } from '../nodes/part.ts';
 import type { AppDefinition } from './app.ts';
 
 /** Any user-supplied server that sends a banner on connect. Clients only read the banner. */
-export const banner: AppDefinition = {
+export const bannerApp: AppDefinition = {
   transports: ['tcp'],
   word: 'banner',
-  part: () => nothing,
+  part: () => EMPTY_NODE_CONFIG,
   bounds: [],
   asked: { ask: ['-l'], probe: 'banner' },
   namesServer: false,

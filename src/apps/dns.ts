@@ -1,5 +1,5 @@
-import { nothing } from '../nodes/part.ts';
-import { type AppDefinition, listening } from './app.ts';
+import { EMPTY_NODE_CONFIG } from '../nodes/part.ts';
+import { type AppDefinition, getListenCondition } from './app.ts';
 
 const PROGRAM = 'dnsmasq';
 
@@ -15,19 +15,19 @@ const server: Omit<AppDefinition, 'asked'> = {
   program: PROGRAM,
   part(node, [first]) {
     const port = first?.port ?? 0;
-    const own = [
+    const args = [
       ...[`--port=${port}`, '--no-resolv', '--no-hosts'],
       ...['--address=/#/192.0.2.1', '--address=/#/2001:db8::1', '--local=/#/', '--address=/invalid/'],
       `--txt-record=server.lab,${JSON.stringify({ server: node.name })}`,
     ];
     return {
-      ...nothing,
+      ...EMPTY_NODE_CONFIG,
       // dnsmasq changes its group even when it runs as root.
       capabilities: ['NET_BIND_SERVICE', 'SETGID'],
       programs: {
         [PROGRAM]: {
-          command: ['dnsmasq', '--keep-in-foreground', '--user=root', ...own],
-          ready: [listening(server, port)],
+          command: ['dnsmasq', '--keep-in-foreground', '--user=root', ...args],
+          ready: [getListenCondition(server, port)],
           after: [],
         },
       },
@@ -43,7 +43,7 @@ const server: Omit<AppDefinition, 'asked'> = {
  * DNS over TCP. dnsmasq forks for each connection, so at the default probe rate a slow machine would never clear a
  * backlog.
  */
-export const dns: AppDefinition = { ...server, asked: { ask: ['-d'], probe: 'dns-tcp' }, pace: 100 };
+export const dnsApp: AppDefinition = { ...server, asked: { ask: ['-d'], probe: 'dns-tcp' }, pace: 100 };
 
 /** The same server, queried over UDP. */
-export const dnsOverUdp: AppDefinition = { ...server, by: dns, asked: { ask: ['-u', '-d'], probe: 'dns-udp' } };
+export const dnsOverUdpApp: AppDefinition = { ...server, by: dnsApp, asked: { ask: ['-u', '-d'], probe: 'dns-udp' } };

@@ -1,4 +1,4 @@
-import { ownHttp } from './own-http.ts';
+import { defineBuiltInHttpApp } from './own-http.ts';
 
 /** HTTP where long-lived connections are endless downloads at 100 kB/s. */
-export const download = ownHttp('download', 'download', 'download');
+export const downloadApp = defineBuiltInHttpApp('download', 'download', 'download');

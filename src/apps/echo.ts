@@ -1,16 +1,17 @@
-import { type AppDefinition, ownProgram } from './app.ts';
+import { type AppDefinition, buildBuiltInServerConfig } from './app.ts';
 
 const PROGRAM = 'answer';
 /** Maximum number of ports on one node (images/node/src/udp-server/udp-server.c). */
-const MOST_PORTS = 64;
+const MAX_PORTS = 64;
 
 /** A built-in UDP server that responds with the same information as the HTTP app. */
-export const echo: AppDefinition & { readonly program: string } = {
+export const echoApp: AppDefinition & { readonly program: string } = {
   transports: ['udp'],
   word: 'udp',
   program: PROGRAM,
-  part: (node, ports) => ownProgram(echo, ['answer', node.name, ...ports.map(({ port }) => String(port))], ports),
-  bounds: [{ most: MOST_PORTS, words: ['udp'], called: 'UDP' }],
+  part: (node, ports) =>
+    buildBuiltInServerConfig(echoApp, ['answer', node.name, ...ports.map(({ port }) => String(port))], ports),
+  bounds: [{ most: MAX_PORTS, words: ['udp'], called: 'UDP' }],
   asked: { ask: ['-u'], probe: 'udp' },
   namesServer: true,
   cutShort: false,

@@ -1,63 +1,67 @@
-import { endpoint } from '../net/cidr.ts';
-import { nothing } from '../nodes/part.ts';
-import { shell } from '../shell.ts';
-import { type AppDefinition, listening } from './app.ts';
+import { formatEndpoint } from '../net/cidr.ts';
+import { EMPTY_NODE_CONFIG } from '../nodes/part.ts';
+import { shellCommand } from '../shell.ts';
+import { type AppDefinition, getListenCondition } from './app.ts';
 
 const PROGRAM = 'nginx';
 /** A lab file can replace the generated configuration by providing a file at this path. */
-const CONF = '/etc/nginx/nginx.conf';
+const CONF_PATH = '/etc/nginx/nginx.conf';
 /** Maximum number of ports: nginx uses two sockets per port, and a program in a guest may open 1024. */
-const MOST_PORTS = 400;
+const MAX_PORTS = 400;
 /** Size of the /big response. */
-const BIG = 60_000;
+const LARGE_RESPONSE_BYTES = 60_000;
 
 /**
  * HTTP served by nginx. Responses show the client address, as text in the DPVS tutorial's format or as JSON for checks.
  */
-export const http: AppDefinition = {
+export const httpApp: AppDefinition = {
   transports: ['tcp'],
   word: 'tcp',
   program: PROGRAM,
   part(node, ports) {
-    const of = (word: string) => ports.filter((p) => p.word === word).map((p) => p.port);
-    const [tcp, tls] = [of('tcp'), of('tls')];
+    const getPorts = (kind: string) => ports.filter((p) => p.word === kind).map((p) => p.port);
+    const [tcp, tls] = [getPorts('tcp'), getPorts('tls')];
     return {
-      ...nothing,
+      ...EMPTY_NODE_CONFIG,
       // nginx drops root, and its folders belong to the user that it switches to.
       capabilities: ['CHOWN', 'SETGID', 'SETUID', 'NET_BIND_SERVICE'],
-      checks: [{ program: PROGRAM, file: CONF, command: ['nginx', '-t', '-q'] }],
-      files: { [CONF]: conf(node.name, tcp, tls), '/lab/www/big': `${'x'.repeat(BIG - 1)}\n` },
+      checks: [{ program: PROGRAM, file: CONF_PATH, command: ['nginx', '-t', '-q'] }],
+      files: {
+        [CONF_PATH]: renderNginxConf(node.name, tcp, tls),
+        '/lab/www/big': `${'x'.repeat(LARGE_RESPONSE_BYTES - 1)}\n`,
+      },
       programs: {
         [PROGRAM]: {
           command: ['nginx', '-g', 'daemon off;'],
           // The ports of a configuration supplied by the user are unknown.
-          ready: node.files[CONF] ? [] : [...tcp, ...tls].map((port) => listening(http, port)),
+          ready: node.files[CONF_PATH] ? [] : [...tcp, ...tls].map((port) => getListenCondition(httpApp, port)),
           after: [],
         },
       },
     };
   },
-  bounds: [{ most: MOST_PORTS, words: ['tcp', 'tls'], called: 'TCP' }],
+  bounds: [{ most: MAX_PORTS, words: ['tcp', 'tls'], called: 'TCP' }],
   asked: { ask: [], probe: 'http' },
   namesServer: true,
   cutShort: false,
-  show: ({ vip, port }) => shell('until curl -s -g -m 1 "$1"; do sleep 0.05; done', `http://${endpoint(vip, port)}`),
-  big: BIG,
+  show: ({ vip, port }) =>
+    shellCommand('until curl -s -g -m 1 "$1"; do sleep 0.05; done', `http://${formatEndpoint(vip, port)}`),
+  big: LARGE_RESPONSE_BYTES,
   held: (flows) => flows,
 };
 
 /** The same server with TLS and HTTP/2. Clients do not verify its certificate. */
-export const https: AppDefinition = {
-  ...http,
-  by: http,
+export const httpsApp: AppDefinition = {
+  ...httpApp,
+  by: httpApp,
   scheme: 'https',
   word: 'tls',
   asked: { ask: ['-e'], probe: 'https' },
   show: ({ vip, port }) =>
-    shell('until curl -s -k -g -m 1 "$1"; do sleep 0.05; done', `https://${endpoint(vip, port)}`),
+    shellCommand('until curl -s -k -g -m 1 "$1"; do sleep 0.05; done', `https://${formatEndpoint(vip, port)}`),
 };
 
-function conf(name: string, ports: readonly number[], tls: readonly number[]): string {
+function renderNginxConf(name: string, ports: readonly number[], tls: readonly number[]): string {
   return `worker_processes 1;
 error_log stderr notice;
 pid /run/nginx.pid;

@@ -1,57 +1,60 @@
 import type { Service } from '../model/service.ts';
 import type { App as AppWord, Protocol, ServedProtocol } from '../model/words.ts';
 import type { AppDefinition, ServerDefinition } from './app.ts';
-import { banner } from './banner.ts';
-import { dns, dnsOverUdp } from './dns.ts';
-import { download } from './download.ts';
-import { echo } from './echo.ts';
-import { foreign } from './foreign.ts';
-import { http, https } from './http.ts';
-import { mysql } from './mysql.ts';
-import { sctp } from './sctp.ts';
-import { syslog } from './syslog.ts';
-import { toa } from './toa.ts';
-import { uoa } from './uoa.ts';
-import { websocket } from './websocket.ts';
+import { bannerApp } from './banner.ts';
+import { dnsApp, dnsOverUdpApp } from './dns.ts';
+import { downloadApp } from './download.ts';
+import { echoApp } from './echo.ts';
+import { adaptForCustomServer } from './foreign.ts';
+import { httpApp, httpsApp } from './http.ts';
+import { mysqlApp } from './mysql.ts';
+import { sctpApp } from './sctp.ts';
+import { syslogApp } from './syslog.ts';
+import { toaApp } from './toa.ts';
+import { uoaApp } from './uoa.ts';
+import { websocketApp } from './websocket.ts';
 
 /** Apps by their name in the lab file. */
-const OF_SERVICE: Readonly<Record<AppWord, AppDefinition>> = {
-  ...{ http, https, dns, banner, mysql, toa },
-  ...{ websocket, download, syslog },
+const APPS_BY_NAME: Readonly<Record<AppWord, AppDefinition>> = {
+  ...{ http: httpApp, https: httpsApp, dns: dnsApp, banner: bannerApp, mysql: mysqlApp, toa: toaApp },
+  ...{ websocket: websocketApp, download: downloadApp, syslog: syslogApp },
 };
 /** Variants of the apps for transports other than TCP. */
-const OVER: Readonly<Record<Exclude<Protocol, 'tcp'>, Readonly<Partial<Record<AppWord, AppDefinition>>>>> = {
-  udp: { http: echo, dns: dnsOverUdp, toa: uoa },
-  sctp: { http: sctp },
-};
+const APPS_BY_TRANSPORT: Readonly<Record<Exclude<Protocol, 'tcp'>, Readonly<Partial<Record<AppWord, AppDefinition>>>>> =
+  {
+    udp: { http: echoApp, dns: dnsOverUdpApp, toa: uoaApp },
+    sctp: { http: sctpApp },
+  };
 
 /** The server for each protocol in a node's `serve` list. */
-export const serverOf: Readonly<Record<ServedProtocol, ServerDefinition>> = {
-  tcp: http,
-  udp: echo,
-  sctp,
-  tls: http,
-  dns,
+export const serversByProtocol: Readonly<Record<ServedProtocol, ServerDefinition>> = {
+  tcp: httpApp,
+  udp: echoApp,
+  sctp: sctpApp,
+  tls: httpApp,
+  dns: dnsApp,
 };
 
 /** Returns the server that implements an app. */
-export function serverBehind(app: AppDefinition): ServerDefinition {
+export function getAppServer(app: AppDefinition): ServerDefinition {
   return app.by ?? app;
 }
 
-export const servers: readonly ServerDefinition[] = [
+export const serverDefinitions: readonly ServerDefinition[] = [
   ...new Set([
-    ...[...Object.values(OF_SERVICE), ...Object.values(OVER).flatMap((apps) => Object.values(apps))].map(serverBehind),
-    ...Object.values(serverOf),
+    ...[...Object.values(APPS_BY_NAME), ...Object.values(APPS_BY_TRANSPORT).flatMap((apps) => Object.values(apps))].map(
+      getAppServer,
+    ),
+    ...Object.values(serversByProtocol),
   ]),
 ];
 
 /** Returns the app behind a service. */
-export function appOf({
+export function getServiceApp({
   app,
   protocol,
-  foreign: theirs,
+  foreign: isCustom,
 }: Pick<Service, 'app' | 'protocol' | 'foreign'>): AppDefinition {
-  const ours = (protocol === 'tcp' ? undefined : OVER[protocol][app]) ?? OF_SERVICE[app];
-  return theirs ? foreign(ours) : ours;
+  const builtIn = (protocol === 'tcp' ? undefined : APPS_BY_TRANSPORT[protocol][app]) ?? APPS_BY_NAME[app];
+  return isCustom ? adaptForCustomServer(builtIn) : builtIn;
 }

@@ -1,26 +1,26 @@
 import { LABEL } from '../model/docker-labels.ts';
-import { nothing } from '../nodes/part.ts';
-import { script } from '../shell.ts';
-import { type AppDefinition, listening } from './app.ts';
+import { EMPTY_NODE_CONFIG } from '../nodes/part.ts';
+import { scriptCommand } from '../shell.ts';
+import { type AppDefinition, getListenCondition } from './app.ts';
 
 const PROGRAM = 'mariadbd';
 
 /** A MariaDB server that identifies itself as @@report_host; its account is `lab`, without a password. */
-export const mysql: AppDefinition = {
+export const mysqlApp: AppDefinition = {
   transports: ['tcp'],
   word: 'mysql',
   program: PROGRAM,
-  image: (on) => ({ name: 'mariadb', on, labels: { [LABEL.software]: '/lab/versions' } }),
+  image: (parent) => ({ name: 'mariadb', on: parent, labels: { [LABEL.software]: '/lab/versions' } }),
   part(node, [first]) {
     const port = first?.port ?? 0;
     return {
-      ...nothing,
+      ...EMPTY_NODE_CONFIG,
       // MariaDB drops root, and its folders belong to the user that it switches to.
       capabilities: ['CHOWN', 'SETGID', 'SETUID'],
       programs: {
         [PROGRAM]: {
           command: ['mariadbd', '--defaults-file=/etc/mysql/lab.cnf', `--port=${port}`, `--report-host=${node.name}`],
-          ready: [listening(mysql, port)],
+          ready: [getListenCondition(mysqlApp, port)],
           after: [],
         },
       },
@@ -34,5 +34,5 @@ export const mysql: AppDefinition = {
   cutShort: true,
   // A single MariaDB client session.
   held: () => 1,
-  hold: ({ vip, port }) => script('hold-mysql', vip, String(port)),
+  hold: ({ vip, port }) => scriptCommand('hold-mysql', vip, String(port)),
 };

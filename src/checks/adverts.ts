@@ -1,56 +1,66 @@
-import { failingScripts, faultyInstances, refusedAdvert } from '../drivers/keepalived-words.ts';
-import { eventually } from '../eventually.ts';
-import { isAsMade } from '../model/customization.ts';
+import { findAdvertRejection, findFailingTrackScripts, findFaultStateMessages } from '../drivers/keepalived-words.ts';
+import { pollUntil } from '../eventually.ts';
+import { isUnmodifiedNode } from '../model/customization.ts';
 import type { Lab } from '../model/lab.ts';
-import { bestOf, familyOf, found, hasAddress, memberOf, nodeOf, tieWords } from '../model/lookup.ts';
+import {
+  describeElectionTie,
+  getAddressFamily,
+  getNode,
+  getPreferredMasters,
+  getVrrpMember,
+  hasAddress,
+  requireDefined,
+} from '../model/lookup.ts';
 import type { VrrpInstance } from '../model/vrrp.ts';
-import { JITTER_MS, masterDownInterval } from '../model/vrrp-timers.ts';
-import { notAHost, parseAddress } from '../net/cidr.ts';
+import { JITTER_MS, masterDownIntervalMs } from '../model/vrrp-timers.ts';
+import { describeSpecialAddress, parseAddress } from '../net/cidr.ts';
 import { formatMs } from '../net/duration.ts';
 import type { Packet, VrrpPacket } from '../net/packet.ts';
 import type { Testbed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
-import { droppedBy } from './dropped.ts';
-import { framesOf } from './frames.ts';
-import { type AdvertSender, newestAdverts, senders, sends } from './sender.ts';
-import { keepalivedStarts } from './starting.ts';
+import { diagnosePacketDrops } from './dropped.ts';
+import { selectEvidenceFrames } from './frames.ts';
+import { type AdvertSender, findAdvertSenders, findLatestAdverts, isAdvertSentBy } from './sender.ts';
+import { waitForKeepalivedStartup } from './starting.ts';
 
 /**
  * Returns the latest adverts that use an instance's virtual router ID but do not come from its members. This happens
  * when two clusters on one segment share an ID and join each other's election.
  */
-export function strangers(lab: Lab, vrrp: VrrpInstance, packets: readonly Packet[]): readonly VrrpPacket[] {
-  return newestAdverts(vrrp, packets).filter((p) => !vrrp.members.some((m) => sends(vrrp, nodeOf(lab, m.node), p)));
+export function findForeignAdverts(lab: Lab, vrrp: VrrpInstance, packets: readonly Packet[]): readonly VrrpPacket[] {
+  return findLatestAdverts(vrrp, packets).filter(
+    (p) => !vrrp.members.some((m) => isAdvertSentBy(vrrp, getNode(lab, m.node), p)),
+  );
 }
 
 /** Allowance for late adverts on a busy machine. */
 export const SCHEDULING_MARGIN_MS = 1000;
 
 /** Returns the longest time from the last advert to the takeover by the slowest member, in milliseconds. */
-function election(vrrp: VrrpInstance): number {
-  return Math.max(...vrrp.members.map((m) => masterDownInterval(vrrp, m.priority))) + SCHEDULING_MARGIN_MS;
+function maxElectionMs(vrrp: VrrpInstance): number {
+  return Math.max(...vrrp.members.map((m) => masterDownIntervalMs(vrrp, m.priority))) + SCHEDULING_MARGIN_MS;
 }
 
 /**
  * Returns how long the expected master can take to emerge after the lab starts. Directors wait before joining the
  * election (vrrp_startup_delay), and a late starter waits before preempting (preempt_delay).
  */
-function settling(vrrp: VrrpInstance): number {
-  return 2 * election(vrrp) + vrrp.startupDelay + vrrp.preemptDelay;
+function maxStartupElectionMs(vrrp: VrrpInstance): number {
+  return 2 * maxElectionMs(vrrp) + vrrp.startupDelay + vrrp.preemptDelay;
 }
 
 /** Returns how much capture history the VRRP checks need. */
-export function lookBack(lab: Lab): number {
-  return Math.max(0, ...lab.vrrp.map(election));
+export function advertLookbackMs(lab: Lab): number {
+  return Math.max(0, ...lab.vrrp.map(maxElectionMs));
 }
 
 /** Returns the members that sent adverts in the last `windowMs`, most recent first. */
-function heardIn(bed: Testbed, vrrp: VrrpInstance, ms: number): readonly AdvertSender[] {
-  return senders(bed.lab, vrrp, bed.wire.since(bed.wire.newest - ms * 1000));
+function findRecentSenders(testbed: Testbed, vrrp: VrrpInstance, windowMs: number): readonly AdvertSender[] {
+  return findAdvertSenders(testbed.lab, vrrp, testbed.wire.since(testbed.wire.newest - windowMs * 1000));
 }
 
 /** Returns how long a director counts as master after its last advert. */
-function freshness(vrrp: VrrpInstance): number {
+function advertLifetimeMs(vrrp: VrrpInstance): number {
   return 1.5 * vrrp.advert + SCHEDULING_MARGIN_MS;
 }
 
@@ -58,44 +68,44 @@ function freshness(vrrp: VrrpInstance): number {
  * Returns the current senders of an instance's adverts: the sender of the newest advert, and each sender of an advert
  * within one and a half intervals before it. Two masters that alternate both send within that time.
  */
-function heardLately(bed: Testbed, vrrp: VrrpInstance): readonly AdvertSender[] {
-  const heard = heardIn(bed, vrrp, freshness(vrrp));
-  const turn = (1.5 * vrrp.advert + JITTER_MS) * 1000;
-  return heard.filter((s) => s.newest.at >= (heard[0]?.newest.at ?? 0) - turn);
+function findCurrentSenders(testbed: Testbed, vrrp: VrrpInstance): readonly AdvertSender[] {
+  const advertisers = findRecentSenders(testbed, vrrp, advertLifetimeMs(vrrp));
+  const windowUs = (1.5 * vrrp.advert + JITTER_MS) * 1000;
+  return advertisers.filter((s) => s.newest.at >= (advertisers[0]?.newest.at ?? 0) - windowUs);
 }
 
 /** Returns the time span of the captured packets. */
-export function watched(bed: Testbed): number {
-  return (bed.wire.newest - (bed.wire.since(0)[0]?.at ?? bed.wire.newest)) / 1000;
+export function captureDurationMs(testbed: Testbed): number {
+  return (testbed.wire.newest - (testbed.wire.since(0)[0]?.at ?? testbed.wire.newest)) / 1000;
 }
 
 /**
  * Returns whether there is exactly one sender and it is a valid master: a member with the highest priority, or any
  * member if preemption is off.
  */
-function isRightAlone(vrrp: VrrpInstance, heard: readonly AdvertSender[]): boolean {
-  const may = vrrp.preempt ? bestOf(vrrp) : vrrp.members;
-  return heard.length === 1 && may.some((m) => m.node === heard[0]?.node.name);
+function hasExpectedSoleMaster(vrrp: VrrpInstance, advertisers: readonly AdvertSender[]): boolean {
+  const eligible = vrrp.preempt ? getPreferredMasters(vrrp) : vrrp.members;
+  return advertisers.length === 1 && eligible.some((m) => m.node === advertisers[0]?.node.name);
 }
 
 /** Describes which director must be master in a healthy lab. */
-function masterWords(vrrp: VrrpInstance): string {
-  const best = bestOf(vrrp);
+function describeExpectedMaster(vrrp: VrrpInstance): string {
+  const best = getPreferredMasters(vrrp);
   const names = best.map((m) => m.node);
-  if (!vrrp.preempt) return `exactly one director sends adverts for ${vrrp.name}: ${tieWords(vrrp)}`;
+  if (!vrrp.preempt) return `exactly one director sends adverts for ${vrrp.name}: ${describeElectionTie(vrrp)}`;
   return best.length > 1
-    ? `exactly one of ${names.join(' and ')} sends adverts for ${vrrp.name}: ${tieWords(vrrp)}`
+    ? `exactly one of ${names.join(' and ')} sends adverts for ${vrrp.name}: ${describeElectionTie(vrrp)}`
     : `${names.join()} is the only director that sends adverts for ${vrrp.name}: it has the highest priority (${best[0]?.priority})`;
 }
 
 /** Returns the directors that send adverts of an instance now: one in a healthy lab. */
-export function mastersOf(bed: Testbed, vrrp: VrrpInstance): readonly string[] {
-  return heardLately(bed, vrrp).map((s) => s.node.name);
+export function getCurrentMasters(testbed: Testbed, vrrp: VrrpInstance): readonly string[] {
+  return findCurrentSenders(testbed, vrrp).map((s) => s.node.name);
 }
 
 /** Returns whether this director, and no other, sends adverts of an instance now. */
-export function isMasterAlone(bed: Testbed, vrrp: VrrpInstance, node: string): boolean {
-  const [master, rival] = mastersOf(bed, vrrp);
+export function isSoleMaster(testbed: Testbed, vrrp: VrrpInstance, node: string): boolean {
+  const [master, rival] = getCurrentMasters(testbed, vrrp);
   return master === node && rival === undefined;
 }
 
@@ -103,25 +113,31 @@ export function isMasterAlone(bed: Testbed, vrrp: VrrpInstance, node: string): b
  * Waits until `node` (by default, the expected master) is the only director sending adverts. Returns silently on
  * timeout; the `vrrp.master` check reports the problem.
  */
-export async function masterSettles(bed: Testbed, vrrp: VrrpInstance, node?: string): Promise<void> {
-  const settled = () =>
-    node === undefined ? isRightAlone(vrrp, heardLately(bed, vrrp)) : isMasterAlone(bed, vrrp, node);
-  if (settled()) return;
-  await keepalivedStarts(
-    bed,
+export async function waitForSoleMaster(testbed: Testbed, vrrp: VrrpInstance, node?: string): Promise<void> {
+  const isSettled = () =>
+    node === undefined
+      ? hasExpectedSoleMaster(vrrp, findCurrentSenders(testbed, vrrp))
+      : isSoleMaster(testbed, vrrp, node);
+  if (isSettled()) return;
+  await waitForKeepalivedStartup(
+    testbed,
     vrrp.members.map((m) => m.node),
   );
-  const look = () => (settled() ? true : undefined);
-  await eventually(look, { within: settling(vrrp), every: 20, signal: bed.signal });
+  const poll = () => (isSettled() ? true : undefined);
+  await pollUntil(poll, { within: maxStartupElectionMs(vrrp), every: 20, signal: testbed.signal });
 }
 
 /**
  * Returns the configured priority if the director advertises a different one, as it does when keepalived is running a
  * stale configuration. Skips directors with custom configurations, scripts or commands, which may change the priority.
  */
-function unmeant(lab: Lab, vrrp: VrrpInstance, { node, newest: { priority } }: AdvertSender): number | undefined {
-  const meant = memberOf(vrrp, node.name).priority;
-  return node.keepalived || !isAsMade(node, lab.scenario) || priority === meant ? undefined : meant;
+function getExpectedPriorityIfWrong(
+  lab: Lab,
+  vrrp: VrrpInstance,
+  { node, newest: { priority } }: AdvertSender,
+): number | undefined {
+  const configured = getVrrpMember(vrrp, node.name).priority;
+  return node.keepalived || !isUnmodifiedNode(node, lab.scenario) || priority === configured ? undefined : configured;
 }
 
 /**
@@ -130,109 +146,122 @@ function unmeant(lab: Lab, vrrp: VrrpInstance, { node, newest: { priority } }: A
  * with two masters that reject each other's adverts, one can be silent for seconds, because keepalived restarts its
  * timer on every advert it receives.
  */
-export function masterCheck(vrrp: VrrpInstance): CheckSpec {
+export function buildVrrpMasterCheck(vrrp: VrrpInstance): CheckSpec {
   return {
     id: 'vrrp.master',
     subject: vrrp.name,
-    promise: masterWords(vrrp),
-    within: settling(vrrp),
+    promise: describeExpectedMaster(vrrp),
+    within: maxStartupElectionMs(vrrp),
     every: 50,
-    look: async (bed) => {
-      const heard = heardIn(bed, vrrp, election(vrrp));
-      const words = (sender: AdvertSender) => {
-        const other = unmeant(bed.lab, vrrp, sender);
-        return `${sender.node.name} (priority ${sender.newest.priority}${other === undefined ? '' : `, expected ${other}`})`;
+    look: async (testbed) => {
+      const advertisers = findRecentSenders(testbed, vrrp, maxElectionMs(vrrp));
+      const describeSender = (sender: AdvertSender) => {
+        const expectedPriority = getExpectedPriorityIfWrong(testbed.lab, vrrp, sender);
+        return `${sender.node.name} (priority ${sender.newest.priority}${expectedPriority === undefined ? '' : `, expected ${expectedPriority}`})`;
       };
-      const others = strangers(bed.lab, vrrp, bed.wire.since(bed.wire.newest - election(vrrp) * 1000));
-      const seen = heard.map(words).join(' and ') || 'none';
-      const foreign = others
+      const foreignAdverts = findForeignAdverts(
+        testbed.lab,
+        vrrp,
+        testbed.wire.since(testbed.wire.newest - maxElectionMs(vrrp) * 1000),
+      );
+      const senderList = advertisers.map(describeSender).join(' and ') || 'none';
+      const foreign = foreignAdverts
         .map((p) => `; ${p.src} is not a member of ${vrrp.name} but advertises its virtual router ID ${p.id}`)
         .join('');
-      const asMeant = heard.every((s) => unmeant(bed.lab, vrrp, s) === undefined);
+      const prioritiesMatch = advertisers.every((s) => getExpectedPriorityIfWrong(testbed.lab, vrrp, s) === undefined);
       return {
-        ok: isRightAlone(vrrp, heard) && asMeant && others.length === 0 && watched(bed) >= election(vrrp),
-        seen: `${seen} in the last ${formatMs(election(vrrp))}${foreign}`,
-        evidence: evidenceOf(vrrp),
-        frames: framesOf([...heard.map((s) => s.newest), ...others], [...others]),
+        ok:
+          hasExpectedSoleMaster(vrrp, advertisers) &&
+          prioritiesMatch &&
+          foreignAdverts.length === 0 &&
+          captureDurationMs(testbed) >= maxElectionMs(vrrp),
+        seen: `${senderList} in the last ${formatMs(maxElectionMs(vrrp))}${foreign}`,
+        evidence: getVrrpEvidence(vrrp),
+        frames: selectEvidenceFrames([...advertisers.map((s) => s.newest), ...foreignAdverts], [...foreignAdverts]),
       };
     },
-    why: (bed) => whyNotMaster(bed, namesIn(vrrp)),
+    why: (testbed) => diagnoseElection(testbed, getVrrpMemberNames(vrrp)),
   };
 }
 
-export function namesIn({ members }: VrrpInstance): readonly string[] {
+export function getVrrpMemberNames({ members }: VrrpInstance): readonly string[] {
   return members.map((m) => m.node);
 }
 
 /** Searches the directors' keepalived logs and firewall counters for the cause of a wrong or missing master. */
-export async function whyNotMaster(bed: Testbed, nodes: readonly string[]): Promise<string | undefined> {
-  const said = nodes.map(async (node) => {
-    const log = await bed.logOf(node, { timestamps: false });
-    const words = [failingScripts(log), faultyInstances(log), refusedAdvert(log) ?? []].flat();
+export async function diagnoseElection(testbed: Testbed, nodes: readonly string[]): Promise<string | undefined> {
+  const reasonsByNode = nodes.map(async (node) => {
+    const log = await testbed.logOf(node, { timestamps: false });
+    const problems = [findFailingTrackScripts(log), findFaultStateMessages(log), findAdvertRejection(log) ?? []].flat();
     // A firewall that blocks VRRP makes every director a master.
-    return [...words.map((w) => `${node}: ${w}`), ...(await droppedBy(bed, nodeOf(bed.lab, node)))];
+    return [
+      ...problems.map((w) => `${node}: ${w}`),
+      ...(await diagnosePacketDrops(testbed, getNode(testbed.lab, node))),
+    ];
   });
-  const all = (await Promise.all(said)).flat();
-  return all.length === 0 ? undefined : all.join(', ');
+  const reasons = (await Promise.all(reasonsByNode)).flat();
+  return reasons.length === 0 ? undefined : reasons.join(', ');
 }
 
 /** Checks that all directors use the configured virtual router ID, over a full election period. */
-export function idCheck(lab: Lab, vrrp: VrrpInstance): CheckSpec {
+export function buildVrrpIdCheck(lab: Lab, vrrp: VrrpInstance): CheckSpec {
   const ids = new Set(lab.vrrp.filter((v) => v.segment === vrrp.segment).map((v) => v.id));
   return {
     id: 'vrrp.id',
     subject: vrrp.name,
-    promise: `all adverts on ${vrrp.segment} use virtual router ID ${[...ids].join(' or ')} for ${formatMs(election(vrrp))}`,
-    within: 2 * election(vrrp),
+    promise: `all adverts on ${vrrp.segment} use virtual router ID ${[...ids].join(' or ')} for ${formatMs(maxElectionMs(vrrp))}`,
+    within: 2 * maxElectionMs(vrrp),
     every: 50,
-    look: async (bed) => {
-      const adverts = bed.wire
+    look: async (testbed) => {
+      const adverts = testbed.wire
         .since(0)
         .filter((p): p is VrrpPacket => p.kind === 'vrrp' && p.segment === vrrp.segment && p.priority > 0);
-      const nameOf = (p: VrrpPacket) => lab.nodes.find((n) => hasAddress(n, p.src))?.name ?? bed.nameOfMac(p.srcMac);
-      const heard = [...new Set(adverts.map((p) => `${nameOf(p)} uses ID ${p.id}`))];
-      const strangers = adverts.filter((p) => !ids.has(p.id));
+      const getSenderName = (p: VrrpPacket) =>
+        lab.nodes.find((n) => hasAddress(n, p.src))?.name ?? testbed.nameOfMac(p.srcMac);
+      const advertisers = [...new Set(adverts.map((p) => `${getSenderName(p)} uses ID ${p.id}`))];
+      const foreignAdverts = adverts.filter((p) => !ids.has(p.id));
       return {
-        ok: heard.length > 0 && strangers.length === 0 && watched(bed) >= election(vrrp),
-        final: strangers.length > 0,
-        seen: heard.join(', ') || 'no adverts',
-        evidence: evidenceOf(vrrp),
-        frames: framesOf(adverts.slice(-2), strangers),
+        ok: advertisers.length > 0 && foreignAdverts.length === 0 && captureDurationMs(testbed) >= maxElectionMs(vrrp),
+        final: foreignAdverts.length > 0,
+        seen: advertisers.join(', ') || 'no adverts',
+        evidence: getVrrpEvidence(vrrp),
+        frames: selectEvidenceFrames(adverts.slice(-2), foreignAdverts),
       };
     },
   };
 }
 
 /** Describes the advert settings that master and backups must agree on. */
-function manner(version: number, interval: number, to: string): string {
-  return `version ${version}, every ${formatMs(interval)}, to ${to}`;
+function describeAdvertSettings(version: number, intervalMs: number, destination: string): string {
+  return `version ${version}, every ${formatMs(intervalMs)}, to ${destination}`;
 }
 
 /** Checks that the master's adverts match the lab file. A custom configuration may differ from it. */
-export function advertsCheck(vrrp: VrrpInstance): CheckSpec {
-  const family = familyOf(vrrp.addresses[0]?.address ?? '');
+export function buildVrrpAdvertsCheck(vrrp: VrrpInstance): CheckSpec {
+  const family = getAddressFamily(vrrp.addresses[0]?.address ?? '');
   const group = family === 6 ? 'ff02::12' : (vrrp.group ?? '224.0.0.18');
   // Unicast adverts may go to a member's link-local address, which is not in the lab file.
-  const to = ({ dst }: VrrpPacket) => (notAHost(found(parseAddress(dst), dst)) ? dst : 'unicast peers');
-  const right = manner(vrrp.version, vrrp.advert, vrrp.unicast ? 'unicast peers' : group);
+  const describeDestination = ({ dst }: VrrpPacket) =>
+    describeSpecialAddress(requireDefined(parseAddress(dst), dst)) ? dst : 'unicast peers';
+  const expectedSettings = describeAdvertSettings(vrrp.version, vrrp.advert, vrrp.unicast ? 'unicast peers' : group);
   return {
     id: 'vrrp.adverts',
     subject: vrrp.name,
-    promise: `adverts for ${vrrp.name} are sent as ${right}`,
-    within: 2 * election(vrrp),
+    promise: `adverts for ${vrrp.name} are sent as ${expectedSettings}`,
+    within: 2 * maxElectionMs(vrrp),
     every: 50,
-    look: (bed) => {
-      const heard = heardIn(bed, vrrp, election(vrrp)).map(({ node, newest }) => {
-        const said = manner(newest.version, newest.interval, to(newest));
-        return { newest, isRight: said === right, words: `${node.name}: ${said}` };
+    look: (testbed) => {
+      const advertisers = findRecentSenders(testbed, vrrp, maxElectionMs(vrrp)).map(({ node, newest }) => {
+        const settings = describeAdvertSettings(newest.version, newest.interval, describeDestination(newest));
+        return { newest, isRight: settings === expectedSettings, words: `${node.name}: ${settings}` };
       });
-      const wrong = heard.filter((h) => !h.isRight).map((h) => h.newest);
+      const wrong = advertisers.filter((h) => !h.isRight).map((h) => h.newest);
       return Promise.resolve({
-        ok: heard.length > 0 && wrong.length === 0,
-        seen: heard.map((h) => h.words).join('; ') || 'no adverts',
-        evidence: evidenceOf(vrrp),
-        frames: framesOf(
-          heard.map((h) => h.newest),
+        ok: advertisers.length > 0 && wrong.length === 0,
+        seen: advertisers.map((h) => h.words).join('; ') || 'no adverts',
+        evidence: getVrrpEvidence(vrrp),
+        frames: selectEvidenceFrames(
+          advertisers.map((h) => h.newest),
           wrong,
         ),
       });
@@ -241,13 +270,13 @@ export function advertsCheck(vrrp: VrrpInstance): CheckSpec {
 }
 
 /** Observes whether exactly these directors are sending adverts: one master, or two in a split brain. */
-export function mastersCheck(vrrp: VrrpInstance, nodes: readonly string[]): CheckSpec['look'] {
-  return async (bed) => {
-    const heard = mastersOf(bed, vrrp);
+export function createMastersObserver(vrrp: VrrpInstance, nodes: readonly string[]): CheckSpec['look'] {
+  return async (testbed) => {
+    const advertisers = getCurrentMasters(testbed, vrrp);
     return {
-      ok: heard.length === nodes.length && nodes.every((n) => heard.includes(n)),
-      seen: `${vrrp.name}: ${heard.join(' and ') || 'none'} in the last ${formatMs(freshness(vrrp))}`,
-      evidence: evidenceOf(vrrp),
+      ok: advertisers.length === nodes.length && nodes.every((n) => advertisers.includes(n)),
+      seen: `${vrrp.name}: ${advertisers.join(' and ') || 'none'} in the last ${formatMs(advertLifetimeMs(vrrp))}`,
+      evidence: getVrrpEvidence(vrrp),
     };
   };
 }
@@ -260,35 +289,40 @@ export interface MasterInterval {
 }
 
 /** Returns the intervals in which each director was master, sorted by start time. */
-export function reigns(lab: Lab, vrrp: VrrpInstance, packets: readonly Packet[]): readonly MasterInterval[] {
-  const all: MasterInterval[] = [];
+export function findMasterIntervals(
+  lab: Lab,
+  vrrp: VrrpInstance,
+  packets: readonly Packet[],
+): readonly MasterInterval[] {
+  const intervals: MasterInterval[] = [];
   for (const { node: name } of vrrp.members) {
-    const node = nodeOf(lab, name);
-    let open: MasterInterval | undefined;
+    const node = getNode(lab, name);
+    let current: MasterInterval | undefined;
     for (const p of packets) {
-      if (p.kind !== 'vrrp' || p.id !== vrrp.id || p.segment !== vrrp.segment || !sends(vrrp, node, p)) continue;
+      if (p.kind !== 'vrrp' || p.id !== vrrp.id || p.segment !== vrrp.segment || !isAdvertSentBy(vrrp, node, p))
+        continue;
       if (p.priority === 0) continue;
       // A gap of more than 2.5 advert intervals starts a new master interval.
-      if (open && p.at - open.to <= vrrp.advert * 2500) open = { ...open, to: p.at };
+      if (current && p.at - current.to <= vrrp.advert * 2500) current = { ...current, to: p.at };
       else {
-        if (open) all.push(open);
-        open = { node: name, from: p.at, to: p.at };
+        if (current) intervals.push(current);
+        current = { node: name, from: p.at, to: p.at };
       }
     }
-    if (open) all.push(open);
+    if (current) intervals.push(current);
   }
-  return all.sort((a, b) => a.from - b.from);
+  return intervals.sort((a, b) => a.from - b.from);
 }
 
 /** Returns for how many milliseconds more than one director sent adverts. */
-export function twoMasters(stretches: readonly MasterInterval[]): number {
-  let overlap = 0;
-  for (const [i, a] of stretches.entries())
-    for (const b of stretches.slice(i + 1))
-      if (a.node !== b.node) overlap += Math.max(0, Math.min(a.to, b.to) - Math.max(a.from, b.from));
-  return overlap / 1000;
+export function splitBrainDurationMs(intervals: readonly MasterInterval[]): number {
+  let overlapUs = 0;
+  for (const [i, a] of intervals.entries())
+    for (const b of intervals.slice(i + 1))
+      if (a.node !== b.node) overlapUs += Math.max(0, Math.min(a.to, b.to) - Math.max(a.from, b.from));
+  return overlapUs / 1000;
 }
 
-function evidenceOf(vrrp: VrrpInstance): readonly string[] {
+function getVrrpEvidence(vrrp: VrrpInstance): readonly string[] {
   return [`${vrrp.segment}.pcap (vrrp)`];
 }

@@ -1,7 +1,7 @@
-import { findEntry, rowOf } from '../drivers/entry.ts';
-import { realName } from '../model/lookup.ts';
+import { findRealServerRow, findTableEntry } from '../drivers/entry.ts';
+import { getRealServerName } from '../model/lookup.ts';
 import type { RealServer, Service } from '../model/service.ts';
-import { byCommand } from '../plan/changes.ts';
+import { createCommandChange } from '../plan/changes.ts';
 import { ObservationError } from '../plan/hand.ts';
 import type { Testbed } from './bed.ts';
 
@@ -15,41 +15,43 @@ export type ServerExclusion = 'removed' | 'drained';
  * Runs `work` with real servers excluded on every active director, then restores them with their previous weights.
  * @throws ObservationError if a server is not in the table.
  */
-export async function without<T>(
-  bed: Testbed,
+export async function withServersExcluded<T>(
+  testbed: Testbed,
   service: Service,
-  reals: readonly RealServer[],
-  how: ServerExclusion,
+  realServers: readonly RealServer[],
+  exclusion: ServerExclusion,
   work: () => Promise<T>,
 ): Promise<T> {
   const changes = await Promise.all(
-    bed.carriers(service).map(async ({ name }) => {
-      const found = findEntry(await bed.control(name).servers(), service);
-      return reals.map((own) => {
-        const real = found?.service.reals.find((r) => realName(r) === realName(own));
-        const row = found && real && rowOf(found.entry, real);
-        if (!row) throw new ObservationError(`${realName(own)} is not in the table of ${name}`);
-        return { director: name, service: found.service, real, weight: row.weight };
+    testbed.carriers(service).map(async ({ name }) => {
+      const match = findTableEntry(await testbed.control(name).servers(), service);
+      return realServers.map((requested) => {
+        const realServer = match?.service.reals.find((r) => getRealServerName(r) === getRealServerName(requested));
+        const row = match && realServer && findRealServerRow(match.entry, realServer);
+        if (!row) throw new ObservationError(`${getRealServerName(requested)} is not in the table of ${name}`);
+        return { director: name, service: match.service, real: realServer, weight: row.weight };
       });
     }),
   );
-  const removed = how === 'removed';
-  const every = changes.flat().map(({ director, service: listed, real, weight }) => {
-    const control = bed.control(director);
+  const removed = exclusion === 'removed';
+  const operations = changes.flat().map(({ director, service: tableService, real: realServer, weight }) => {
+    const admin = testbed.control(director);
     return {
       director,
-      command: removed ? control.removeServer(listed, real) : control.setWeight(listed, real, 0),
-      change: byCommand(
-        `${realName(real)} ${removed ? 'removed from' : 'drained in'} ${service.name} on ${director}`,
+      command: removed ? admin.removeServer(tableService, realServer) : admin.setWeight(tableService, realServer, 0),
+      change: createCommandChange(
+        `${getRealServerName(realServer)} ${removed ? 'removed from' : 'drained in'} ${service.name} on ${director}`,
         director,
-        removed ? control.restoreServer(listed, real, weight) : control.restoreWeight(listed, real, weight),
+        removed
+          ? admin.restoreServer(tableService, realServer, weight)
+          : admin.restoreWeight(tableService, realServer, weight),
       ),
     };
   });
-  return bed.changes.during(
-    every.map((e) => e.change),
-    async (steady) => {
-      for (const { director, command } of every) await steady.run(director, command);
+  return testbed.changes.during(
+    operations.map((e) => e.change),
+    async (executor) => {
+      for (const { director, command } of operations) await executor.run(director, command);
     },
     work,
   );

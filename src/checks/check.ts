@@ -6,8 +6,8 @@ import type { Testbed } from './bed.ts';
 import type { Observation } from './observation.ts';
 import type { StallCriteria } from './stalls.ts';
 
-export function promisedBy({ id, subject, promise }: CheckSpec): CheckExpectation {
-  return { id, subject, expected: promise };
+export function toCheckExpectation({ id, subject, promise: expected }: CheckSpec): CheckExpectation {
+  return { id, subject, expected };
 }
 
 /** Defines a check. `observe` is called immediately, then at each interval, and a last time at the deadline. */
@@ -25,54 +25,55 @@ export interface CheckSpec {
   readonly lasting?: boolean;
   /** Restricts which stalls can explain a failure, by length and start time. */
   readonly excusable?: StallCriteria;
-  look(bed: Testbed): Promise<Observation>;
+  look(testbed: Testbed): Promise<Observation>;
   /** Looks for the cause of a failure, for example in logs. */
-  why?(bed: Testbed): Promise<string | undefined>;
+  why?(testbed: Testbed): Promise<string | undefined>;
 }
 
 /** Polls a check until it has a verdict. Throws only on abort or an internal error. */
-export async function runCheck(spec: CheckSpec, bed: Testbed, step: string): Promise<CheckResult> {
-  const began = performance.now();
-  const result = (verdict: CheckResult['verdict'], o: Omit<Observation, 'ok'>): CheckResult => ({
+export async function runCheck(spec: CheckSpec, testbed: Testbed, step: string): Promise<CheckResult> {
+  const startMs = performance.now();
+  const buildResult = (verdict: CheckResult['verdict'], observation: Omit<Observation, 'ok'>): CheckResult => ({
     id: spec.id,
     subject: spec.subject,
     step,
     verdict,
     expected: spec.promise,
-    actual: o.seen,
-    evidence: o.evidence ?? [],
-    ms: performance.now() - began,
-    ...(o.figures ? { metrics: o.figures } : {}),
-    ...(o.frames && o.frames.length > 0 ? { frames: o.frames } : {}),
-    ...(verdict === 'inconclusive' && o.stall !== undefined ? { stalled: true } : {}),
+    actual: observation.seen,
+    evidence: observation.evidence ?? [],
+    ms: performance.now() - startMs,
+    ...(observation.figures ? { metrics: observation.figures } : {}),
+    ...(observation.frames && observation.frames.length > 0 ? { frames: observation.frames } : {}),
+    ...(verdict === 'inconclusive' && observation.stall !== undefined ? { stalled: true } : {}),
   });
   for (;;) {
-    bed.signal.throwIfAborted();
-    const looked = performance.now() - began;
-    let last: Observation | undefined;
-    let trouble = new ObservationError('');
+    testbed.signal.throwIfAborted();
+    const elapsedMs = performance.now() - startMs;
+    let latest: Observation | undefined;
+    let observationError = new ObservationError('');
     try {
       // On a busy machine the timer can fire before packets that arrived in time are read, so flush before the last
       // poll.
-      if (spec.within > 0 && looked >= spec.within) await bed.newestPacket();
-      last = await spec.look(bed);
-      if (last.ok) return result('passed', last);
+      if (spec.within > 0 && elapsedMs >= spec.within) await testbed.newestPacket();
+      latest = await spec.look(testbed);
+      if (latest.ok) return buildResult('passed', latest);
     } catch (error) {
       if (!(error instanceof ObservationError)) throw error;
-      trouble = error;
+      observationError = error;
     }
     // Observing takes time, so only a poll that started at or after the deadline proves a failure.
-    if (last?.stall !== undefined) return result('inconclusive', { ...last, seen: `${last.seen}; ${last.stall}` });
-    if (last && (looked >= spec.within || last.final)) {
-      const why = await spec.why?.(bed);
-      return result('failed', why === undefined ? last : { ...last, seen: `${last.seen}; ${why}` });
+    if (latest?.stall !== undefined)
+      return buildResult('inconclusive', { ...latest, seen: `${latest.seen}; ${latest.stall}` });
+    if (latest && (elapsedMs >= spec.within || latest.final)) {
+      const reason = await spec.why?.(testbed);
+      return buildResult('failed', reason === undefined ? latest : { ...latest, seen: `${latest.seen}; ${reason}` });
     }
-    if (looked >= spec.within)
-      return result('inconclusive', {
-        seen: `could not be checked: ${trouble.message}`,
-        stall: trouble instanceof MissedObservationError ? trouble.message : undefined,
+    if (elapsedMs >= spec.within)
+      return buildResult('inconclusive', {
+        seen: `could not be checked: ${observationError.message}`,
+        stall: observationError instanceof MissedObservationError ? observationError.message : undefined,
       });
-    const left = spec.within - (performance.now() - began);
-    await delay(Math.max(0, Math.min(spec.every, left)), undefined, { signal: bed.signal });
+    const remainingMs = spec.within - (performance.now() - startMs);
+    await delay(Math.max(0, Math.min(spec.every, remainingMs)), undefined, { signal: testbed.signal });
   }
 }

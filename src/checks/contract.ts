@@ -1,44 +1,60 @@
 import type { Lab } from '../model/lab.ts';
-import { domainOf, instancesUnder } from '../model/lookup.ts';
+import { findRoutingDomain, getServiceVrrpInstances } from '../model/lookup.ts';
 import type { Service } from '../model/service.ts';
-import { advertsCheck, idCheck, masterCheck } from './adverts.ts';
+import { buildVrrpAdvertsCheck, buildVrrpIdCheck, buildVrrpMasterCheck } from './adverts.ts';
 import type { CheckSpec } from './check.ts';
-import { clientsChecks } from './clients.ts';
-import { configurationChecks } from './configuration.ts';
-import { entryTrials } from './entry.ts';
-import { fullTrials } from './full.ts';
-import { healthTrafficChecks, settleBudget } from './health.ts';
-import { modeChecks, modeHeldChecks, modeTrials } from './mode.ts';
-import { canAskForVip, vipCheck } from './neighbour.ts';
-import { nodesCheck } from './nodes.ts';
-import { opsTrials } from './ops.ts';
-import { quietChecks } from './quiet.ts';
-import { reachCheck } from './reach.ts';
-import { bfdChecks, joining, nextHopsCheck, paceChecks, protocolOf, spreadCheck } from './routes.ts';
-import { schedulerChecks, schedulerTrials } from './scheduler.ts';
-import { tableChecks } from './table.ts';
+import { buildClientsChecks } from './clients.ts';
+import { buildConfigurationChecks } from './configuration.ts';
+import { buildTableEntryChecks } from './entry.ts';
+import { buildOverloadChecks } from './full.ts';
+import { buildHealthTrafficChecks, maxHealthSettleMs } from './health.ts';
+import { buildIsolatedModeChecks, buildModeChecks, buildModeNeighbourChecks } from './mode.ts';
+import { buildVipOwnerCheck, canResolveVip } from './neighbour.ts';
+import { buildNodeStateCheck } from './nodes.ts';
+import { buildOnePacketChecks } from './ops.ts';
+import { buildNetworkErrorChecks } from './quiet.ts';
+import { buildReachabilityCheck } from './reach.ts';
+import {
+  buildBfdChecks,
+  buildEcmpCheck,
+  buildNextHopsCheck,
+  buildRoutingTimerChecks,
+  getAdjacencyBudget,
+  getRoutingProtocol,
+} from './routes.ts';
+import { buildIsolatedSchedulerChecks, buildRoundRobinChecks } from './scheduler.ts';
+import { buildTableChecks } from './table.ts';
 import type { Traffic } from './traffic.ts';
 
 /** Builds the checks that need no traffic, such as those of configurations and tables. */
-export function standingChecks(lab: Lab, service: Service): readonly CheckSpec[] {
-  const domain = domainOf(lab, service.name);
+export function buildStaticChecks(lab: Lab, service: Service): readonly CheckSpec[] {
+  const domain = findRoutingDomain(lab, service.name);
   return [
-    ...configurationChecks(lab, service.name),
-    nodesCheck(lab, service.name),
+    ...buildConfigurationChecks(lab, service.name),
+    buildNodeStateCheck(lab, service.name),
     ...(domain
       ? [
-          nextHopsCheck(`${protocolOf(domain)}.nexthops`, lab, domain, domain.members, joining(domain)),
-          ...bfdChecks(lab, domain),
-          ...paceChecks(lab, domain),
+          buildNextHopsCheck(
+            `${getRoutingProtocol(domain)}.nexthops`,
+            lab,
+            domain,
+            domain.members,
+            getAdjacencyBudget(domain),
+          ),
+          ...buildBfdChecks(lab, domain),
+          ...buildRoutingTimerChecks(lab, domain),
         ]
       : []),
-    ...tableChecks(lab, service, service.health ? settleBudget(service.health) : 2000),
+    ...buildTableChecks(lab, service, service.health ? maxHealthSettleMs(service.health) : 2000),
   ];
 }
 
 /** Builds the ARP and NDP checks. They flush neighbour caches, so they must not run concurrently with traffic. */
-export function neighbourChecks(lab: Lab, service: Service): readonly CheckSpec[] {
-  return [...modeHeldChecks(lab, service), ...(canAskForVip(lab, service) ? [vipCheck(lab, service)] : [])];
+export function buildNeighbourChecks(lab: Lab, service: Service): readonly CheckSpec[] {
+  return [
+    ...buildModeNeighbourChecks(lab, service),
+    ...(canResolveVip(lab, service) ? [buildVipOwnerCheck(lab, service)] : []),
+  ];
 }
 
 /** Sends batches of requests to a service. */
@@ -54,21 +70,25 @@ export interface TrafficSender {
 }
 
 /** Builds the checks that share one batch of requests and the packets captured during it. */
-export function trafficChecks(lab: Lab, service: Service, send: TrafficSender): readonly CheckSpec[] {
-  let driven: Promise<Traffic> | undefined;
+export function buildTrafficChecks(lab: Lab, service: Service, sender: TrafficSender): readonly CheckSpec[] {
+  let cachedTraffic: Promise<Traffic> | undefined;
   const traffic = () => {
-    driven ??= send.toEvery();
-    return driven;
+    cachedTraffic ??= sender.toEvery();
+    return cachedTraffic;
   };
-  const domain = domainOf(lab, service.name);
+  const domain = findRoutingDomain(lab, service.name);
   return [
-    ...modeChecks(lab, service, traffic),
-    reachCheck(lab, service, traffic),
-    ...quietChecks(lab, service.name, { traffic, again: send.again, from: send.from }),
-    ...instancesUnder(lab, service).flatMap((vrrp) => [masterCheck(vrrp), idCheck(lab, vrrp), advertsCheck(vrrp)]),
-    ...(domain ? [spreadCheck(lab, domain, service.name, traffic, send.more)] : []),
-    ...schedulerChecks(lab, service, traffic),
-    ...healthTrafficChecks(lab, service),
+    ...buildModeChecks(lab, service, traffic),
+    buildReachabilityCheck(lab, service, traffic),
+    ...buildNetworkErrorChecks(lab, service.name, { traffic, again: sender.again, from: sender.from }),
+    ...getServiceVrrpInstances(lab, service).flatMap((vrrp) => [
+      buildVrrpMasterCheck(vrrp),
+      buildVrrpIdCheck(lab, vrrp),
+      buildVrrpAdvertsCheck(vrrp),
+    ]),
+    ...(domain ? [buildEcmpCheck(lab, domain, service.name, traffic, sender.more)] : []),
+    ...buildRoundRobinChecks(lab, service, traffic),
+    ...buildHealthTrafficChecks(lab, service),
   ];
 }
 
@@ -76,13 +96,13 @@ export function trafficChecks(lab: Lab, service: Service, send: TrafficSender): 
  * Builds the checks that send their own traffic. They run one at a time so that they do not count each other's
  * requests.
  */
-export function trials(lab: Lab, service: Service): readonly CheckSpec[] {
+export function buildIsolatedChecks(lab: Lab, service: Service): readonly CheckSpec[] {
   return [
-    ...entryTrials(lab, service),
-    ...modeTrials(lab, service),
-    ...schedulerTrials(lab, service),
-    ...fullTrials(lab, service),
-    ...opsTrials(service),
-    ...clientsChecks(lab, service),
+    ...buildTableEntryChecks(lab, service),
+    ...buildIsolatedModeChecks(lab, service),
+    ...buildIsolatedSchedulerChecks(lab, service),
+    ...buildOverloadChecks(lab, service),
+    ...buildOnePacketChecks(service),
+    ...buildClientsChecks(lab, service),
   ];
 }

@@ -1,75 +1,79 @@
-import { appOf } from '../apps/index.ts';
-import { entriesFor, entryName, entryWords } from '../drivers/entry.ts';
-import { driverOf } from '../drivers/index.ts';
+import { getServiceApp } from '../apps/index.ts';
+import { findCandidateEntries, formatTableEntryKey, getTableEntryKey } from '../drivers/entry.ts';
+import { getDriver } from '../drivers/index.ts';
 import type { ServiceTable, TableService } from '../drivers/service-table.ts';
 import type { Lab } from '../model/lab.ts';
-import { directors, marked } from '../model/lookup.ts';
+import { getDirectors, getServicesWithSameMark } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { Service } from '../model/service.ts';
 import { ObservationError } from '../plan/hand.ts';
 import type { Testbed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
-import { hold } from './hold.ts';
-import { tally } from './path.ts';
+import { holdConnections } from './hold.ts';
+import { formatTally } from './path.ts';
 import type { RequestResult } from './requests.ts';
-import { ask, askedWords, servers } from './traffic.ts';
+import { describeServiceEndpoints, getRespondingServers, sendRequests } from './traffic.ts';
 
 /** Returns whether a director has no custom script or configuration. */
-function isOurs(node: LabNode): boolean {
+function isFullyGenerated(node: LabNode): boolean {
   return !node.manual && node.setup === undefined && node.keepalived === undefined;
 }
 
-const COUNTED = 4;
+const CONNECTION_COUNT = 4;
 
 /**
  * Builds the checks for services whose table entry is not obvious: those with a custom configuration or a multi-port
  * entry.
  */
-export function entryTrials(lab: Lab, service: Service): readonly CheckSpec[] {
-  const balancers = directors(lab);
-  const open = service.entry !== undefined || !balancers.every(isOurs);
-  const countable = !service.ops && balancers.every((d) => driverOf(d).wideEntries);
-  return [...(open && countable ? [entryCheck(service)] : []), ...togetherChecks(lab, service)];
+export function buildTableEntryChecks(lab: Lab, service: Service): readonly CheckSpec[] {
+  const balancers = getDirectors(lab);
+  const isAmbiguous = service.entry !== undefined || !balancers.every(isFullyGenerated);
+  const countable = !service.ops && balancers.every((d) => getDriver(d).wideEntries);
+  return [...(isAmbiguous && countable ? [buildEntryCheck(service)] : []), ...buildPortAffinityChecks(lab, service)];
 }
 
 /** Returns how many connections each entry of a table has. */
-function load({ services }: ServiceTable): ReadonlyMap<string, number> {
-  const all = (s: TableService) => s.reals.reduce((sum, r) => sum + r.activeConnections + r.inactiveConnections, 0);
-  return new Map(services.map((s) => [entryWords(s), all(s)]));
+function countConnectionsByEntry({ services }: ServiceTable): ReadonlyMap<string, number> {
+  const countConnections = (s: TableService) =>
+    s.reals.reduce((sum, r) => sum + r.activeConnections + r.inactiveConnections, 0);
+  return new Map(services.map((s) => [formatTableEntryKey(s), countConnections(s)]));
 }
 
 /**
  * Uses connection counters to check which table entry matches a service's traffic. Without this, an unset firewall mark
  * or a shadowed entry would only show up as an unresponsive service.
  */
-function entryCheck(service: Service): CheckSpec {
-  const own = entryWords(entryName(service));
+function buildEntryCheck(service: Service): CheckSpec {
+  const expectedEntry = formatTableEntryKey(getTableEntryKey(service));
   return {
     id: 'table.match',
     subject: service.name,
-    promise: `connections to ${askedWords(service)} match table entry ${own}${service.entry ? '' : ', a wildcard-port entry for the VIP, or a firewall mark entry'}`,
+    promise: `connections to ${describeServiceEndpoints(service)} match table entry ${expectedEntry}${service.entry ? '' : ', a wildcard-port entry for the VIP, or a firewall mark entry'}`,
     within: 2000,
     every: 250,
-    look: async (bed) => {
-      const names = bed.carriers(service).map((d) => d.name);
-      const read = () => Promise.all(names.map((n) => bed.control(n).servers()));
-      const before = await read();
+    look: async (testbed) => {
+      const names = testbed.carriers(service).map((d) => d.name);
+      const readTables = () => Promise.all(names.map((n) => testbed.control(n).servers()));
+      const before = await readTables();
       let after = before;
-      await opened(bed, service, async () => {
-        after = await read();
+      await withOpenConnections(testbed, service, async () => {
+        after = await readTables();
       });
-      const candidates = new Set(after.flatMap((t) => entriesFor(t, service).map((f) => entryWords(f.entry))));
-      const taken = new Map<string, number>();
+      const candidates = new Set(
+        after.flatMap((t) => findCandidateEntries(t, service).map((f) => formatTableEntryKey(f.entry))),
+      );
+      const connectionCounts = new Map<string, number>();
       for (const [i, table] of after.entries())
-        for (const [entry, n] of load(table)) {
-          const more = n - (load(before[i] ?? { services: [] }).get(entry) ?? 0);
-          if (more > 0) taken.set(entry, (taken.get(entry) ?? 0) + more);
+        for (const [entry, n] of countConnectionsByEntry(table)) {
+          const added = n - (countConnectionsByEntry(before[i] ?? { services: [] }).get(entry) ?? 0);
+          if (added > 0) connectionCounts.set(entry, (connectionCounts.get(entry) ?? 0) + added);
         }
-      const good = takerAmong(candidates, taken);
-      const words = [...taken].map(([entry, n]) => `${n} matched ${entry}`).join(', ') || 'none matched an entry';
+      const matchedEntry = findMatchedEntry(candidates, connectionCounts);
+      const summary =
+        [...connectionCounts].map(([entry, n]) => `${n} matched ${entry}`).join(', ') || 'none matched an entry';
       return {
-        ok: good !== undefined,
-        seen: `of ${COUNTED} connections, ${words} on ${names.join(' and ')}${good === undefined ? why(bed, service, candidates) : note(service, good)}`,
+        ok: matchedEntry !== undefined,
+        seen: `of ${CONNECTION_COUNT} connections, ${summary} on ${names.join(' and ')}${matchedEntry === undefined ? diagnoseUnmatched(testbed, service, candidates) : describeEntryScope(service, matchedEntry)}`,
       };
     },
   };
@@ -79,60 +83,65 @@ function entryCheck(service: Service): CheckSpec {
  * Returns the candidate entry that matched most of the connections. A majority is enough, because a client that gets no
  * response gives up early.
  */
-export function takerAmong(candidates: ReadonlySet<string>, taken: ReadonlyMap<string, number>): string | undefined {
-  return [...taken].find(([entry, n]) => candidates.has(entry) && n > COUNTED / 2)?.[0];
+export function findMatchedEntry(
+  candidates: ReadonlySet<string>,
+  connectionCounts: ReadonlyMap<string, number>,
+): string | undefined {
+  return [...connectionCounts].find(([entry, n]) => candidates.has(entry) && n > CONNECTION_COUNT / 2)?.[0];
 }
 
 /** Opens connections (or sends datagrams) and runs `whileOpen` while the director is tracking them. */
-async function opened(bed: Testbed, service: Service, meanwhile: () => Promise<void>): Promise<void> {
-  const asking = { count: COUNTED, timeout: 500 };
-  if (service.protocol !== 'udp' && appOf(service).held(COUNTED) >= COUNTED)
-    await hold(bed, service, asking, meanwhile);
+async function withOpenConnections(testbed: Testbed, service: Service, whileOpen: () => Promise<void>): Promise<void> {
+  const options = { count: CONNECTION_COUNT, timeout: 500 };
+  if (service.protocol !== 'udp' && getServiceApp(service).held(CONNECTION_COUNT) >= CONNECTION_COUNT)
+    await holdConnections(testbed, service, options, whileOpen);
   else {
-    await ask(bed, service, asking);
-    await meanwhile();
+    await sendRequests(testbed, service, options);
+    await whileOpen();
   }
 }
 
 /** Notes when an entry matches more traffic than the lab file declares. */
-function note({ vip, port, entry }: Service, taker: string): string {
+function describeEntryScope({ vip, port, entry }: Service, matchedEntry: string): string {
   if (entry !== undefined) return '';
-  if (taker.startsWith('fwm')) return `; the entry matches all packets with this mark`;
-  return taker.endsWith(':0')
+  if (matchedEntry.startsWith('fwm')) return `; the entry matches all packets with this mark`;
+  return matchedEntry.endsWith(':0')
     ? `; the entry matches every port of ${vip}, but the lab only tests port ${port} (set port: 0 to cover all ports)`
     : '';
 }
 
 /** Explains why none of a service's entries matched its connections. */
-function why({ lab }: Testbed, { entry }: Service, candidates: ReadonlySet<string>): string {
+function diagnoseUnmatched({ lab }: Testbed, { entry }: Service, candidates: ReadonlySet<string>): string {
   if (candidates.size === 0) return '; the tables have no entry for the service';
-  const mark = [...candidates].some((c) => c.startsWith('fwm'));
-  if (!mark) return '';
-  const own = directors(lab).filter((d) => d.setup !== undefined);
-  const whose = own.map((d) => `the setup script of ${d.name} must set it`).join(', ');
-  return `; its packets do not have ${entry?.kind === 'mark' ? `mark ${entry.mark}` : 'the mark'}${whose === '' ? '' : `: ${whose}`}`;
+  const usesMark = [...candidates].some((c) => c.startsWith('fwm'));
+  if (!usesMark) return '';
+  const scriptedDirectors = getDirectors(lab).filter((d) => d.setup !== undefined);
+  const hint = scriptedDirectors.map((d) => `the setup script of ${d.name} must set it`).join(', ');
+  return `; its packets do not have ${entry?.kind === 'mark' ? `mark ${entry.mark}` : 'the mark'}${hint === '' ? '' : `: ${hint}`}`;
 }
 
 /** Returns the check that a client's connections to all ports of an entry go to one real server. */
-function togetherChecks(lab: Lab, service: Service): readonly CheckSpec[] {
-  const targets = targetsOf(lab, service);
-  if (!service.persistence || targets.length < 2 || !targets.every((t) => appOf(t.service).namesServer)) return [];
+function buildPortAffinityChecks(lab: Lab, service: Service): readonly CheckSpec[] {
+  const targets = getEntryTargets(lab, service);
+  if (!service.persistence || targets.length < 2 || !targets.every((t) => getServiceApp(t.service).namesServer))
+    return [];
   return [
     {
       id: 'service.affinity',
       subject: service.name,
-      promise: `connections from one client to ${targets.map((t) => askedWords({ ...t.service, port: t.port })).join(' and ')} go to the same real server`,
+      promise: `connections from one client to ${targets.map((t) => describeServiceEndpoints({ ...t.service, port: t.port })).join(' and ')} go to the same real server`,
       within: 0,
       every: 0,
-      look: async (bed) => {
-        const each: (readonly RequestResult[])[] = [];
-        for (const { service: asked, port } of targets) each.push(await ask(bed, asked, { to: port, count: COUNTED }));
-        const answered = each.map(servers);
-        if (answered.some((s) => s.length === 0))
+      look: async (testbed) => {
+        const batches: (readonly RequestResult[])[] = [];
+        for (const { service: target, port } of targets)
+          batches.push(await sendRequests(testbed, target, { to: port, count: CONNECTION_COUNT }));
+        const responders = batches.map(getRespondingServers);
+        if (responders.some((s) => s.length === 0))
           throw new ObservationError(`${service.name} did not respond on all of its ports`);
         return {
-          ok: new Set(answered.flat()).size === 1,
-          seen: targets.map(({ port }, i) => `port ${port}: ${tally(answered[i] ?? [])}`).join('; '),
+          ok: new Set(responders.flat()).size === 1,
+          seen: targets.map(({ port }, i) => `port ${port}: ${formatTally(responders[i] ?? [])}`).join('; '),
         };
       },
     },
@@ -140,8 +149,8 @@ function togetherChecks(lab: Lab, service: Service): readonly CheckSpec[] {
 }
 
 /** Returns the ports that share a table entry, each with the service used to send requests to it. */
-function targetsOf(lab: Lab, service: Service): readonly { readonly service: Service; readonly port: number }[] {
+function getEntryTargets(lab: Lab, service: Service): readonly { readonly service: Service; readonly port: number }[] {
   const { entry, ...plain } = service;
   if (entry?.kind === 'ports') return entry.asked.map((port) => ({ service: plain, port }));
-  return marked(lab.services, service).map((s) => ({ service: s, port: s.port }));
+  return getServicesWithSameMark(lab.services, service).map((s) => ({ service: s, port: s.port }));
 }

@@ -5,13 +5,16 @@ import type { Packet } from '../net/packet.ts';
 type FrameLocation = Pick<Packet, 'segment' | 'at'>;
 
 /** Enough frames to show a pattern while staying readable. */
-const MOST = 16;
+const MAX_FRAMES = 16;
 
 /** Selects up to `MAX_FRAMES` frames as evidence, preferring the wrong ones, and sorts them by time. */
-export function framesOf(seen: readonly FrameLocation[], wrong: readonly FrameLocation[] = []): readonly FrameRef[] {
+export function selectEvidenceFrames(
+  observed: readonly FrameLocation[],
+  wrong: readonly FrameLocation[] = [],
+): readonly FrameRef[] {
   const bad = new Set(wrong);
-  const named = [...bad, ...seen.filter((p) => !bad.has(p))].slice(0, MOST);
-  return named
+  const selected = [...bad, ...observed.filter((p) => !bad.has(p))].slice(0, MAX_FRAMES);
+  return selected
     .map((p) => ({ segment: p.segment, timeUs: p.at, ...(bad.has(p) ? { unexpected: true as const } : {}) }))
     .sort((a, b) => a.timeUs - b.timeUs);
 }

@@ -1,14 +1,20 @@
-import { leastShares } from '../model/hash-shares.ts';
+import { minSourceHashShares } from '../model/hash-shares.ts';
 import type { Lab } from '../model/lab.ts';
-import { realName } from '../model/lookup.ts';
+import { getRealServerName } from '../model/lookup.ts';
 import type { RealServer, Service } from '../model/service.ts';
-import { takers } from '../model/turn.ts';
-import { endpoint } from '../net/cidr.ts';
-import { without } from './aside.ts';
-import { CHANCE, enoughFor, mostOf } from './chance.ts';
-import { askFrom, bySource, clientsOf, eachOf, fromMany } from './many.ts';
-import { tally } from './path.ts';
-import { ask, REQUESTS, servers } from './traffic.ts';
+import { getSchedulableServers } from '../model/turn.ts';
+import { formatEndpoint } from '../net/cidr.ts';
+import { withServersExcluded } from './aside.ts';
+import { binomialUpperBound, FALSE_FAILURE_PROBABILITY, minSamplesToReachAll } from './chance.ts';
+import {
+  countAvailableClients,
+  describeEachClient,
+  groupServersBySource,
+  mapClientsToServers,
+  sendFromClients,
+} from './many.ts';
+import { formatTally } from './path.ts';
+import { getRespondingServers, REQUESTS_PER_BATCH, sendRequests } from './traffic.ts';
 import type { IsolatedCheck } from './trial.ts';
 
 /**
@@ -16,120 +22,130 @@ import type { IsolatedCheck } from './trial.ts';
  * minimal). Simulations with 4093 entries and 3 to 10 servers gave 1% on average and 6.3% at worst. `MH_CLIENTS`
  * clients are enough to distinguish this from a full rehash.
  */
-export const MH_MOVES = 0.07;
+export const MH_REMAP_PROBABILITY = 0.07;
 export const MH_CLIENTS = 128;
 /** Maximum number of clients, or of connections, that are hashed to reach every server. */
-const MOST_HASHED = 200;
+const MAX_HASH_SAMPLES = 200;
 
 /** Returns the share of clients that each real server gets under a hash that follows the weights. */
-function fairShares({ reals }: Service): readonly number[] {
-  const all = reals.reduce((sum, r) => sum + r.weight, 0);
-  return reals.map((r) => r.weight / all);
+function weightedShares({ reals: realServers }: Service): readonly number[] {
+  const total = realServers.reduce((sum, r) => sum + r.weight, 0);
+  return realServers.map((r) => r.weight / total);
 }
 
-function sharesOf(service: Service): readonly number[] {
-  return service.scheduler === 'sh' ? leastShares(service) : fairShares(service);
+function getShares(service: Service): readonly number[] {
+  return service.scheduler === 'sh' ? minSourceHashShares(service) : weightedShares(service);
 }
 
 /** Returns how many connections or clients a hash scheduler needs to reach every real server. */
-export function hashesTo(service: Service): number {
-  const enough = enoughFor(sharesOf(service).filter((s) => s >= 1 / MOST_HASHED));
-  return Math.min(MOST_HASHED, Math.max(REQUESTS, enough));
+export function hashSampleSize(service: Service): number {
+  const enough = minSamplesToReachAll(getShares(service).filter((s) => s >= 1 / MAX_HASH_SAMPLES));
+  return Math.min(MAX_HASH_SAMPLES, Math.max(REQUESTS_PER_BATCH, enough));
 }
 
 /** Returns the real servers that are practically certain to get at least one of `n` clients. */
-function reached(service: Service, n: number): readonly RealServer[] {
-  const shares = sharesOf(service);
-  return service.reals.filter((r, i) => r.weight > 0 && (1 - (shares[i] ?? 0)) ** n <= CHANCE);
+function getExpectedServers(service: Service, n: number): readonly RealServer[] {
+  const shares = getShares(service);
+  return service.reals.filter((r, i) => r.weight > 0 && (1 - (shares[i] ?? 0)) ** n <= FALSE_FAILURE_PROBABILITY);
 }
 
-function namesOf(reals: readonly RealServer[]): string {
-  return reals.map(realName).join(', ');
+function formatServerNames(realServers: readonly RealServer[]): string {
+  return realServers.map(getRealServerName).join(', ');
 }
 
 /** For schedulers that also hash the source port: one client's connections spread over all servers. */
-export const byConnection: IsolatedCheck = {
+export const portHashCheck: IsolatedCheck = {
   promise: (s) =>
-    `the hash includes the source port: ${hashesTo(s)} connections from one client are spread over ${namesOf(reached(s, hashesTo(s)))}`,
-  look: async (bed, service) => {
-    const count = hashesTo(service);
-    const seen = servers(await ask(bed, service, { count }));
+    `the hash includes the source port: ${hashSampleSize(s)} connections from one client are spread over ${formatServerNames(getExpectedServers(s, hashSampleSize(s)))}`,
+  look: async (testbed, service) => {
+    const count = hashSampleSize(service);
+    const responders = getRespondingServers(await sendRequests(testbed, service, { count }));
     return {
-      ok: seen.length === count && reached(service, count).every((r) => seen.includes(realName(r))),
-      seen: tally(seen),
+      ok:
+        responders.length === count &&
+        getExpectedServers(service, count).every((r) => responders.includes(getRealServerName(r))),
+      seen: formatTally(responders),
     };
   },
 };
 
 /** Returns how many clients to use, limited by the free addresses in the client's subnet. */
-function hashed(lab: Lab, service: Service): number {
-  return clientsOf(lab, service, hashesTo(service));
+function getClientCount(lab: Lab, service: Service): number {
+  return countAvailableClients(lab, service, hashSampleSize(service));
 }
 
 /** A scheduler that hashes the client's address: a client always gets the same server, and every server gets clients. */
-export const byClient: IsolatedCheck = {
+export const sourceHashCheck: IsolatedCheck = {
   promise: (s, lab) => {
-    const n = hashed(lab, s);
-    const names = namesOf(reached(s, n));
-    return `${eachOf(n)} always reaches the same server${names === '' ? '' : `, and clients are spread over ${names}`}`;
+    const n = getClientCount(lab, s);
+    const names = formatServerNames(getExpectedServers(s, n));
+    return `${describeEachClient(n)} always reaches the same server${names === '' ? '' : `, and clients are spread over ${names}`}`;
   },
-  look: async (bed, service) => {
-    const n = hashed(bed.lab, service);
-    const requests = await askFrom(bed, service, n, 2);
+  look: async (testbed, service) => {
+    const n = getClientCount(testbed.lab, service);
+    const requests = await sendFromClients(testbed, service, n, 2);
     const lost = requests.filter((r) => r.status !== 200).length;
-    const seen = [...bySource(requests).values()];
-    const fickle = seen.filter((own) => new Set(own).size > 1).length;
-    const first = seen.flatMap((own) => own.slice(0, 1));
+    const responders = [...groupServersBySource(requests).values()];
+    const unstableClients = responders.filter((clientServers) => new Set(clientServers).size > 1).length;
+    const first = responders.flatMap((own) => own.slice(0, 1));
     return {
-      ok: lost === 0 && fickle === 0 && reached(service, n).every((r) => first.includes(realName(r))),
-      seen: `${tally(first)}; ${fickle} clients were sent to two servers${lost === 0 ? '' : `; ${lost} requests got no response`}`,
+      ok:
+        lost === 0 &&
+        unstableClients === 0 &&
+        getExpectedServers(service, n).every((r) => first.includes(getRealServerName(r))),
+      seen: `${formatTally(first)}; ${unstableClients} clients were sent to two servers${lost === 0 ? '' : `; ${lost} requests got no response`}`,
     };
   },
 };
 
-export const byDestination: IsolatedCheck = {
+export const destinationHashCheck: IsolatedCheck = {
   promise: (s) =>
-    `the destination address selects the server: ${REQUESTS} connections to ${endpoint(s.vip, s.port)} all go to the same one`,
-  look: async (bed, service) => {
-    const seen = servers(await ask(bed, service, {}));
-    return { ok: seen.length === REQUESTS && new Set(seen).size === 1, seen: tally(seen) };
+    `the destination address selects the server: ${REQUESTS_PER_BATCH} connections to ${formatEndpoint(s.vip, s.port)} all go to the same one`,
+  look: async (testbed, service) => {
+    const responders = getRespondingServers(await sendRequests(testbed, service, {}));
+    return {
+      ok: responders.length === REQUESTS_PER_BATCH && new Set(responders).size === 1,
+      seen: formatTally(responders),
+    };
   },
 };
 
 /** Picks the real server with the highest weight, unless it is the only one. */
-function removable(service: Service): RealServer | undefined {
-  const all = takers(service);
-  return all.length > 1 ? [...all].sort((a, b) => a.weight - b.weight).at(-1) : undefined;
+function pickServerToRemove(service: Service): RealServer | undefined {
+  const candidates = getSchedulableServers(service);
+  return candidates.length > 1 ? [...candidates].sort((a, b) => a.weight - b.weight).at(-1) : undefined;
 }
 
 /** Maglev hashing: a client keeps its server even when another server is removed. */
-export const maglev: IsolatedCheck = {
+export const maglevHashCheck: IsolatedCheck = {
   promise: (s, lab) => {
-    const gone = removable(s);
-    const stays = `${eachOf(clientsOf(lab, s, MH_CLIENTS))} keeps its server`;
-    return gone === undefined
-      ? stays
-      : `${stays}; removing ${realName(gone)} moves its clients and at most ${Math.round(MH_MOVES * 100)}% of the others (plus a statistical margin)`;
+    const removed = pickServerToRemove(s);
+    const affinityText = `${describeEachClient(countAvailableClients(lab, s, MH_CLIENTS))} keeps its server`;
+    return removed === undefined
+      ? affinityText
+      : `${affinityText}; removing ${getRealServerName(removed)} moves its clients and at most ${Math.round(MH_REMAP_PROBABILITY * 100)}% of the others (plus a statistical margin)`;
   },
-  look: async (bed, service) => {
-    const clients = clientsOf(bed.lab, service, MH_CLIENTS);
-    const before = await fromMany(bed, service, clients, 2);
-    const fickle = [...before.values()].filter((s) => new Set(s).size !== 1).length;
-    const seen = `${tally([...before.values()].map((s) => s[0] ?? ''))}; ${fickle} changed servers`;
-    const gone = removable(service);
-    if (gone === undefined) return { ok: fickle === 0, seen };
-    const after = await without(bed, service, [gone], 'removed', () => fromMany(bed, service, clients, 1));
-    const others = [...before].filter(([, s]) => s[0] !== realName(gone));
+  look: async (testbed, service) => {
+    const clients = countAvailableClients(testbed.lab, service, MH_CLIENTS);
+    const before = await mapClientsToServers(testbed, service, clients, 2);
+    const unstableClients = [...before.values()].filter((s) => new Set(s).size !== 1).length;
+    const summary = `${formatTally([...before.values()].map((s) => s[0] ?? ''))}; ${unstableClients} changed servers`;
+    const removed = pickServerToRemove(service);
+    if (removed === undefined) return { ok: unstableClients === 0, seen: summary };
+    const after = await withServersExcluded(testbed, service, [removed], 'removed', () =>
+      mapClientsToServers(testbed, service, clients, 1),
+    );
+    const others = [...before].filter(([, s]) => s[0] !== getRealServerName(removed));
     const moved = others.filter(([source, s]) => after.get(source)?.[0] !== s[0]).length;
-    const orphans = before.size - others.length;
-    const most = mostOf(others.length, MH_MOVES);
+    const displaced = before.size - others.length;
+    const maxMoved = binomialUpperBound(others.length, MH_REMAP_PROBABILITY);
     return {
       ok:
-        fickle === 0 &&
-        (orphans > 0 || !reached(service, clients).includes(gone)) &&
-        moved <= most &&
-        ![...after.values()].flat().includes(realName(gone)),
-      seen: `${seen}; removing ${realName(gone)} moved its ${orphans} clients and ${moved} of ${others.length} others (limit ${most})`,
+        unstableClients === 0 &&
+        (displaced > 0 || !getExpectedServers(service, clients).includes(removed)) &&
+        moved <= maxMoved &&
+        ![...after.values()].flat().includes(getRealServerName(removed)),
+      seen: `${summary}; removing ${getRealServerName(removed)} moved its ${displaced} clients and ${moved} of ${others.length} others (limit ${maxMoved})`,
     };
   },
 };

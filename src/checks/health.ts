@@ -1,21 +1,28 @@
-import { removalBudget } from '../faults/health-budget.ts';
+import { maxServerRemovalMs } from '../faults/health-budget.ts';
 import type { Budget } from '../model/check-summary.ts';
 import type { HealthCheck } from '../model/health.ts';
 import type { Lab } from '../model/lab.ts';
-import { addressesOf, checkedPort, directors, linkOut, macsOf, moverOf } from '../model/lookup.ts';
+import {
+  findVrrpInstanceByAddress,
+  getDirectors,
+  getEgressLinkOrFirst,
+  getHealthCheckPort,
+  getNodeAddresses,
+  getNodeMacs,
+} from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { Service } from '../model/service.ts';
-import { endpoint } from '../net/cidr.ts';
+import { formatEndpoint } from '../net/cidr.ts';
 import { formatMs } from '../net/duration.ts';
 import type { Packet } from '../net/packet.ts';
-import { mastersOf, SCHEDULING_MARGIN_MS, watched } from './adverts.ts';
+import { captureDurationMs, getCurrentMasters, SCHEDULING_MARGIN_MS } from './adverts.ts';
 import type { Testbed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
-import { asksAny, type HealthCheckSignature, sentBy } from './health-packets.ts';
-import { tally } from './path.ts';
+import { getHealthCheckSignature, type HealthCheckSignature, matchesHealthCheck } from './health-packets.ts';
+import { formatTally } from './path.ts';
 
 /** Returns how many pages a health check (including a custom one) requests. Each page takes one interval. */
-function pagesAsked({ probe }: HealthCheck): number {
+function countCheckedPages({ probe }: HealthCheck): number {
   if (probe.kind === 'custom') return probe.pages;
   return probe.kind === 'http' || probe.kind === 'ssl' ? probe.pages.length : 0;
 }
@@ -25,52 +32,55 @@ function pagesAsked({ probe }: HealthCheck): number {
  * retry delay, if that exceeds the interval) and then request all pages, one per interval. See epilog in keepalived's
  * check/check_http.c.
  */
-export function returning(health: HealthCheck): Budget {
-  const { every, pause } = health;
-  const pages = pagesAsked(health);
-  const waits = pages > 0 && pause > every ? pause : 0;
-  const intervals = waits > 0 ? pages : pages + 1;
+export function getServerRecoveryBudget(health: HealthCheck): Budget {
+  const { every: intervalMs, pause } = health;
+  const pages = countCheckedPages(health);
+  const retryDelayMs = pages > 0 && pause > intervalMs ? pause : 0;
+  const intervals = retryDelayMs > 0 ? pages : pages + 1;
   return {
-    ms: waits + intervals * every,
-    words: `${waits > 0 ? `retry delay ${formatMs(waits)} + ` : ''}${intervals > 1 ? `${intervals} × ` : ''}interval ${formatMs(every)}`,
+    ms: retryDelayMs + intervals * intervalMs,
+    words: `${retryDelayMs > 0 ? `retry delay ${formatMs(retryDelayMs)} + ` : ''}${intervals > 1 ? `${intervals} × ` : ''}interval ${formatMs(intervalMs)}`,
   };
 }
 
 /** Returns how long a restarted server can stay out of the table. */
-export function returnBudget(health: HealthCheck): number {
-  return returning(health).ms;
+export function maxServerRecoveryMs(health: HealthCheck): number {
+  return getServerRecoveryBudget(health).ms;
 }
 
 /**
  * Returns how long servers can stay out of the table after connectivity is restored: the rest of the health check in
  * progress, plus the normal recovery time.
  */
-export function reunionBudget(health: HealthCheck): number {
-  return health.timeout + health.pause + returnBudget(health);
+export function maxRecoveryAfterPartitionMs(health: HealthCheck): number {
+  return health.timeout + health.pause + maxServerRecoveryMs(health);
 }
 
 /**
  * Returns how far beyond one interval a director can delay its first health check (register_checkers_thread in
  * keepalived's check/check_api.c).
  */
-export function warmingUp({ every, warmup = every }: Pick<HealthCheck, 'every' | 'warmup'>): number {
-  return Math.max(0, warmup - every);
+export function extraWarmupMs({
+  every: intervalMs,
+  warmup: warmupMs = intervalMs,
+}: Pick<HealthCheck, 'every' | 'warmup'>): number {
+  return Math.max(0, warmupMs - intervalMs);
 }
 
 /** Returns how long a table can take to reflect the servers' health, including after a director starts. */
-export function settleBudget(health: HealthCheck): number {
-  return warmingUp(health) + Math.max(removalBudget(health), reunionBudget(health));
+export function maxHealthSettleMs(health: HealthCheck): number {
+  return extraWarmupMs(health) + Math.max(maxServerRemovalMs(health), maxRecoveryAfterPartitionMs(health));
 }
 
 /**
  * Returns the directors whose tables track the health of a service's real servers: all of them, or only the master if
  * backups suspend the service or its health checks.
  */
-export function checkersOf(bed: Testbed, service: Service): readonly LabNode[] {
-  const vrrp = service.suspends && moverOf(bed.lab, service.vip);
-  if (!vrrp) return directors(bed.lab);
-  const masters = mastersOf(bed, vrrp);
-  return directors(bed.lab).filter((d) => masters.includes(d.name));
+export function getHealthCheckingDirectors(testbed: Testbed, service: Service): readonly LabNode[] {
+  const vrrp = service.suspends && findVrrpInstanceByAddress(testbed.lab, service.vip);
+  if (!vrrp) return getDirectors(testbed.lab);
+  const masters = getCurrentMasters(testbed, vrrp);
+  return getDirectors(testbed.lab).filter((d) => masters.includes(d.name));
 }
 
 /**
@@ -78,73 +88,93 @@ export function checkersOf(bed: Testbed, service: Service): readonly LabNode[] {
  * response. The table alone would not show this, since a silent server is removed only after all retries. If backups
  * suspend their checks, only the master may send them. Check scripts are not evaluated.
  */
-export function healthTrafficChecks(lab: Lab, service: Service): readonly CheckSpec[] {
+export function buildHealthTrafficChecks(lab: Lab, service: Service): readonly CheckSpec[] {
   const { health } = service;
-  const sent = health && sentBy(health);
-  if (!health || !sent) return [];
+  const signature = health && getHealthCheckSignature(health);
+  if (!health || !signature) return [];
   // A director's health check of itself never appears in the capture.
-  const pairs = directors(lab).flatMap((director) =>
-    service.reals.filter((real) => real.node !== director.name).map((real) => ({ director, real })),
+  const pairs = getDirectors(lab).flatMap((director) =>
+    service.reals
+      .filter((realServer) => realServer.node !== director.name)
+      .map((realServer) => ({ director, real: realServer })),
   );
   if (pairs.length === 0) return [];
-  const moves = service.suspends && moverOf(lab, service.vip);
-  const who = moves
-    ? `the master of ${moves.name} (and no other director)`
-    : directors(lab)
+  const vrrp = service.suspends && findVrrpInstanceByAddress(lab, service.vip);
+  const checkerNames = vrrp
+    ? `the master of ${vrrp.name} (and no other director)`
+    : getDirectors(lab)
         .map((d) => d.name)
         .join(' and ');
   return [
     {
       id: 'health.check',
       subject: service.name,
-      promise: `health checks on ${who} ${sent.words(service.reals)} using the director's own address rather than a LIP${sent.silent ? '' : ', and get responses'}`,
-      within: warmingUp(health) + removalBudget(health) + (sent.asks.length - 1) * health.every + SCHEDULING_MARGIN_MS,
+      promise: `health checks on ${checkerNames} ${signature.words(service.reals)} using the director's own address rather than a LIP${signature.silent ? '' : ', and get responses'}`,
+      within:
+        extraWarmupMs(health) +
+        maxServerRemovalMs(health) +
+        (signature.asks.length - 1) * health.every +
+        SCHEDULING_MARGIN_MS,
       every: 100,
-      look: async (bed) => {
-        const seen = bed.wire.since(0);
-        const checkers = checkersOf(bed, service);
-        const lately = bed.wire.newest - health.every * 1000;
-        const each = pairs.map(({ director, real }) => {
-          const addresses = linkOut(director, real.address).addresses.map((a) => a.address);
+      look: async (testbed) => {
+        const packets = testbed.wire.since(0);
+        const checkers = getHealthCheckingDirectors(testbed, service);
+        const lastIntervalStartUs = testbed.wire.newest - health.every * 1000;
+        const results = pairs.map(({ director, real: realServer }) => {
+          const addresses = getEgressLinkOrFirst(director, realServer.address).addresses.map((a) => a.address);
           // Tunnelled packets leave through the underlying interface.
-          const macs = macsOf(director);
-          const asked = seen.filter(
+          const macs = getNodeMacs(director);
+          const requests = packets.filter(
             (p) =>
               'dst' in p &&
-              p.dst === real.address &&
+              p.dst === realServer.address &&
               addresses.includes(p.src) &&
               macs.includes(p.srcMac) &&
-              asksAny(sent, p, real),
+              matchesHealthCheck(signature, p, realServer),
           );
-          const each = sent.asks.map((asks) => asked.filter((p) => asks(p, real)));
-          const answered =
-            sent.silent || each.every((its) => its.some((p) => seen.some((reply) => isAnswer(reply, p))));
-          const idle = !checkers.includes(director);
-          const needless = idle && asked.some((p) => p.at > lately);
-          const all = each.every((its) => its.length > 0);
-          return { director, real, asked: all, ok: idle ? !needless : all && answered };
+          const requestsByMatcher = signature.asks.map((matches) => requests.filter((p) => matches(p, realServer)));
+          const gotResponses =
+            signature.silent ||
+            requestsByMatcher.every((matching) =>
+              matching.some((p) => packets.some((reply) => isResponseTo(reply, p))),
+            );
+          const isSuspended = !checkers.includes(director);
+          const checksWhileSuspended = isSuspended && requests.some((p) => p.at > lastIntervalStartUs);
+          const allSent = requestsByMatcher.every((matching) => matching.length > 0);
+          return {
+            director,
+            real: realServer,
+            asked: allSent,
+            ok: isSuspended ? !checksWhileSuspended : allSent && gotResponses,
+          };
         });
-        const missing = each.filter(({ ok }) => !ok);
-        const silent = missing
-          .filter(({ asked }) => asked)
-          .map(({ director, real }) =>
+        const failures = results.filter(({ ok }) => !ok);
+        const problems = failures
+          .filter(({ asked: wasChecked }) => wasChecked)
+          .map(({ director, real: realServer }) =>
             checkers.includes(director)
-              ? `${real.node} did not respond to ${director.name}`
-              : `${director.name} checks ${real.node} although it does not have the VIP`,
+              ? `${realServer.node} did not respond to ${director.name}`
+              : `${director.name} checks ${realServer.node} although it does not have the VIP`,
           );
-        const asked = askedWords(bed, service, seen, sent, othersChecked(bed.lab, service));
+        const descriptions = describeDirectorRequests(
+          testbed,
+          service,
+          packets,
+          signature,
+          getOtherCheckTargets(testbed.lab, service),
+        );
         return {
-          ok: missing.length === 0 && checkers.length > 0 && (!moves || watched(bed) >= health.every),
+          ok: failures.length === 0 && checkers.length > 0 && (!vrrp || captureDurationMs(testbed) >= health.every),
           // If nothing was found, the checks may be going to another service's port. Pings have no port.
           seen: [
-            tally(
-              asked.length > 0 || health.probe.kind === 'ping'
-                ? asked
-                : askedWords(bed, service, seen, sent, new Set()),
+            formatTally(
+              descriptions.length > 0 || health.probe.kind === 'ping'
+                ? descriptions
+                : describeDirectorRequests(testbed, service, packets, signature, new Set()),
             ),
-            ...silent,
+            ...problems,
           ].join('; '),
-          evidence: lab.segments.map((s) => `${s.name}.pcap (${sent.filter})`),
+          evidence: lab.segments.map((s) => `${s.name}.pcap (${signature.filter})`),
         };
       },
     },
@@ -152,19 +182,21 @@ export function healthTrafficChecks(lab: Lab, service: Service): readonly CheckS
 }
 
 /** Returns whether `reply` is a response to `request`. A TCP reset does not count. */
-function isAnswer(reply: Packet, asked: Packet): boolean {
-  if (!('dst' in reply) || !('dst' in asked) || reply.at < asked.at) return false;
-  if (reply.src !== asked.dst || reply.dst !== asked.src || reply.kind !== asked.kind) return false;
-  if (!('srcPort' in reply) || !('srcPort' in asked)) return true;
-  return reply.srcPort === asked.dstPort && reply.dstPort === asked.srcPort && !(reply.kind === 'tcp' && reply.rst);
+function isResponseTo(reply: Packet, request: Packet): boolean {
+  if (!('dst' in reply) || !('dst' in request) || reply.at < request.at) return false;
+  if (reply.src !== request.dst || reply.dst !== request.src || reply.kind !== request.kind) return false;
+  if (!('srcPort' in reply) || !('srcPort' in request)) return true;
+  return reply.srcPort === request.dstPort && reply.dstPort === request.srcPort && !(reply.kind === 'tcp' && reply.rst);
 }
 
 /** Returns the endpoints that the health checks of other services target. */
-function othersChecked({ services }: Lab, service: Service): ReadonlySet<string> {
+function getOtherCheckTargets({ services }: Lab, service: Service): ReadonlySet<string> {
   return new Set(
     services
       .filter((s) => s !== service)
-      .flatMap((s) => s.reals.map((r) => endpoint(r.address, s.health ? checkedPort(s.health, r) : r.port))),
+      .flatMap((s) =>
+        s.reals.map((r) => formatEndpoint(r.address, s.health ? getHealthCheckPort(s.health, r) : r.port)),
+      ),
   );
 }
 
@@ -172,28 +204,31 @@ function othersChecked({ services }: Lab, service: Service): ReadonlySet<string>
  * Describes the requests that directors sent to real servers from their own addresses or a VIP. Includes unexpected
  * requests, except those to `ignoredTargets`.
  */
-function askedWords(
-  bed: Testbed,
+function describeDirectorRequests(
+  testbed: Testbed,
   service: Service,
   packets: readonly Packet[],
-  sent: HealthCheckSignature,
-  others: ReadonlySet<string>,
+  signature: HealthCheckSignature,
+  ignoredTargets: ReadonlySet<string>,
 ): readonly string[] {
-  const { health, reals } = service;
-  const own = new Set([...directors(bed.lab).flatMap(addressesOf), ...bed.lab.services.map((s) => s.vip)]);
-  const macs = new Set(directors(bed.lab).flatMap((d) => macsOf(d, bed.lab)));
+  const { health, reals: realServers } = service;
+  const directorAddresses = new Set([
+    ...getDirectors(testbed.lab).flatMap(getNodeAddresses),
+    ...testbed.lab.services.map((s) => s.vip),
+  ]);
+  const macs = new Set(getDirectors(testbed.lab).flatMap((d) => getNodeMacs(d, testbed.lab)));
   return packets.flatMap((p) => {
-    if (!('dst' in p) || !own.has(p.src) || !macs.has(p.srcMac)) return [];
-    const real = reals.find((r) => r.address === p.dst);
-    if (!real) return [];
-    const from = `${bed.nameOfMac(p.srcMac)} (${p.src}) to`;
-    if (p.kind === 'icmp') return asksAny(sent, p, real) ? [`${from} ${p.dst}`] : [];
+    if (!('dst' in p) || !directorAddresses.has(p.src) || !macs.has(p.srcMac)) return [];
+    const realServer = realServers.find((r) => r.address === p.dst);
+    if (!realServer) return [];
+    const from = `${testbed.nameOfMac(p.srcMac)} (${p.src}) to`;
+    if (p.kind === 'icmp') return matchesHealthCheck(signature, p, realServer) ? [`${from} ${p.dst}`] : [];
     if (p.kind !== 'tcp' && p.kind !== 'udp') return [];
-    const at = endpoint(p.dst, p.dstPort);
-    if (health && p.dstPort !== checkedPort(health, real))
-      return others.has(at) || (p.kind === 'tcp' && (!p.syn || p.ack)) ? [] : [`${from} ${at}`];
-    const what = sent.said?.(p);
-    if (what === '' || (what === undefined && !asksAny(sent, p, real))) return [];
-    return [`${from} ${at}${what === undefined ? '' : `, ${what}`}`];
+    const target = formatEndpoint(p.dst, p.dstPort);
+    if (health && p.dstPort !== getHealthCheckPort(health, realServer))
+      return ignoredTargets.has(target) || (p.kind === 'tcp' && (!p.syn || p.ack)) ? [] : [`${from} ${target}`];
+    const detail = signature.said?.(p);
+    if (detail === '' || (detail === undefined && !matchesHealthCheck(signature, p, realServer))) return [];
+    return [`${from} ${target}${detail === undefined ? '' : `, ${detail}`}`];
   });
 }

@@ -1,74 +1,80 @@
 import type { Lab } from '../model/lab.ts';
-import { addressesOf, directors } from '../model/lookup.ts';
+import { getDirectors, getNodeAddresses } from '../model/lookup.ts';
 import type { Service } from '../model/service.ts';
 import type { CheckSpec } from './check.ts';
-import { type GetTraffic, judged, pcap } from './path.ts';
-import { clientEnd, kept } from './served.ts';
-import { asks, hidden, sentByDirector, type TransportPacket } from './traffic.ts';
+import { defineTrafficCheck, type GetTraffic, getPcapEvidence } from './path.ts';
+import { findLocalConnections, getSourceEndpoint } from './served.ts';
+import { findMasqueradedEndpoints, isSentByDirector, isServiceRequest, type TransportPacket } from './traffic.ts';
 
 /**
  * Checks that each connection is balanced only once when directors are also real servers. A director that receives a
  * forwarded connection must serve it. Balancing it again could send it back and create a loop.
  */
-export function localChecks(lab: Lab, service: Service, traffic: GetTraffic): readonly CheckSpec[] {
-  const own = directors(lab).filter((d) => service.reals.some((r) => r.node === d.name));
-  if (own.length === 0) return [];
-  const names = own.map((d) => d.name).join(' and ');
+export function buildLocalNodeChecks(lab: Lab, service: Service, traffic: GetTraffic): readonly CheckSpec[] {
+  const servingDirectors = getDirectors(lab).filter((d) => service.reals.some((r) => r.node === d.name));
+  if (servingDirectors.length === 0) return [];
+  const names = servingDirectors.map((d) => d.name).join(' and ');
   return [
-    judged(
+    defineTrafficCheck(
       `${service.mode}.localnode`,
       service,
-      `each connection is balanced once: the active director forwards it or serves it locally, and ${names} ${own.length > 1 ? 'do' : 'does'} not forward it again`,
+      `each connection is balanced once: the active director forwards it or serves it locally, and ${names} ${servingDirectors.length > 1 ? 'do' : 'does'} not forward it again`,
       traffic,
-      (bed, t) => {
+      (testbed, batch) => {
         // A director's own connections are its health checks.
-        const health = directors(lab).flatMap(addressesOf);
-        const masked = hidden(lab, service, t.packets);
-        const onward = t.packets.filter(
+        const directorAddresses = getDirectors(lab).flatMap(getNodeAddresses);
+        const masqueraded = findMasqueradedEndpoints(lab, service, batch.packets);
+        const forwarded = batch.packets.filter(
           (p): p is TransportPacket =>
-            asks(service, p) && sentByDirector(lab, p) && (!health.includes(p.src) || masked.has(clientEnd(p))),
+            isServiceRequest(service, p) &&
+            isSentByDirector(lab, p) &&
+            (!directorAddresses.includes(p.src) || masqueraded.has(getSourceEndpoint(p))),
         );
-        const by = new Map<string, string[]>();
-        for (const p of onward) {
-          const way = `${bed.nameOfMac(p.srcMac)} to ${bed.nameOfMac(p.dstMac)}`;
-          by.set(clientEnd(p), [...(by.get(clientEnd(p)) ?? []), way]);
+        const hopsByClient = new Map<string, string[]>();
+        for (const p of forwarded) {
+          const hop = `${testbed.nameOfMac(p.srcMac)} to ${testbed.nameOfMac(p.dstMac)}`;
+          hopsByClient.set(getSourceEndpoint(p), [...(hopsByClient.get(getSourceEndpoint(p)) ?? []), hop]);
         }
-        const active = t.directors.map((d) => d.name);
-        const again = [...by].filter(([, ways]) =>
-          ways.some((way) => !active.includes(way.split(' ')[0] ?? '') || way !== ways[0]),
+        const active = batch.directors.map((d) => d.name);
+        const rebalanced = [...hopsByClient].filter(([, hops]) =>
+          hops.some((hop) => !active.includes(hop.split(' ')[0] ?? '') || hop !== hops[0]),
         );
-        const stay = kept(lab, service, t);
+        const servedLocally = findLocalConnections(lab, service, batch);
         // The response came from the director even though it forwarded the request.
-        const strayed = t.requests.filter(
-          (r) => r.status === 200 && active.includes(r.server) && by.has(clientEndOf(r)) && active.length === 1,
+        const bounced = batch.requests.filter(
+          (r) =>
+            r.status === 200 &&
+            active.includes(r.server) &&
+            hopsByClient.has(getRequestEndpoint(r)) &&
+            active.length === 1,
         );
-        const first = again[0];
+        const first = rebalanced[0];
         return {
-          ok: again.length === 0 && strayed.length === 0 && by.size + stay.length > 0,
+          ok: rebalanced.length === 0 && bounced.length === 0 && hopsByClient.size + servedLocally.length > 0,
           seen: [
-            `${by.size - again.length} forwarded once`,
-            `${stay.length} served locally by ${[...new Set(stay.map((k) => k.node))].join(' and ') || 'a director'}`,
+            `${hopsByClient.size - rebalanced.length} forwarded once`,
+            `${servedLocally.length} served locally by ${[...new Set(servedLocally.map((k) => k.node))].join(' and ') || 'a director'}`,
             ...(first
               ? [
-                  `${again.length} forwarded again: ${first[0]} ${wayWords(first[1])}, because IPVS is also balancing on a backup director`,
+                  `${rebalanced.length} forwarded again: ${first[0]} ${describeHops(first[1])}, because IPVS is also balancing on a backup director`,
                 ]
               : []),
-            ...(strayed.length > 0 ? [`${strayed.length} served by the director that had forwarded them`] : []),
+            ...(bounced.length > 0 ? [`${bounced.length} served by the director that had forwarded them`] : []),
           ].join('; '),
-          evidence: pcap(onward, lab, service),
+          evidence: getPcapEvidence(forwarded, lab, service),
         };
       },
     ),
   ];
 }
 
-function clientEndOf({ source, port }: { readonly source: string; readonly port: number }): string {
-  return clientEnd({ src: source, srcPort: port });
+function getRequestEndpoint({ source, port }: { readonly source: string; readonly port: number }): string {
+  return getSourceEndpoint({ src: source, srcPort: port });
 }
 
-const TOLD = 3;
+const MAX_HOPS_SHOWN = 3;
 
-function wayWords(ways: readonly string[]): string {
-  const more = ways.length - TOLD;
-  return `${ways.slice(0, TOLD).join(', then ')}${more > 0 ? `, and ${more} more hops` : ''}`;
+function describeHops(hops: readonly string[]): string {
+  const more = hops.length - MAX_HOPS_SHOWN;
+  return `${hops.slice(0, MAX_HOPS_SHOWN).join(', then ')}${more > 0 ? `, and ${more} more hops` : ''}`;
 }

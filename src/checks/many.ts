@@ -1,55 +1,57 @@
-import { freeAddresses, moreClients, ownAddress } from '../model/client-addresses.ts';
+import { countExtraClientAddresses, findClientAddress, findFreeAddresses } from '../model/client-addresses.ts';
 import type { Lab } from '../model/lab.ts';
-import { clientOf, familyOf, linkOut } from '../model/lookup.ts';
+import { getAddressFamily, getEgressLinkOrFirst, getPrimaryClient } from '../model/lookup.ts';
 import type { Service } from '../model/service.ts';
-import { byCommand } from '../plan/changes.ts';
+import { createCommandChange } from '../plan/changes.ts';
 import { MissedObservationError, ObservationError } from '../plan/hand.ts';
-import { shell } from '../shell.ts';
+import { shellCommand } from '../shell.ts';
 import type { Testbed } from './bed.ts';
 import type { RequestResult } from './requests.ts';
-import { ask, REQUEST_TIMEOUT_MS, servers } from './traffic.ts';
+import { getRespondingServers, REQUEST_TIMEOUT_MS, sendRequests } from './traffic.ts';
 
-const ADD = 'prefix=$1 device=$2 flag=$3; shift 3; for a; do ip addr add $a/$prefix dev $device $flag; done';
-const REMOVE = 'prefix=$1 device=$2; shift 3; for a; do ip addr del $a/$prefix dev $device 2> /dev/null || true; done';
+const ADD_ADDRESSES_SCRIPT =
+  'prefix=$1 device=$2 flag=$3; shift 3; for a; do ip addr add $a/$prefix dev $device $flag; done';
+const REMOVE_ADDRESSES_SCRIPT =
+  'prefix=$1 device=$2; shift 3; for a; do ip addr del $a/$prefix dev $device 2> /dev/null || true; done';
 
 /** Runs `work` with `count` extra addresses on the client's interface towards the service, then removes them. */
-export async function withAddresses<T>(
-  bed: Testbed,
+export async function withExtraClientAddresses<T>(
+  testbed: Testbed,
   service: Service,
-  n: number,
+  count: number,
   work: (sources: readonly string[]) => Promise<T>,
 ): Promise<T> {
-  const client = clientOf(bed.lab, service);
-  const device = linkOut(client, service.vip);
-  const own = ownAddress(bed.lab, service);
-  const sources = own ? freeAddresses(bed.lab, own, n) : [];
-  const family = familyOf(service.vip);
+  const client = getPrimaryClient(testbed.lab, service);
+  const device = getEgressLinkOrFirst(client, service.vip);
+  const clientAddress = findClientAddress(testbed.lab, service);
+  const sources = clientAddress ? findFreeAddresses(testbed.lab, clientAddress, count) : [];
+  const family = getAddressFamily(service.vip);
   const prefix = family === 4 ? 32 : 128;
   if (sources.length === 0) return work(sources);
-  const rest = [String(prefix), device.name, family === 6 ? 'nodad' : '', ...sources];
-  const what = `${sources.length} extra addresses on ${client.name}, starting at ${sources[0]}`;
-  return bed.changes.during(
-    [byCommand(what, client.name, shell(REMOVE, ...rest))],
-    (steady) => steady.run(client.name, shell(ADD, ...rest)),
+  const args = [String(prefix), device.name, family === 6 ? 'nodad' : '', ...sources];
+  const description = `${sources.length} extra addresses on ${client.name}, starting at ${sources[0]}`;
+  return testbed.changes.during(
+    [createCommandChange(description, client.name, shellCommand(REMOVE_ADDRESSES_SCRIPT, ...args))],
+    (executor) => executor.run(client.name, shellCommand(ADD_ADDRESSES_SCRIPT, ...args)),
     () => work(sources),
   );
 }
 
 /** Returns how many clients can be simulated, up to `wanted`: one per free address in the subnet, and at least one. */
-export function clientsOf(lab: Lab, service: Service, wanted: number): number {
-  return Math.max(1, moreClients(lab, service, wanted) ?? 0);
+export function countAvailableClients(lab: Lab, service: Service, wanted: number): number {
+  return Math.max(1, countExtraClientAddresses(lab, service, wanted) ?? 0);
 }
 
 /** Sends requests from several client addresses. `order` sets the order in which they are used. */
-export async function askFrom(
-  bed: Testbed,
+export async function sendFromClients(
+  testbed: Testbed,
   service: Service,
   clients: number,
-  times: number,
+  requestsPerClient: number,
   order: (sources: readonly string[]) => readonly string[] = (sources) => sources,
 ): Promise<readonly RequestResult[]> {
-  return withAddresses(bed, service, clients, (sources) =>
-    ask(bed, service, { sources: order(sources), count: clients * times }),
+  return withExtraClientAddresses(testbed, service, clients, (sources) =>
+    sendRequests(testbed, service, { sources: order(sources), count: clients * requestsPerClient }),
   );
 }
 
@@ -57,25 +59,27 @@ export async function askFrom(
  * Like `sendFromClients`, but returns the servers that responded to each address.
  * @throws ObservationError if any request fails, marked as a stall if one could be the cause.
  */
-export async function fromMany(...asked: Parameters<typeof askFrom>): Promise<ReadonlyMap<string, readonly string[]>> {
-  const [bed, , clients, times] = asked;
-  const from = bed.wire.newest;
-  const requests = await askFrom(...asked);
-  const answered = requests.filter((r) => r.status === 200);
-  if (answered.length < clients * times) {
-    const seen = `only ${answered.length} of ${clients * times} connections succeeded`;
-    const stall = await bed.stalls.since(from, { atOnce: REQUEST_TIMEOUT_MS / 2 });
-    throw stall === undefined ? new ObservationError(seen) : new MissedObservationError(`${seen}; ${stall}`);
+export async function mapClientsToServers(
+  ...args: Parameters<typeof sendFromClients>
+): Promise<ReadonlyMap<string, readonly string[]>> {
+  const [testbed, , clients, requestsPerClient] = args;
+  const startUs = testbed.wire.newest;
+  const requests = await sendFromClients(...args);
+  const succeeded = requests.filter((r) => r.status === 200);
+  if (succeeded.length < clients * requestsPerClient) {
+    const message = `only ${succeeded.length} of ${clients * requestsPerClient} connections succeeded`;
+    const stall = await testbed.stalls.since(startUs, { atOnce: REQUEST_TIMEOUT_MS / 2 });
+    throw stall === undefined ? new ObservationError(message) : new MissedObservationError(`${message}; ${stall}`);
   }
-  return bySource(answered);
+  return groupServersBySource(succeeded);
 }
 
 /** Returns the servers that responded to each client address. */
-export function bySource(requests: readonly RequestResult[]): ReadonlyMap<string, readonly string[]> {
+export function groupServersBySource(requests: readonly RequestResult[]): ReadonlyMap<string, readonly string[]> {
   const sources = new Set(requests.map((r) => r.source));
-  return new Map([...sources].map((s) => [s, servers(requests.filter((r) => r.source === s))]));
+  return new Map([...sources].map((s) => [s, getRespondingServers(requests.filter((r) => r.source === s))]));
 }
 
-export function eachOf(clients: number): string {
+export function describeEachClient(clients: number): string {
   return clients === 1 ? 'the client' : `each of ${clients} clients`;
 }

@@ -1,28 +1,28 @@
 import type { Lab } from '../model/lab.ts';
 import {
-  directors,
-  familyOf,
-  holdingDevice,
-  linkOut,
-  linkTo,
-  lipsOf,
-  macsOf,
-  moverOf,
-  nodeOf,
-  virtualMacs,
+  findSubnetLink,
+  findVrrpInstanceByAddress,
+  getAddressFamily,
+  getDirectors,
+  getEgressLinkOrFirst,
+  getNode,
+  getNodeMacs,
+  getServiceLips,
+  getVirtualMacs,
+  getVrrpAddressDevice,
 } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { Service } from '../model/service.ts';
 import { ObservationError } from '../plan/hand.ts';
-import { script } from '../shell.ts';
+import { scriptCommand } from '../shell.ts';
 import type { Testbed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
-import { framesOf } from './frames.ts';
+import { selectEvidenceFrames } from './frames.ts';
 
-const NOBODY: NeighbourReplies = { macs: [], frames: [] };
+const NO_REPLIES: NeighbourReplies = { macs: [], frames: [] };
 
 /** Several broadcasts are sent so that a second owner of the address is detected too. */
-const ASKS = 3;
+const QUERY_COUNT = 3;
 
 /** The MAC addresses that replied for an IP address, and their reply frames. */
 interface NeighbourReplies {
@@ -31,46 +31,47 @@ interface NeighbourReplies {
 }
 
 /** Resolves addresses from a node using ARP or NDP, and returns the captured replies for each. */
-export async function askNeighbours(
-  bed: Testbed,
-  from: LabNode,
+export async function queryNeighbours(
+  testbed: Testbed,
+  querier: LabNode,
   addresses: readonly string[],
-  asks = ASKS,
+  queryCount = QUERY_COUNT,
 ): Promise<ReadonlyMap<string, NeighbourReplies>> {
-  const start = await bed.newestPacket();
-  const pairs = addresses.flatMap((address) => [address, linkOut(from, address).name]);
-  await bed.run(from.name, script('probe-neighbours', String(asks), ...pairs));
-  const own = new Set(macsOf(from));
-  const answers = new Map<string, NeighbourReplies>();
-  for (const p of await bed.packetsSince(start)) {
-    let answer: { address: string; mac: string } | undefined;
-    if (p.kind === 'arp' && p.op === 'reply' && own.has(p.dstMac)) answer = { address: p.sender, mac: p.senderMac };
-    else if (p.kind === 'neighbour' && p.op === 'advertisement' && own.has(p.dstMac))
-      answer = { address: p.target, mac: p.srcMac };
-    if (!answer || !addresses.includes(answer.address)) continue;
-    const { macs, frames } = answers.get(answer.address) ?? NOBODY;
-    answers.set(answer.address, {
-      macs: macs.includes(answer.mac) ? macs : [...macs, answer.mac],
-      frames: [...frames, { segment: p.segment, at: p.at, mac: answer.mac }],
+  const startUs = await testbed.newestPacket();
+  const pairs = addresses.flatMap((address) => [address, getEgressLinkOrFirst(querier, address).name]);
+  await testbed.run(querier.name, scriptCommand('probe-neighbours', String(queryCount), ...pairs));
+  const querierMacs = new Set(getNodeMacs(querier));
+  const replies = new Map<string, NeighbourReplies>();
+  for (const p of await testbed.packetsSince(startUs)) {
+    let reply: { address: string; mac: string } | undefined;
+    if (p.kind === 'arp' && p.op === 'reply' && querierMacs.has(p.dstMac))
+      reply = { address: p.sender, mac: p.senderMac };
+    else if (p.kind === 'neighbour' && p.op === 'advertisement' && querierMacs.has(p.dstMac))
+      reply = { address: p.target, mac: p.srcMac };
+    if (!reply || !addresses.includes(reply.address)) continue;
+    const { macs, frames } = replies.get(reply.address) ?? NO_REPLIES;
+    replies.set(reply.address, {
+      macs: macs.includes(reply.mac) ? macs : [...macs, reply.mac],
+      frames: [...frames, { segment: p.segment, at: p.at, mac: reply.mac }],
     });
   }
-  return answers;
+  return replies;
 }
 
-function protocolOf(address: string): string {
-  return familyOf(address) === 4 ? 'ARP' : 'neighbour discovery';
+function getResolutionProtocol(address: string): string {
+  return getAddressFamily(address) === 4 ? 'ARP' : 'neighbour discovery';
 }
 
-function evidenceOf(segments: readonly string[], address: string): readonly string[] {
-  return segments.map((s) => `${s}.pcap (${familyOf(address) === 4 ? 'arp' : 'icmpv6.type == 136'})`);
+function getNeighbourEvidence(segments: readonly string[], address: string): readonly string[] {
+  return segments.map((s) => `${s}.pcap (${getAddressFamily(address) === 4 ? 'arp' : 'icmpv6.type == 136'})`);
 }
 
 /** Checks that real servers can resolve each LIP to its director. Otherwise their replies cannot be delivered. */
-export function lipHeldCheck(lab: Lab, service: Service): CheckSpec {
-  const reals = service.reals.map((r) => nodeOf(lab, r.node));
-  const expected = directors(lab).flatMap((d) =>
-    lipsOf(d, service).flatMap(({ address: lip }) => {
-      const from = reals.find((r) => linkTo(r, lip));
+export function buildLipOwnerCheck(lab: Lab, service: Service): CheckSpec {
+  const realServers = service.reals.map((r) => getNode(lab, r.node));
+  const expected = getDirectors(lab).flatMap((d) =>
+    getServiceLips(d, service).flatMap(({ address: lip }) => {
+      const from = realServers.find((r) => findSubnetLink(r, lip));
       return from ? [{ director: d, lip, from }] : [];
     }),
   );
@@ -80,22 +81,26 @@ export function lipHeldCheck(lab: Lab, service: Service): CheckSpec {
     promise: `each LIP resolves to its own director: ${expected.map((e) => `${e.lip} on ${e.director.name}`).join(', ')}`,
     within: 3000,
     every: 100,
-    look: async (bed) => {
-      const seen = await Promise.all(
-        expected.map(async (e) => ({ ...e, ...((await askNeighbours(bed, e.from, [e.lip])).get(e.lip) ?? NOBODY) })),
+    look: async (testbed) => {
+      const results = await Promise.all(
+        expected.map(async (e) => ({
+          ...e,
+          ...((await queryNeighbours(testbed, e.from, [e.lip])).get(e.lip) ?? NO_REPLIES),
+        })),
       );
-      const isOwn = (e: (typeof seen)[number], mac: string) => mac === linkOut(e.director, e.lip).mac;
+      const isOwnerMac = (e: (typeof results)[number], mac: string) =>
+        mac === getEgressLinkOrFirst(e.director, e.lip).mac;
       return {
-        ok: seen.every((e) => e.macs.length === 1 && e.macs.every((mac) => isOwn(e, mac))),
-        frames: framesOf(
-          seen.flatMap((e) => e.frames),
-          seen.flatMap((e) => e.frames.filter((f) => !isOwn(e, f.mac))),
+        ok: results.every((e) => e.macs.length === 1 && e.macs.every((mac) => isOwnerMac(e, mac))),
+        frames: selectEvidenceFrames(
+          results.flatMap((e) => e.frames),
+          results.flatMap((e) => e.frames.filter((f) => !isOwnerMac(e, f.mac))),
         ),
-        seen: seen
-          .map((e) => `${e.lip}: ${e.macs.map((m) => bed.nameOfMac(m)).join(' and ') || 'no reply'}`)
+        seen: results
+          .map((e) => `${e.lip}: ${e.macs.map((m) => testbed.nameOfMac(m)).join(' and ') || 'no reply'}`)
           .join(', '),
-        evidence: evidenceOf(
-          seen.map((e) => bed.segmentTowards(e.from, e.lip)),
+        evidence: getNeighbourEvidence(
+          results.map((e) => testbed.segmentTowards(e.from, e.lip)),
           service.vip,
         ),
       };
@@ -107,56 +112,57 @@ export function lipHeldCheck(lab: Lab, service: Service): CheckSpec {
  * Returns a node that shares the VIP's segment with the directors and does not hold the VIP itself: the client if
  * possible.
  */
-function asker(lab: Lab, service: Service): LabNode | undefined {
-  const holders = new Set([...directors(lab).map((d) => d.name), ...service.reals.map((r) => r.node)]);
-  const near = lab.nodes.filter((n) => !holders.has(n.name) && linkTo(n, service.vip) !== undefined);
-  return near.find((n) => n.kind === 'client') ?? near[0];
+function findQueryNode(lab: Lab, service: Service): LabNode | undefined {
+  const holders = new Set([...getDirectors(lab).map((d) => d.name), ...service.reals.map((r) => r.node)]);
+  const neighbours = lab.nodes.filter((n) => !holders.has(n.name) && findSubnetLink(n, service.vip) !== undefined);
+  return neighbours.find((n) => n.kind === 'client') ?? neighbours[0];
 }
 
 /**
  * Returns the MAC addresses that the VIP may resolve to: the interface's or the VRRP virtual MAC. The lab file
  * determines which, but a custom configuration may use either.
  */
-function vipMacs(bed: Testbed, service: Service, director: LabNode): readonly string[] {
-  const card = bed.vipLink(director, service).mac;
-  const vrrp = moverOf(bed.lab, service.vip);
+function getAllowedVipMacs(testbed: Testbed, service: Service, director: LabNode): readonly string[] {
+  const interfaceMac = testbed.vipLink(director, service).mac;
+  const vrrp = findVrrpInstanceByAddress(testbed.lab, service.vip);
   const member = vrrp?.members.find((m) => m.node === director.name);
-  if (!vrrp || !member) return [card];
-  const virtual = virtualMacs(vrrp)[familyOf(service.vip) === 4 ? 0 : 1] ?? card;
+  if (!vrrp || !member) return [interfaceMac];
+  const virtualMac = getVirtualMacs(vrrp)[getAddressFamily(service.vip) === 4 ? 0 : 1] ?? interfaceMac;
   // A VIP outside the instance's segment is on that segment's interface, not on the virtual MAC device.
-  if (vrrp.vmac !== undefined && holdingDevice(director, member, service.vip) === member.device) return [virtual];
-  return director.keepalived || director.setup || director.manual ? [card, virtual] : [card];
+  if (vrrp.vmac !== undefined && getVrrpAddressDevice(director, member, service.vip) === member.device)
+    return [virtualMac];
+  return director.keepalived || director.setup || director.manual ? [interfaceMac, virtualMac] : [interfaceMac];
 }
 
 /** Checks that only the active director replies to ARP or NDP for the VIP. */
-export function vipCheck(lab: Lab, service: Service): CheckSpec {
-  const from = asker(lab, service);
+export function buildVipOwnerCheck(lab: Lab, service: Service): CheckSpec {
+  const querier = findQueryNode(lab, service);
   return {
     id: 'vip.arp',
     subject: service.name,
-    promise: `only the active director replies to ${protocolOf(service.vip)} for ${service.vip}`,
+    promise: `only the active director replies to ${getResolutionProtocol(service.vip)} for ${service.vip}`,
     within: 2000,
     every: 100,
-    look: async (bed) => {
-      if (!from)
+    look: async (testbed) => {
+      if (!querier)
         throw new ObservationError(`the segment of ${service.vip} has no node other than directors and real servers`);
-      const director = bed.inCharge(service);
-      const may = vipMacs(bed, service, director);
-      const { macs, frames } = (await askNeighbours(bed, from, [service.vip])).get(service.vip) ?? NOBODY;
+      const director = testbed.inCharge(service);
+      const allowedMacs = getAllowedVipMacs(testbed, service, director);
+      const { macs, frames } = (await queryNeighbours(testbed, querier, [service.vip])).get(service.vip) ?? NO_REPLIES;
       return {
-        ok: macs.length === 1 && macs.every((mac) => may.includes(mac)),
-        frames: framesOf(
+        ok: macs.length === 1 && macs.every((mac) => allowedMacs.includes(mac)),
+        frames: selectEvidenceFrames(
           frames,
-          frames.filter((f) => !may.includes(f.mac)),
+          frames.filter((f) => !allowedMacs.includes(f.mac)),
         ),
-        seen: `${macs.map((m) => bed.nameOfMac(m)).join(' and ') || 'no node'} replied; the active director is ${director.name}`,
-        evidence: evidenceOf([bed.segmentTowards(from, service.vip)], service.vip),
+        seen: `${macs.map((m) => testbed.nameOfMac(m)).join(' and ') || 'no node'} replied; the active director is ${director.name}`,
+        evidence: getNeighbourEvidence([testbed.segmentTowards(querier, service.vip)], service.vip),
       };
     },
   };
 }
 
 /** Returns whether any node can send ARP or NDP requests for the VIP. In a routed lab, none is on its segment. */
-export function canAskForVip(lab: Lab, service: Service): boolean {
-  return asker(lab, service) !== undefined;
+export function canResolveVip(lab: Lab, service: Service): boolean {
+  return findQueryNode(lab, service) !== undefined;
 }

@@ -1,20 +1,20 @@
 import { createHash } from 'node:crypto';
-import { stackOf, sysctlsOf } from '../layout/files.ts';
-import { partOf } from '../layout/part-of.ts';
-import { isAsMade } from '../model/customization.ts';
+import { getNetworkStack, getNodeSysctls } from '../layout/files.ts';
+import { buildNodeConfig } from '../layout/part-of.ts';
+import { isUnmodifiedNode } from '../model/customization.ts';
 import type { Lab } from '../model/lab.ts';
-import { addressesOf, instancesOf, memberOf } from '../model/lookup.ts';
-import { cardMtu } from '../model/mtu.ts';
+import { getNodeAddresses, getNodeVrrpInstances, getVrrpMember } from '../model/lookup.ts';
+import { getInterfaceMtu } from '../model/mtu.ts';
 import type { Device, Interface, LabNode, Route } from '../model/node.ts';
 import type { Step } from '../model/step.ts';
 import type { NodeFile } from '../nodes/part.ts';
 import { ObservationError } from '../plan/hand.ts';
-import { script } from '../shell.ts';
+import { scriptCommand } from '../shell.ts';
 import type { Testbed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
 
 /** Time allowed for an address or process to move between directors. */
-const SETTLES_MS = 2000;
+const SETTLE_TIMEOUT_MS = 2000;
 
 /** Separates the parts of a node's output. */
 const MARKER = '--lvslab--';
@@ -31,9 +31,9 @@ interface LinkState {
  * Returns the steps before the contract of a service or an SNAT rule (the last contract if there are several); none if
  * the lab has no scenario.
  */
-export function stepsBefore(lab: Lab, subject: string): readonly Step[] {
-  const contract = lab.scenario.findLastIndex((s) => s.kind === 'contract' && s.service === subject);
-  return lab.scenario.slice(0, Math.max(contract, 0));
+export function getStepsBeforeContract(lab: Lab, subject: string): readonly Step[] {
+  const contractIndex = lab.scenario.findLastIndex((s) => s.kind === 'contract' && s.service === subject);
+  return lab.scenario.slice(0, Math.max(contractIndex, 0));
 }
 
 /**
@@ -41,32 +41,32 @@ export function stepsBefore(lab: Lab, subject: string): readonly Step[] {
  * files. Traffic alone would reveal much of this only later. For example, a wrong priority or a backup without
  * keepalived goes unnoticed until the next failover.
  */
-export function nodesCheck(lab: Lab, subject: string): CheckSpec {
-  const before = stepsBefore(lab, subject);
-  const nodes = lab.nodes.filter((n) => isAsMade(n, before));
-  const free = lab.nodes.filter((n) => !nodes.includes(n)).map((n) => n.name);
+export function buildNodeStateCheck(lab: Lab, subject: string): CheckSpec {
+  const earlierSteps = getStepsBeforeContract(lab, subject);
+  const nodes = lab.nodes.filter((n) => isUnmodifiedNode(n, earlierSteps));
+  const customized = lab.nodes.filter((n) => !nodes.includes(n)).map((n) => n.name);
   return {
     id: 'nodes.config',
     subject,
-    promise: `links, addresses, routes, sysctls, programs and configuration files match the lab file on ${nodes.map((n) => n.name).join(', ') || '0 nodes'}${free.length > 0 ? `; skipped ${free.join(', ')} (configured by a custom script)` : ''}`,
-    within: SETTLES_MS,
+    promise: `links, addresses, routes, sysctls, programs and configuration files match the lab file on ${nodes.map((n) => n.name).join(', ') || '0 nodes'}${customized.length > 0 ? `; skipped ${customized.join(', ')} (configured by a custom script)` : ''}`,
+    within: SETTLE_TIMEOUT_MS,
     every: 250,
-    look: (bed) =>
-      bed.shared(`nodes ${nodes.map((n) => n.name).join()}`, async () => {
-        const wrong = (await Promise.all(nodes.map((n) => differences(bed, n)))).flat();
-        return { ok: wrong.length === 0, seen: wrong.join('; ') || `all ${nodes.length} nodes match` };
+    look: (testbed) =>
+      testbed.shared(`nodes ${nodes.map((n) => n.name).join()}`, async () => {
+        const problems = (await Promise.all(nodes.map((n) => findDifferences(testbed, n)))).flat();
+        return { ok: problems.length === 0, seen: problems.join('; ') || `all ${nodes.length} nodes match` };
       }),
   };
 }
 
 /** Describes how a node's state differs from the lab file. */
-async function differences(bed: Testbed, node: LabNode): Promise<readonly string[]> {
-  const kernelHas = stackOf(bed.lab, node);
-  const sysctls = Object.entries(sysctlsOf(bed.lab, node));
-  const files = Object.entries(partOf(bed.lab, node).files);
-  const output = await bed.run(
+async function findDifferences(testbed: Testbed, node: LabNode): Promise<readonly string[]> {
+  const kernelStack = getNetworkStack(testbed.lab, node);
+  const sysctls = Object.entries(getNodeSysctls(testbed.lab, node));
+  const files = Object.entries(buildNodeConfig(testbed.lab, node).files);
+  const output = await testbed.run(
     node.name,
-    script(
+    scriptCommand(
       'inspect-node',
       MARKER,
       ...[String(node.routes.length), ...node.routes.map((r) => r.to)],
@@ -78,35 +78,38 @@ async function differences(bed: Testbed, node: LabNode): Promise<readonly string
   if (rest.length !== node.routes.length + sysctls.length + 1)
     throw new ObservationError(`could not read the state of ${node.name}`);
   const states = JSON.parse(links) as LinkState[];
-  const words = [
-    ...(kernelHas.cards || kernelHas.addresses ? node.interfaces : []).flatMap((i) => cardWords(node, i, states)),
-    ...(kernelHas.devices ? node.devices.flatMap((d) => deviceWords(d, states)) : []),
-    ...(kernelHas.addresses ? [...node.interfaces, ...node.devices] : []).flatMap((l) =>
+  const problems = [
+    ...(kernelStack.cards || kernelStack.addresses ? node.interfaces : []).flatMap((i) =>
+      describeInterfaceProblems(node, i, states),
+    ),
+    ...(kernelStack.devices ? node.devices.flatMap((d) => describeDeviceProblems(d, states)) : []),
+    ...(kernelStack.addresses ? [...node.interfaces, ...node.devices] : []).flatMap((l) =>
       l.addresses
         .filter(
-          (a) => !stateOf(states, l.name)?.addr_info.some((s) => s.local === a.address && s.prefixlen === a.prefix),
+          (a) =>
+            !findLinkState(states, l.name)?.addr_info.some((s) => s.local === a.address && s.prefixlen === a.prefix),
         )
         .map((a) => `${l.name} is missing ${a.address}/${a.prefix}`),
     ),
-    ...unexpectedOn(bed.lab, node, states),
-    ...(kernelHas.addresses ? node.routes.flatMap((r, i) => routeWords(r, rest[i] ?? '')) : []),
-    ...(node.kind === 'director' ? await bed.control(node.name).differences(bed.lab) : []),
-    ...programs.split('\n').flatMap(programWords),
+    ...findForeignAddresses(testbed.lab, node, states),
+    ...(kernelStack.addresses ? node.routes.flatMap((r, i) => describeRouteProblems(r, rest[i] ?? '')) : []),
+    ...(node.kind === 'director' ? await testbed.control(node.name).differences(testbed.lab) : []),
+    ...programs.split('\n').flatMap(describeProgramProblems),
     ...sysctls.flatMap(([name, value], i) => {
-      const seen = (rest[node.routes.length + i] ?? '').trim().replaceAll(/\s+/g, ' ');
-      return seen === String(value).trim().replaceAll(/\s+/g, ' ')
+      const actual = (rest[node.routes.length + i] ?? '').trim().replaceAll(/\s+/g, ' ');
+      return actual === String(value).trim().replaceAll(/\s+/g, ' ')
         ? []
-        : [`${name} is ${seen || 'missing'}, expected ${value}`];
+        : [`${name} is ${actual || 'missing'}, expected ${value}`];
     }),
     ...files.flatMap(([path, file]) =>
-      rest.at(-1)?.includes(`${digestOf(file)}  ${path}\n`) ? [] : [`${path} has changed`],
+      rest.at(-1)?.includes(`${hashFile(file)}  ${path}\n`) ? [] : [`${path} has changed`],
     ),
   ];
-  return words.map((w) => `${node.name}: ${w}`);
+  return problems.map((w) => `${node.name}: ${w}`);
 }
 
 /** Returns the SHA-256 digest of a file's original content, as sha256sum(1) prints it. */
-function digestOf(file: NodeFile): string {
+function hashFile(file: NodeFile): string {
   const bytes = typeof file === 'string' ? file : Buffer.from(file.base64, 'base64');
   return createHash('sha256').update(bytes).digest('hex');
 }
@@ -115,9 +118,9 @@ function digestOf(file: NodeFile): string {
  * Describes addresses on a node that belong to another node. For example, a real server that wrongly has a VIP does not
  * respond to the director.
  */
-function unexpectedOn(lab: Lab, node: LabNode, states: readonly LinkState[]): readonly string[] {
-  const own = addressesMeant(lab, node);
-  const others = new Set(lab.nodes.flatMap((n) => [...addressesMeant(lab, n)]).filter((a) => !own.has(a)));
+function findForeignAddresses(lab: Lab, node: LabNode, states: readonly LinkState[]): readonly string[] {
+  const allowed = getAllowedAddresses(lab, node);
+  const others = new Set(lab.nodes.flatMap((n) => [...getAllowedAddresses(lab, n)]).filter((a) => !allowed.has(a)));
   return states.flatMap((s) =>
     s.addr_info.flatMap(({ local = '' }) =>
       others.has(local) ? [`${s.ifname} has ${local}, which belongs to another node`] : [],
@@ -129,53 +132,56 @@ function unexpectedOn(lab: Lab, node: LabNode, states: readonly LinkState[]): re
  * Returns every address that a node may hold: its own, those of its role in services, and those that move between
  * directors.
  */
-function addressesMeant(lab: Lab, node: LabNode): ReadonlySet<string> {
-  const brought = partOf(lab, node).ip.flatMap((line) => /^addr\S* \S+ ([^ /]+)\//.exec(line)?.[1] ?? []);
+function getAllowedAddresses(lab: Lab, node: LabNode): ReadonlySet<string> {
+  const roleAddresses = buildNodeConfig(lab, node).ip.flatMap(
+    (line) => /^addr\S* \S+ ([^ /]+)\//.exec(line)?.[1] ?? [],
+  );
   const shared =
     node.kind === 'director'
       ? [...lab.services.map((s) => s.vip), ...lab.vrrp.flatMap((v) => v.addresses.map((a) => a.address))]
       : [];
   return new Set([
-    ...addressesOf(node),
+    ...getNodeAddresses(node),
     ...node.lips.map((l) => l.address),
-    ...instancesOf(lab, node).flatMap((v) => memberOf(v, node.name).ipvlan ?? []),
+    ...getNodeVrrpInstances(lab, node).flatMap((v) => getVrrpMember(v, node.name).ipvlan ?? []),
     ...(node.kni ?? []).map((k) => k.address),
-    ...brought,
+    ...roleAddresses,
     ...shared,
   ]);
 }
 
-function stateOf(states: readonly LinkState[], name: string): LinkState | undefined {
+function findLinkState(states: readonly LinkState[], name: string): LinkState | undefined {
   return states.find((s) => s.ifname === name);
 }
 
 /** Returns what is wrong with a program, from its line `NAME STATE [PROCESS or EXIT CODE]`. */
-function programWords(line: string): readonly string[] {
+function describeProgramProblems(line: string): readonly string[] {
   const [name, state, code] = line.split(' ');
   if (state === 'ended') return [`${name} exited with code ${code}`];
   return state === 'stopped' || state === 'paused' ? [`${name} is ${state}`] : [];
 }
 
-function cardWords(node: LabNode, card: Interface, states: readonly LinkState[]): readonly string[] {
-  const state = stateOf(states, card.name);
-  if (!state) return [`${card.name} is missing`];
+function describeInterfaceProblems(node: LabNode, iface: Interface, states: readonly LinkState[]): readonly string[] {
+  const state = findLinkState(states, iface.name);
+  if (!state) return [`${iface.name} is missing`];
   // A bond overwrites the MAC addresses of its member interfaces.
-  const under = node.devices.some((d) => 'over' in d && d.over.includes(card.name));
+  const isLowerDevice = node.devices.some((d) => 'over' in d && d.over.includes(iface.name));
   return [
-    ...(state.flags.includes('UP') ? [] : [`${card.name} is down`]),
-    ...(state.mtu === cardMtu(node, card) ? [] : [`${card.name} has MTU ${state.mtu}`]),
-    ...(under || state.address === card.mac ? [] : [`${card.name} has MAC address ${state.address}`]),
+    ...(state.flags.includes('UP') ? [] : [`${iface.name} is down`]),
+    ...(state.mtu === getInterfaceMtu(node, iface) ? [] : [`${iface.name} has MTU ${state.mtu}`]),
+    ...(isLowerDevice || state.address === iface.mac ? [] : [`${iface.name} has MAC address ${state.address}`]),
   ];
 }
 
-function deviceWords({ name, mtu }: Device, states: readonly LinkState[]): readonly string[] {
-  const state = stateOf(states, name);
+function describeDeviceProblems({ name, mtu }: Device, states: readonly LinkState[]): readonly string[] {
+  const state = findLinkState(states, name);
   if (!state) return [`${name} is missing`];
   return mtu === undefined || state.mtu === mtu ? [] : [`${name} has MTU ${state.mtu}`];
 }
 
-function routeWords({ to, via, dev }: Route, shown: string): readonly string[] {
-  const way = via ? ` via ${via} ` : dev ? ` dev ${dev} ` : '';
-  const there = way === '' ? shown.startsWith('blackhole') : ` ${shown.replaceAll('\n', ' ')} `.includes(way);
-  return there ? [] : [`no route to ${to}${way.trimEnd()}`];
+function describeRouteProblems({ to, via, dev }: Route, output: string): readonly string[] {
+  const nextHop = via ? ` via ${via} ` : dev ? ` dev ${dev} ` : '';
+  const exists =
+    nextHop === '' ? output.startsWith('blackhole') : ` ${output.replaceAll('\n', ' ')} `.includes(nextHop);
+  return exists ? [] : [`no route to ${to}${nextHop.trimEnd()}`];
 }

@@ -1,89 +1,95 @@
-import { appOf } from '../apps/index.ts';
+import { getServiceApp } from '../apps/index.ts';
 import type { Lab } from '../model/lab.ts';
-import { askedPorts, macsOf, nodeOf, realName, servedPorts } from '../model/lookup.ts';
+import { getNode, getNodeMacs, getRealServerName, getRealServerPorts, getRequestPorts } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { RealServer, Service } from '../model/service.ts';
 import type { ForwardingPath } from '../modes/mode.ts';
 import type { Testbed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
-import { droppedBy } from './dropped.ts';
-import { framesOf } from './frames.ts';
+import { diagnosePacketDrops } from './dropped.ts';
+import { selectEvidenceFrames } from './frames.ts';
 import type { Observation } from './observation.ts';
-import { clientEnd, isReached, kept, unreached } from './served.ts';
-import { arrivals, askedWords, REQUESTS, type Traffic, type TransportPacket } from './traffic.ts';
+import { findLocalConnections, findUnreachedServers, getSourceEndpoint, wasServerReached } from './served.ts';
+import {
+  describeServiceEndpoints,
+  findServerArrivals,
+  REQUESTS_PER_BATCH,
+  type Traffic,
+  type TransportPacket,
+} from './traffic.ts';
 
 export type GetTraffic = () => Promise<Traffic>;
 
 /** Defines a check that evaluates a completed batch of traffic once, without polling. */
-export function judged(
+export function defineTrafficCheck(
   id: string,
   service: Service,
-  promise: string,
+  expected: string,
   traffic: GetTraffic,
-  judge: (bed: Testbed, t: Traffic) => Omit<Observation, 'final'> | Promise<Omit<Observation, 'final'>>,
+  evaluate: (testbed: Testbed, batch: Traffic) => Omit<Observation, 'final'> | Promise<Omit<Observation, 'final'>>,
 ): CheckSpec {
   return {
     id,
     subject: service.name,
-    promise,
+    promise: expected,
     within: 0,
     every: 0,
-    look: async (bed) => judge(bed, await traffic()),
+    look: async (testbed) => evaluate(testbed, await traffic()),
   };
 }
 
 /** Counts distinct values: `rs1 ×10, rs2 ×10`. */
-export function tally(values: readonly string[]): string {
+export function formatTally(values: readonly string[]): string {
   const counts = new Map<string, number>();
   for (const v of values) counts.set(v, (counts.get(v) ?? 0) + 1);
   return [...counts].map(([v, n]) => `${v} ×${n}`).join(', ') || 'nothing';
 }
 
-const UNSPECIFIED: readonly string[] = ['0.0.0.0', '::'];
+const UNSPECIFIED_ADDRESSES: readonly string[] = ['0.0.0.0', '::'];
 
 /** Checks that every request gets a response from one of the service's real servers. */
-export function answersCheck(service: Service, traffic: GetTraffic): CheckSpec {
-  const names = service.reals.map(realName);
-  const { namesServer, oneWay } = appOf(service);
-  const promise = `${REQUESTS} ${service.protocol === 'udp' ? 'datagrams' : 'connections'} to ${askedWords(service)} (more if needed to reach every real server) ${oneWay ? 'are received by' : 'are served by'} ${names.join(' and ')}`;
-  const check = judged('service.responds', service, promise, traffic, (_bed, t) => {
-    const good = t.requests.filter((r) => r.status === 200 && (!namesServer || names.includes(r.server)));
-    const bad = t.requests
-      .filter((r) => !good.includes(r))
+export function buildResponseCheck(service: Service, traffic: GetTraffic): CheckSpec {
+  const names = service.reals.map(getRealServerName);
+  const { namesServer: identifiesServer, oneWay } = getServiceApp(service);
+  const expected = `${REQUESTS_PER_BATCH} ${service.protocol === 'udp' ? 'datagrams' : 'connections'} to ${describeServiceEndpoints(service)} (more if needed to reach every real server) ${oneWay ? 'are received by' : 'are served by'} ${names.join(' and ')}`;
+  const check = defineTrafficCheck('service.responds', service, expected, traffic, (_testbed, batch) => {
+    const succeeded = batch.requests.filter((r) => r.status === 200 && (!identifiesServer || names.includes(r.server)));
+    const failures = batch.requests
+      .filter((r) => !succeeded.includes(r))
       .map((r) => {
         if (r.status !== 0) return `status ${r.status} from ${r.server || 'an unknown server'}`;
         return oneWay ? 'lost' : 'no response';
       });
     return {
-      ok: t.stretches[0].requests.length === REQUESTS && bad.length === 0,
-      seen: `${good.length} ${oneWay ? 'received' : 'succeeded'} (${namesServer ? tally(good.map((r) => r.server)) : 'banner only'})${bad.length > 0 ? `, ${tally(bad)}` : ''}`,
-      evidence: t.evidence,
+      ok: batch.stretches[0].requests.length === REQUESTS_PER_BATCH && failures.length === 0,
+      seen: `${succeeded.length} ${oneWay ? 'received' : 'succeeded'} (${identifiesServer ? formatTally(succeeded.map((r) => r.server)) : 'banner only'})${failures.length > 0 ? `, ${formatTally(failures)}` : ''}`,
+      evidence: batch.evidence,
     };
   });
-  return { ...check, why: async (bed) => lostWords(bed, service, await traffic()) };
+  return { ...check, why: async (testbed) => diagnoseLostRequests(testbed, service, await traffic()) };
 }
 
 /** Inspects the nodes to explain why requests got no response. */
-async function lostWords(bed: Testbed, { vip }: Service, t: Traffic): Promise<string | undefined> {
-  if (t.requests.every((r) => r.status !== 0)) return undefined;
+async function diagnoseLostRequests(testbed: Testbed, { vip }: Service, batch: Traffic): Promise<string | undefined> {
+  if (batch.requests.every((r) => r.status !== 0)) return undefined;
   // The kernel only assigns a source address if it has a route.
-  const [client] = t.sources.filter((s) => !UNSPECIFIED.includes(s));
-  const isLost = t.sources.length > 0 && client === undefined;
-  const dropped = await Promise.all(bed.lab.nodes.map((node) => droppedBy(bed, node, client)));
-  const words = [...(isLost ? [`${t.client.name} has no route to ${vip}`] : []), ...dropped.flat()];
-  return words.length === 0 ? undefined : words.join('; ');
+  const [client] = batch.sources.filter((s) => !UNSPECIFIED_ADDRESSES.includes(s));
+  const hasNoRoute = batch.sources.length > 0 && client === undefined;
+  const dropped = await Promise.all(testbed.lab.nodes.map((node) => diagnosePacketDrops(testbed, node, client)));
+  const reasons = [...(hasNoRoute ? [`${batch.client.name} has no route to ${vip}`] : []), ...dropped.flat()];
+  return reasons.length === 0 ? undefined : reasons.join('; ');
 }
 
 /** Returns where to find a service's packets in the captures. */
-export function pcap(packets: readonly TransportPacket[], lab: Lab, service: Service): string[] {
-  const seen = [...new Set(packets.map((p) => p.segment))];
-  const segments = seen.length > 0 ? seen : lab.segments.map((s) => s.name);
-  return segments.map((s) => `${s}.pcap (${portFilter(service)})`);
+export function getPcapEvidence(packets: readonly TransportPacket[], lab: Lab, service: Service): string[] {
+  const observedSegments = [...new Set(packets.map((p) => p.segment))];
+  const segments = observedSegments.length > 0 ? observedSegments : lab.segments.map((s) => s.name);
+  return segments.map((s) => `${s}.pcap (${buildPortFilter(service)})`);
 }
 
 /** Builds a Wireshark display filter for a service's ports. */
-function portFilter(service: Service): string {
-  const ports = askedPorts(service);
+function buildPortFilter(service: Service): string {
+  const ports = getRequestPorts(service);
   return `${service.protocol}.port ${ports.length === 1 ? `== ${ports[0]}` : `in {${ports.join(', ')}}`}`;
 }
 
@@ -91,7 +97,7 @@ function portFilter(service: Service): string {
 export interface ArrivalExpectation {
   readonly promise: string;
   /** The allowed source addresses. */
-  readonly sources: (t: Traffic) => readonly string[];
+  readonly sources: (batch: Traffic) => readonly string[];
   /** What to call those addresses in messages. */
   readonly called: string;
   /** Whether its destination is the real server or still the VIP. */
@@ -100,66 +106,80 @@ export interface ArrivalExpectation {
 }
 
 /** Checks the addresses that real servers see, both in the capture and as reported in their responses. */
-export function sourceCheck(lab: Lab, service: Service, traffic: GetTraffic, rule: ArrivalExpectation): CheckSpec {
-  return judged(`${service.mode}.source`, service, rule.promise, traffic, (bed, t) => {
-    const sources = rule.sources(t);
-    const seen = arrivals(lab, service, t.packets);
-    const asked = askedPorts(service);
-    const targets = (p: TransportPacket) =>
+export function buildSourceAddressCheck(
+  lab: Lab,
+  service: Service,
+  traffic: GetTraffic,
+  rule: ArrivalExpectation,
+): CheckSpec {
+  return defineTrafficCheck(`${service.mode}.source`, service, rule.promise, traffic, (testbed, batch) => {
+    const sources = rule.sources(batch);
+    const arrived = findServerArrivals(lab, service, batch.packets);
+    const ports = getRequestPorts(service);
+    const hasExpectedDestination = (p: TransportPacket) =>
       rule.target === 'vip'
-        ? p.dst === service.vip && asked.includes(p.dstPort)
-        : service.reals.some((r) => r.address === p.dst && servedPorts(service, r).includes(p.dstPort));
-    const wrapped = (p: TransportPacket) =>
+        ? p.dst === service.vip && ports.includes(p.dstPort)
+        : service.reals.some((r) => r.address === p.dst && getRealServerPorts(service, r).includes(p.dstPort));
+    const hasExpectedEncapsulation = (p: TransportPacket) =>
       rule.outer === 'none'
         ? p.outer === undefined
         : p.outer?.kind === rule.outer &&
           (p.outer.checksum === true) === (service.tunnel?.checksum === true) &&
           service.reals.some((r) => r.address === p.outer?.dst);
-    const wrong = seen.filter(
-      (p) => !sources.includes(p.src) || !targets(p) || !wrapped(p) || !fromOneOf(t.directors, p),
+    const wrong = arrived.filter(
+      (p) =>
+        !sources.includes(p.src) ||
+        !hasExpectedDestination(p) ||
+        !hasExpectedEncapsulation(p) ||
+        !isFrameFromAny(batch.directors, p),
     );
-    const own = kept(lab, service, t);
+    const local = findLocalConnections(lab, service, batch);
     // Connections that a director serves locally are not translated.
-    const strangers = own.filter(({ opening }) => !t.sources.includes(opening.src));
-    const untranslated = new Set(own.map(({ opening }) => clientEnd(opening)));
-    const words = [
-      ...seen.map(
+    const wrongLocal = local.filter(({ opening: firstPacket }) => !batch.sources.includes(firstPacket.src));
+    const untranslated = new Set(local.map(({ opening: firstPacket }) => getSourceEndpoint(firstPacket)));
+    const descriptions = [
+      ...arrived.map(
         (p) =>
-          `${p.src} to ${p.dst}${p.outer ? ` inside ${p.outer.kind}${p.outer.checksum ? ' with a checksum' : ''} ${p.outer.src} to ${p.outer.dst}` : ''} from ${bed.nameOfMac(p.srcMac)}`,
+          `${p.src} to ${p.dst}${p.outer ? ` inside ${p.outer.kind}${p.outer.checksum ? ' with a checksum' : ''} ${p.outer.src} to ${p.outer.dst}` : ''} from ${testbed.nameOfMac(p.srcMac)}`,
       ),
-      ...own.map(({ opening, node }) => `${opening.src} to ${opening.dst} served locally by ${node}`),
+      ...local.map(
+        ({ opening: firstPacket, node }) => `${firstPacket.src} to ${firstPacket.dst} served locally by ${node}`,
+      ),
     ];
-    const fromOthers = t.requests.filter(
+    const wrongReportedSources = batch.requests.filter(
       (r) =>
         r.seenClient !== '' &&
         !untranslated.has(r.seenClient) &&
         !sources.some((a) => r.seenClient.startsWith(`${a}:`) || r.seenClient.startsWith(`[${a}]:`)),
     );
-    const missed = unreached(lab, service, t).map(realName);
+    const missed = findUnreachedServers(lab, service, batch).map(getRealServerName);
     return {
       ok:
-        seen.length + own.length > 0 &&
-        wrong.length + strangers.length === 0 &&
-        fromOthers.length === 0 &&
+        arrived.length + local.length > 0 &&
+        wrong.length + wrongLocal.length === 0 &&
+        wrongReportedSources.length === 0 &&
         missed.length === 0,
-      seen: `${tally(words)}${missed.map((n) => `, no request reached ${n}`).join('')}; ${rule.called}${rule.called !== 'client' ? ` of ${t.directors.map((d) => d.name).join(' and ')}` : ''}: ${sources.join(', ') || 'none'}`,
-      evidence: [...pcap(seen, lab, service), ...t.evidence],
-      frames: framesOf([...seen, ...own.map((k) => k.opening)], [...wrong, ...strangers.map((k) => k.opening)]),
+      seen: `${formatTally(descriptions)}${missed.map((n) => `, no request reached ${n}`).join('')}; ${rule.called}${rule.called !== 'client' ? ` of ${batch.directors.map((d) => d.name).join(' and ')}` : ''}: ${sources.join(', ') || 'none'}`,
+      evidence: [...getPcapEvidence(arrived, lab, service), ...batch.evidence],
+      frames: selectEvidenceFrames(
+        [...arrived, ...local.map((k) => k.opening)],
+        [...wrong, ...wrongLocal.map((k) => k.opening)],
+      ),
     };
   });
 }
 
 /** Returns which of these real servers received requests and sent nothing back. */
-export function mute(
+export function findSilentServers(
   lab: Lab,
   service: Service,
-  t: Traffic,
-  { reals, sent }: { readonly reals: readonly RealServer[]; readonly sent: readonly TransportPacket[] },
+  batch: Traffic,
+  { reals: realServers, sent }: { readonly reals: readonly RealServer[]; readonly sent: readonly TransportPacket[] },
 ): readonly string[] {
-  return reals
+  return realServers
     .filter((r) => {
-      const macs = macsOf(nodeOf(lab, r.node));
-      return isReached(lab, service, t, r) && !sent.some((p) => macs.includes(p.srcMac));
+      const macs = getNodeMacs(getNode(lab, r.node));
+      return wasServerReached(lab, service, batch, r) && !sent.some((p) => macs.includes(p.srcMac));
     })
     .map((r) => r.node);
 }
@@ -168,20 +188,20 @@ export function mute(
  * Returns whether one of these nodes sent a frame. Also true if none of them (other than the receiver) is on the
  * segment, since the frame then came through a router.
  */
-export function fromOneOf(nodes: readonly LabNode[], p: TransportPacket): boolean {
-  const near = nodes.filter((n) => isOn(n, p.segment) && !macsOf(n).includes(p.dstMac));
-  return near.length === 0 || near.some((n) => macsOf(n).includes(p.srcMac));
+export function isFrameFromAny(nodes: readonly LabNode[], p: TransportPacket): boolean {
+  const attached = nodes.filter((n) => isOnSegment(n, p.segment) && !getNodeMacs(n).includes(p.dstMac));
+  return attached.length === 0 || attached.some((n) => getNodeMacs(n).includes(p.srcMac));
 }
 
 /**
  * Returns whether a frame is addressed to the physical or VRRP virtual MAC of one of these nodes. Also true if none of
  * them is on the segment.
  */
-export function toOneOf(lab: Lab, nodes: readonly LabNode[], p: TransportPacket): boolean {
-  const near = nodes.filter((n) => isOn(n, p.segment));
-  return near.length === 0 || near.some((n) => macsOf(n, lab).includes(p.dstMac));
+export function isFrameToAny(lab: Lab, nodes: readonly LabNode[], p: TransportPacket): boolean {
+  const attached = nodes.filter((n) => isOnSegment(n, p.segment));
+  return attached.length === 0 || attached.some((n) => getNodeMacs(n, lab).includes(p.dstMac));
 }
 
-function isOn(node: LabNode, segment: string): boolean {
+function isOnSegment(node: LabNode, segment: string): boolean {
   return node.interfaces.some((i) => i.segment === segment);
 }

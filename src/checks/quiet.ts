@@ -1,36 +1,36 @@
-import { appOf } from '../apps/index.ts';
-import { isAsMade } from '../model/customization.ts';
+import { getServiceApp } from '../apps/index.ts';
+import { isUnmodifiedNode } from '../model/customization.ts';
 import type { Lab } from '../model/lab.ts';
-import { addressesOf, directors, hasAddress, linksOf } from '../model/lookup.ts';
-import { cardMtu } from '../model/mtu.ts';
-import { endpoint } from '../net/cidr.ts';
+import { getDirectors, getLinks, getNodeAddresses, hasAddress } from '../model/lookup.ts';
+import { getInterfaceMtu } from '../model/mtu.ts';
+import { formatEndpoint } from '../net/cidr.ts';
 import type { IcmpPacket, Packet } from '../net/packet.ts';
 import type { Testbed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
-import { framesOf } from './frames.ts';
+import { selectEvidenceFrames } from './frames.ts';
 import { isTooBig } from './mtu.ts';
-import { stepsBefore } from './nodes.ts';
-import { tally } from './path.ts';
+import { getStepsBeforeContract } from './nodes.ts';
+import { formatTally } from './path.ts';
 import type { RequestResult } from './requests.ts';
-import { connects, type TransportPacket } from './traffic.ts';
+import { opensConnection, type TransportPacket } from './traffic.ts';
 
 /**
  * The shortest stall that can cause a retransmission: half the minimum RTO, which is 200 ms for TCP (RFC 6298, Linux)
  * and 1 s for SCTP (RFC 9260 §16).
  */
-const RETRANSMITS_MS = { tcp: 100, sctp: 500 };
+const RETRANSMIT_STALL_MS = { tcp: 100, sctp: 500 };
 
 /**
  * One of this many batches must be free of retransmissions. A guest kernel occasionally receives a packet late without
  * stalling (1 batch in 50 on an overloaded machine), so four in a row has odds below one in a million. Packet loss of
  * 5% or more shows in every batch; lower rates may be missed.
  */
-const STRETCHES = 4;
+const BATCH_ATTEMPTS = 4;
 /** Upper limit including batches that are discarded because a stall explains their retransmissions. */
-const MOST_STRETCHES = 8;
+const MAX_BATCHES = 8;
 
 /** Errors and redirects of ICMP (RFC 792) and ICMPv6 (RFC 4443, RFC 4861), by type. */
-const TROUBLE: Readonly<Record<4 | 6, Readonly<Record<number, string>>>> = {
+const ICMP_ERROR_NAMES: Readonly<Record<4 | 6, Readonly<Record<number, string>>>> = {
   4: { 3: 'unreachable', 4: 'source quench', 5: 'redirect', 11: 'time exceeded', 12: 'parameter problem' },
   6: { 1: 'unreachable', 2: 'packet too big', 3: 'time exceeded', 4: 'parameter problem', 137: 'redirect' },
 };
@@ -61,31 +61,34 @@ interface BatchSource {
  * - path MTU discovery messages
  * - IPv6 redirects, which Linux always sends and lab hosts ignore
  */
-export function quietChecks(
+export function buildNetworkErrorChecks(
   lab: Lab,
   subject: string,
-  { traffic, again, from: asked }: BatchSource,
+  { traffic, again: sendAgain, from: redirectsSinceUs }: BatchSource,
 ): readonly CheckSpec[] {
-  const once = { subject, within: 0, every: 0 };
+  const common = { subject, within: 0, every: 0 };
   const overSctp = lab.services.some((s) => s.name === subject && s.protocol === 'sctp');
   const evidence = (filter: string) => lab.segments.map((s) => `${s.name}.pcap (${filter})`);
   return [
     {
-      ...once,
+      ...common,
       id: 'traffic.errors',
       promise:
         'no ICMP errors, redirects or resets on any segment during the test (except IPv6 redirects, resets that end a health check or banner probe, and resets after both sides have closed)',
-      look: async (bed) => {
+      look: async (testbed) => {
         const { packets } = await traffic();
-        const earlier = asked === undefined ? [] : redirectsIn(await bed.packetsSince(asked), packets);
-        const errors = errorsIn(bed, subject, [...earlier, ...packets]);
+        const earlier =
+          redirectsSinceUs === undefined
+            ? []
+            : findEarlierRedirects(await testbed.packetsSince(redirectsSinceUs), packets);
+        const errors = findErrorPackets(testbed, subject, [...earlier, ...packets]);
         return {
           ok: errors.length === 0 && packets.length > 0,
-          seen: errors.length > 0 ? tally(errors.flatMap((e) => e.words)) : `none in ${packets.length} packets`,
+          seen: errors.length > 0 ? formatTally(errors.flatMap((e) => e.words)) : `none in ${packets.length} packets`,
           evidence: evidence(
             `icmp.type in {3, 4, 5, 11, 12} || icmpv6.type < 5 || ${overSctp ? 'sctp.chunk_type == 6' : 'tcp.flags.reset == 1'}`,
           ),
-          frames: framesOf(
+          frames: selectEvidenceFrames(
             [],
             errors.map((e) => e.packet),
           ),
@@ -93,39 +96,41 @@ export function quietChecks(
       },
     },
     {
-      ...once,
+      ...common,
       id: 'traffic.retransmissions',
-      promise: `no ${overSctp ? 'SCTP' : 'TCP'} retransmissions in at least one of ${STRETCHES} request batches (ignoring health checks)`,
-      look: async (bed) => {
-        const least = RETRANSMITS_MS[overSctp ? 'sctp' : 'tcp'];
+      promise: `no ${overSctp ? 'SCTP' : 'TCP'} retransmissions in at least one of ${BATCH_ATTEMPTS} request batches (ignoring health checks)`,
+      look: async (testbed) => {
+        const minStallMs = RETRANSMIT_STALL_MS[overSctp ? 'sctp' : 'tcp'];
         const tallies: string[] = [];
-        let counted = 0;
+        let attempts = 0;
         let stalled: string | undefined;
-        for (let stretch = 1; ; stretch++) {
-          const from = bed.wire.newest; // taken before the first request, so that a stall at the start counts
-          const { packets, requests } = await (stretch === 1 ? traffic() : again());
-          const twice = repeated(packets.filter((p) => !isOwn(lab, p)));
-          const words = twice.map(
-            ({ packet: p }) => `${packetWords(p)} retransmitted by ${bed.nameOfMac(p.srcMac)} on ${p.segment}`,
+        for (let batchNumber = 1; ; batchNumber++) {
+          const batchStartUs = testbed.wire.newest; // taken before the first request, so that a stall at the start counts
+          const { packets, requests } = await (batchNumber === 1 ? traffic() : sendAgain());
+          const retransmissions = findRetransmissions(packets.filter((p) => !isDirectorTraffic(lab, p)));
+          const descriptions = retransmissions.map(
+            ({ packet: p }) =>
+              `${describeEndpoints(p)} retransmitted by ${testbed.nameOfMac(p.srcMac)} on ${p.segment}`,
           );
-          const ok = words.length === 0 && packets.length > 0;
-          tallies.push(words.length > 0 ? tally(words) : `none in ${packets.length} packets`);
-          const stall = ok ? undefined : await bed.stalls.since(from, { least });
-          const excused = stall !== undefined && twice.every((t) => isExplained(bed, t, least));
-          if (excused) stalled = stall;
-          else counted++;
+          const ok = descriptions.length === 0 && packets.length > 0;
+          tallies.push(descriptions.length > 0 ? formatTally(descriptions) : `none in ${packets.length} packets`);
+          const stall = ok ? undefined : await testbed.stalls.since(batchStartUs, { least: minStallMs });
+          const explainedByStall =
+            stall !== undefined && retransmissions.every((t) => isExplainedByStall(testbed, t, minStallMs));
+          if (explainedByStall) stalled = stall;
+          else attempts++;
           // Requests that get no response are always retransmitted, so more batches would add nothing.
-          const last = requests.some((r) => r.status === 0);
-          if (!ok && !last && counted < STRETCHES && stretch < MOST_STRETCHES) continue;
+          const hasLostRequests = requests.some((r) => r.status === 0);
+          if (!ok && !hasLostRequests && attempts < BATCH_ATTEMPTS && batchNumber < MAX_BATCHES) continue;
           return {
             ok,
             seen: tallies.join('; then '),
             evidence: evidence(`${overSctp ? 'sctp' : 'tcp.analysis'}.retransmission`),
-            frames: framesOf(
+            frames: selectEvidenceFrames(
               [],
-              twice.map((t) => t.packet),
+              retransmissions.map((t) => t.packet),
             ),
-            stall: ok || counted === STRETCHES || (last && !excused) ? undefined : stalled,
+            stall: ok || attempts === BATCH_ATTEMPTS || (hasLostRequests && !explainedByStall) ? undefined : stalled,
           };
         }
       },
@@ -134,8 +139,10 @@ export function quietChecks(
 }
 
 /** Returns the redirects captured outside the batch. */
-function redirectsIn(all: readonly Packet[], stretch: readonly Packet[]): readonly Packet[] {
-  return all.filter((p) => p.kind === 'icmp' && TROUBLE[p.family][p.type] === 'redirect' && !stretch.includes(p));
+function findEarlierRedirects(all: readonly Packet[], batch: readonly Packet[]): readonly Packet[] {
+  return all.filter(
+    (p) => p.kind === 'icmp' && ICMP_ERROR_NAMES[p.family][p.type] === 'redirect' && !batch.includes(p),
+  );
 }
 
 interface ErrorPacket {
@@ -147,21 +154,22 @@ interface ErrorPacket {
  * Finds ICMP errors, redirects and resets. Ignores resets after both sides have closed, because a round-robin bond can
  * deliver ACKs late.
  */
-function errorsIn(bed: Testbed, subject: string, packets: readonly Packet[]): readonly ErrorPacket[] {
-  const { lab } = bed;
-  const ended = new Map<string, Set<string>>();
+function findErrorPackets(testbed: Testbed, subject: string, packets: readonly Packet[]): readonly ErrorPacket[] {
+  const { lab } = testbed;
+  const finSendersByConnection = new Map<string, Set<string>>();
   // A round-robin bond spreads one connection over several links.
   const inOrder = [...packets].sort((a, b) => a.at - b.at);
   return inOrder.flatMap((p) => {
-    const wrong = (words: readonly string[]) => (words.length > 0 ? [{ packet: p, words }] : []);
-    if (p.kind === 'icmp') return isPathMtu(lab, subject, p) ? [] : wrong(icmpWords(bed, p));
-    if (p.kind === 'sctp') return p.chunk === 'abort' ? wrong(resetWords(bed, lab, p)) : [];
+    const toErrors = (descriptions: readonly string[]) =>
+      descriptions.length > 0 ? [{ packet: p, words: descriptions }] : [];
+    if (p.kind === 'icmp') return isPathMtuDiscovery(lab, subject, p) ? [] : toErrors(describeIcmpError(testbed, p));
+    if (p.kind === 'sctp') return p.chunk === 'abort' ? toErrors(describeUnexpectedReset(testbed, lab, p)) : [];
     if (p.kind !== 'tcp') return [];
-    const connection = connectionOf(p);
-    const by = ended.get(connection) ?? new Set();
-    if (p.syn) ended.delete(connection);
-    else if (p.fin) ended.set(connection, by.add(endpoint(p.src, p.srcPort)));
-    return p.rst && by.size < 2 ? wrong(resetWords(bed, lab, p)) : [];
+    const connection = getConnectionKey(p);
+    const finSenders = finSendersByConnection.get(connection) ?? new Set();
+    if (p.syn) finSendersByConnection.delete(connection);
+    else if (p.fin) finSendersByConnection.set(connection, finSenders.add(formatEndpoint(p.src, p.srcPort)));
+    return p.rst && finSenders.size < 2 ? toErrors(describeUnexpectedReset(testbed, lab, p)) : [];
   });
 }
 
@@ -169,18 +177,20 @@ function errorsIn(bed: Testbed, subject: string, packets: readonly Packet[]): re
  * Returns whether a packet belongs to a director's own connections, that is, its health checks. keepalived handles all
  * checks and scripts in one process, so under load it can acknowledge late enough to cause a retransmission.
  */
-function isOwn(lab: Lab, p: Packet): boolean {
-  const own = directors(lab).flatMap(addressesOf);
-  return (p.kind === 'tcp' || p.kind === 'sctp') && (own.includes(p.src) || own.includes(p.dst));
+function isDirectorTraffic(lab: Lab, p: Packet): boolean {
+  const directorAddresses = getDirectors(lab).flatMap(getNodeAddresses);
+  return (
+    (p.kind === 'tcp' || p.kind === 'sctp') && (directorAddresses.includes(p.src) || directorAddresses.includes(p.dst))
+  );
 }
 
-function openedIn(packets: readonly Packet[]): ReadonlySet<string> {
-  return new Set(packets.flatMap((p) => ('srcPort' in p && connects(p) ? [connectionOf(p)] : [])));
+function findOpenedConnections(packets: readonly Packet[]): ReadonlySet<string> {
+  return new Set(packets.flatMap((p) => ('srcPort' in p && opensConnection(p) ? [getConnectionKey(p)] : [])));
 }
 
 /** Returns a key for a packet's connection, the same in both directions. */
-function connectionOf(p: TransportPacket): string {
-  return [endpoint(p.src, p.srcPort), endpoint(p.dst, p.dstPort)].sort().join(' ');
+function getConnectionKey(p: TransportPacket): string {
+  return [formatEndpoint(p.src, p.srcPort), formatEndpoint(p.dst, p.dstPort)].sort().join(' ');
 }
 
 /**
@@ -188,37 +198,38 @@ function connectionOf(p: TransportPacket): string {
  * the sender has a link with that MTU (or a custom script that may have set one). A director keeps the sender's address
  * when it forwards the message.
  */
-function isPathMtu(lab: Lab, subject: string, p: IcmpPacket): boolean {
+function isPathMtuDiscovery(lab: Lab, subject: string, p: IcmpPacket): boolean {
   if (!isTooBig(p) || (p.about && p.about.length <= p.mtu)) return false;
   const sender = lab.nodes.find((n) => hasAddress(n, p.src));
   if (!sender) return false;
-  const links = linksOf(sender).some((l) => l.mtu === p.mtu);
-  const differs = sender.interfaces.some((i) => cardMtu(sender, i) > p.mtu);
-  return (links && differs) || !isAsMade(sender, stepsBefore(lab, subject));
+  const hasMatchingLink = getLinks(sender).some((l) => l.mtu === p.mtu);
+  const hasLargerInterface = sender.interfaces.some((i) => getInterfaceMtu(sender, i) > p.mtu);
+  return (hasMatchingLink && hasLargerInterface) || !isUnmodifiedNode(sender, getStepsBeforeContract(lab, subject));
 }
 
-function icmpWords(bed: Testbed, p: IcmpPacket): readonly string[] {
-  const what = TROUBLE[p.family][p.type];
-  if (what === undefined || (p.family === 6 && what === 'redirect')) return [];
+function describeIcmpError(testbed: Testbed, p: IcmpPacket): readonly string[] {
+  const errorName = ICMP_ERROR_NAMES[p.family][p.type];
+  if (errorName === undefined || (p.family === 6 && errorName === 'redirect')) return [];
   return [
-    `ICMP ${what}${p.mtu === undefined ? '' : ` (MTU ${p.mtu})`} from ${bed.nameOfMac(p.srcMac)} (${p.src}) to ${p.dst}`,
+    `ICMP ${errorName}${p.mtu === undefined ? '' : ` (MTU ${p.mtu})`} from ${testbed.nameOfMac(p.srcMac)} (${p.src}) to ${p.dst}`,
   ];
 }
 
-function resetWords(bed: Testbed, lab: Lab, p: TransportPacket): readonly string[] {
-  const own = directors(lab).flatMap(addressesOf);
+function describeUnexpectedReset(testbed: Testbed, lab: Lab, p: TransportPacket): readonly string[] {
+  const directorAddresses = getDirectors(lab).flatMap(getNodeAddresses);
   // An SCTP server aborts the association if the client closes it with data unread.
-  const checks = own.includes(p.src) || (p.kind === 'sctp' && own.includes(p.dst));
-  const looks = lab.services.some((s) => appOf(s).cutShort && p.dstPort === s.port) && p.srcPort !== p.dstPort;
-  return checks || looks ? [] : [`reset from ${bed.nameOfMac(p.srcMac)}: ${packetWords(p)}`];
+  const isHealthCheck = directorAddresses.includes(p.src) || (p.kind === 'sctp' && directorAddresses.includes(p.dst));
+  const isBannerProbe =
+    lab.services.some((s) => getServiceApp(s).cutShort && p.dstPort === s.port) && p.srcPort !== p.dstPort;
+  return isHealthCheck || isBannerProbe ? [] : [`reset from ${testbed.nameOfMac(p.srcMac)}: ${describeEndpoints(p)}`];
 }
 
-function packetWords(p: TransportPacket): string {
-  return `${endpoint(p.src, p.srcPort)} to ${endpoint(p.dst, p.dstPort)}`;
+function describeEndpoints(p: TransportPacket): string {
+  return `${formatEndpoint(p.src, p.srcPort)} to ${formatEndpoint(p.dst, p.dstPort)}`;
 }
 
 /** Identifies a packet's position in its connection. Undefined for packets that may legitimately repeat. */
-function placeOf(p: TransportPacket): string | undefined {
+function getSequenceKey(p: TransportPacket): string | undefined {
   if (p.kind === 'sctp') return p.chunk === 'data' || p.chunk === 'init' ? p.payload.toString('base64') : undefined;
   if (p.kind !== 'tcp' || p.rst || !(p.syn || p.fin || p.payload.length > 0)) return undefined;
   return [p.seq, p.syn, p.fin, p.payload.length].join(' ');
@@ -234,26 +245,30 @@ interface Retransmission {
  * Returns whether stalls explain a retransmission. They must total `minStallMs`, or half the gap for an early
  * retransmission (tail loss probe, RFC 8985).
  */
-function isExplained(bed: Testbed, { packet, before }: Retransmission, least: number): boolean {
-  return bed.stalls.during(before, packet.at) >= Math.min(1000 * least, (packet.at - before) / 2);
+function isExplainedByStall(
+  testbed: Testbed,
+  { packet, before: previousUs }: Retransmission,
+  minStallMs: number,
+): boolean {
+  return testbed.stalls.during(previousUs, packet.at) >= Math.min(1000 * minStallMs, (packet.at - previousUs) / 2);
 }
 
 /**
  * Finds packets that appear twice on a segment with the same addresses and sequence position. Forwarded copies differ
  * in MAC address or encapsulation. Connections opened before the batch are ignored.
  */
-function repeated(packets: readonly Packet[]): readonly Retransmission[] {
-  const opened = openedIn(packets);
-  const seen = new Map<string, number>();
+function findRetransmissions(packets: readonly Packet[]): readonly Retransmission[] {
+  const opened = findOpenedConnections(packets);
+  const lastSentUs = new Map<string, number>();
   const segments = packets.filter((p): p is TransportPacket => 'srcPort' in p);
   return segments.flatMap((p) => {
-    const place = placeOf(p);
-    if (place === undefined || !opened.has(connectionOf(p))) return [];
+    const sequenceKey = getSequenceKey(p);
+    if (sequenceKey === undefined || !opened.has(getConnectionKey(p))) return [];
     const { segment, vlan, srcMac, dstMac, outer } = p;
-    const wrap = outer && [outer.src, outer.dst];
-    const key = JSON.stringify([segment, vlan, srcMac, dstMac, wrap, packetWords(p), place]);
-    const before = seen.get(key);
-    seen.set(key, p.at);
-    return before === undefined ? [] : [{ packet: p, before }];
+    const outerAddresses = outer && [outer.src, outer.dst];
+    const key = JSON.stringify([segment, vlan, srcMac, dstMac, outerAddresses, describeEndpoints(p), sequenceKey]);
+    const previousUs = lastSentUs.get(key);
+    lastSentUs.set(key, p.at);
+    return previousUs === undefined ? [] : [{ packet: p, before: previousUs }];
   });
 }

@@ -1,6 +1,6 @@
 import * as z from 'zod';
 import type { Service } from '../model/service.ts';
-import { readSaid } from '../said.ts';
+import { parseJsonWithSchema } from '../said.ts';
 
 /** One request of a client, as reported by the client and the real server (images/node/src/request/request.c). */
 export interface RequestResult {
@@ -28,7 +28,7 @@ export interface RequestResult {
   readonly namedClient: string;
 }
 
-const REQUEST = z.strictObject({
+const REQUEST_SCHEMA = z.strictObject({
   status: z.int().nonnegative(),
   port: z.int().nonnegative(),
   source: z.string(),
@@ -39,31 +39,37 @@ const REQUEST = z.strictObject({
   answer: z.string(),
 });
 
-const SAID = z
+const RESPONSE_BODY_SCHEMA = z
   .object({ server: z.string(), client: z.string(), asked: z.string(), toa: z.string(), uoa: z.string() })
   .partial();
 
 /** Parses a client's output and resolves the names of the real servers that responded. */
-export function answersOf(service: Service, output: string): readonly RequestResult[] {
+export function parseServiceRequests(service: Service, output: string): readonly RequestResult[] {
   return parseRequests(output).map((r) => ({
     ...r,
-    server: nameAt(service, r.server, Number(r.asked.slice(r.asked.lastIndexOf(':') + 1))),
+    server: getServerNameByPort(service, r.server, Number(r.asked.slice(r.asked.lastIndexOf(':') + 1))),
   }));
 }
 
 /** Returns the name of the real server at a node and port. */
-export function nameAt({ reals }: Service, node: string, port: number): string {
-  return reals.find((r) => r.node === node && r.port === port)?.name ?? node;
+export function getServerNameByPort({ reals: realServers }: Service, node: string, port: number): string {
+  return realServers.find((r) => r.node === node && r.port === port)?.name ?? node;
 }
 
 /** Parses the output of `ask`; ignores lines that are not from `ask`. */
 export function parseRequests(output: string): RequestResult[] {
   return output.split('\n').flatMap((line): RequestResult[] => {
-    const parsed = readSaid(REQUEST, line);
+    const parsed = parseJsonWithSchema(REQUEST_SCHEMA, line);
     if (!parsed) return [];
     const { answer, ...rest } = parsed;
     // The body is untrusted and may not be the built-in server's JSON.
-    const { server = '', client = '', asked = '', toa = '', uoa = toa } = readSaid(SAID, answer) ?? {};
+    const {
+      server = '',
+      client = '',
+      asked = '',
+      toa = '',
+      uoa = toa,
+    } = parseJsonWithSchema(RESPONSE_BODY_SCHEMA, answer) ?? {};
     return [{ ...rest, server, seenClient: client, asked, namedClient: uoa }];
   });
 }

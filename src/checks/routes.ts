@@ -1,23 +1,23 @@
 import * as z from 'zod';
-import { eventually } from '../eventually.ts';
+import { pollUntil } from '../eventually.ts';
 import { isBgp, type RoutingDomain } from '../model/bgp.ts';
 import type { Budget } from '../model/check-summary.ts';
-import { isAsMade } from '../model/customization.ts';
+import { isUnmodifiedNode } from '../model/customization.ts';
 import type { Lab } from '../model/lab.ts';
-import { familyOf, nodeAt, nodeOf, serviceOf } from '../model/lookup.ts';
+import { findNodeByAddress, getAddressFamily, getNode, getService } from '../model/lookup.ts';
 import type { Bfd } from '../model/ospf.ts';
 import { formatMs } from '../net/duration.ts';
-import { CONNECT_S } from '../nodes/bgp-conf.ts';
-import { retransmission, vipsOf } from '../nodes/domain.ts';
+import { BGP_CONNECT_RETRY_SECONDS } from '../nodes/bgp-conf.ts';
+import { getDomainVips, ospfRetransmitIntervalMs } from '../nodes/domain.ts';
 import { ObservationError } from '../plan/hand.ts';
-import { readSaid } from '../said.ts';
+import { parseJsonWithSchema } from '../said.ts';
 import { SCHEDULING_MARGIN_MS } from './adverts.ts';
 import type { Testbed } from './bed.ts';
-import { enoughFor } from './chance.ts';
+import { minSamplesToReachAll } from './chance.ts';
 import type { CheckSpec } from './check.ts';
-import { tally } from './path.ts';
-import { kept } from './served.ts';
-import { arrivals, type Traffic } from './traffic.ts';
+import { formatTally } from './path.ts';
+import { findLocalConnections } from './served.ts';
+import { findServerArrivals, type Traffic } from './traffic.ts';
 
 const GATEWAY = { gateway: z.string().optional() };
 const ROUTES = z.array(z.object({ ...GATEWAY, nexthops: z.array(z.object(GATEWAY)).optional() }));
@@ -35,35 +35,35 @@ const BFD_PEERS = z.array(
  * Parses a JSON list printed by a router.
  * @throws ObservationError if it does not match the schema.
  */
-function read<T>(shape: z.ZodType<T[]>, router: string, text: string): T[] {
-  const list = text.trim() === '' ? [] : readSaid(shape, text);
+function parseRouterList<T>(schema: z.ZodType<T[]>, router: string, text: string): T[] {
+  const list = text.trim() === '' ? [] : parseJsonWithSchema(schema, text);
   if (!list) throw new ObservationError(`could not parse the routes of ${router}`);
   return list;
 }
 
 /** Returns the directors that are next hops for a VIP in a router's kernel routing table (ip-route(8)). */
-export async function nextHops(bed: Testbed, router: string, vip: string): Promise<readonly string[]> {
-  const routes = read(
+export async function readNextHops(testbed: Testbed, router: string, vip: string): Promise<readonly string[]> {
+  const routes = parseRouterList(
     ROUTES,
     router,
-    await bed.run(router, ['ip', `-${familyOf(vip)}`, '-json', 'route', 'show', vip]),
+    await testbed.run(router, ['ip', `-${getAddressFamily(vip)}`, '-json', 'route', 'show', vip]),
   );
   const gateways = routes.flatMap((r) => r.nexthops?.map((h) => h.gateway) ?? [r.gateway]);
-  return gateways.map((g) => nodeAt(bed.lab, g ?? '')?.name ?? `${g}`).sort();
+  return gateways.map((g) => findNodeByAddress(testbed.lab, g ?? '')?.name ?? `${g}`).sort();
 }
 
 /** Returns the BFD sessions of a router with directors of a domain, according to FRR's bfdd. */
-async function bfdSessions(
-  bed: Testbed,
+async function readBfdSessions(
+  testbed: Testbed,
   router: string,
   { family }: RoutingDomain,
 ): Promise<z.infer<typeof BFD_PEERS>> {
-  const peers = read(BFD_PEERS, router, await bed.run(router, ['vtysh', '-c', 'show bfd peers json']));
-  return peers.filter(({ peer }) => familyOf(peer) === family);
+  const peers = parseRouterList(BFD_PEERS, router, await testbed.run(router, ['vtysh', '-c', 'show bfd peers json']));
+  return peers.filter(({ peer }) => getAddressFamily(peer) === family);
 }
 
 /** Returns the interval at which a router expects BFD packets from a director (RFC 5880 §6.8.4). */
-function heardEvery(session: z.infer<typeof BFD_PEERS>[number]): number {
+function negotiatedIntervalMs(session: z.infer<typeof BFD_PEERS>[number]): number {
   return Math.max(session['receive-interval'], session['remote-transmit-interval']);
 }
 
@@ -72,14 +72,16 @@ function heardEvery(session: z.infer<typeof BFD_PEERS>[number]): number {
  * starts at 1 s and applies its timers shortly afterwards (RFC 5880 §6.8.3); until then, detection takes 3 s. Sessions
  * in the other address family are ignored.
  */
-async function bfdUp(
-  bed: Testbed,
+async function readUpBfdPeers(
+  testbed: Testbed,
   router: string,
   domain: RoutingDomain,
-  every = Number.POSITIVE_INFINITY,
+  maxIntervalMs = Number.POSITIVE_INFINITY,
 ): Promise<readonly string[]> {
-  const up = (await bfdSessions(bed, router, domain)).filter((p) => p.status === 'up' && heardEvery(p) <= every);
-  return up.flatMap(({ peer }) => nodeAt(bed.lab, peer)?.name ?? []);
+  const up = (await readBfdSessions(testbed, router, domain)).filter(
+    (p) => p.status === 'up' && negotiatedIntervalMs(p) <= maxIntervalMs,
+  );
+  return up.flatMap(({ peer }) => findNodeByAddress(testbed.lab, peer)?.name ?? []);
 }
 
 /** Milliseconds until BGP tries to connect for the first time (FRR's bgpd, BGP_INIT_START_TIMER). */
@@ -91,19 +93,19 @@ const BGP_START_MS = 1000;
  * the designated router election (§9.1, WaitTimer).
  * BGP: two start and connect attempts, because bgpd closes both connections after a collision (RFC 4271 §6.8).
  */
-export function joining(domain: RoutingDomain): Budget {
+export function getAdjacencyBudget(domain: RoutingDomain): Budget {
   if (isBgp(domain)) {
-    const connect = CONNECT_S * 1000;
+    const connectMs = BGP_CONNECT_RETRY_SECONDS * 1000;
     return {
-      ms: 2 * (BGP_START_MS + connect),
-      words: `2 × (BGP start ${formatMs(BGP_START_MS)} + connect ${formatMs(connect)})`,
+      ms: 2 * (BGP_START_MS + connectMs),
+      words: `2 × (BGP start ${formatMs(BGP_START_MS)} + connect ${formatMs(connectMs)})`,
     };
   }
-  const [hello, again] = [domain.hello, retransmission(domain)];
-  const elects = domain.shared.length > 0;
+  const [helloMs, retransmitMs] = [domain.hello, ospfRetransmitIntervalMs(domain)];
+  const electsDesignatedRouter = domain.shared.length > 0;
   return {
-    ms: 2 * hello + 2 * again + (elects ? domain.dead : 0),
-    words: `2 × hello ${formatMs(hello)} + 2 × retransmission ${formatMs(again)}${elects ? ` + dead interval ${formatMs(domain.dead)} for the designated router election` : ''}`,
+    ms: 2 * helloMs + 2 * retransmitMs + (electsDesignatedRouter ? domain.dead : 0),
+    words: `2 × hello ${formatMs(helloMs)} + 2 × retransmission ${formatMs(retransmitMs)}${electsDesignatedRouter ? ` + dead interval ${formatMs(domain.dead)} for the designated router election` : ''}`,
   };
 }
 
@@ -111,19 +113,19 @@ export function joining(domain: RoutingDomain): Budget {
  * Returns how long a change can take to reach a neighbour's routing table. OSPF throttles both LSAs and SPF runs (5 s
  * each by default in FRR). BGP runs with `advertisement-interval 0`.
  */
-export function spreading(domain: RoutingDomain): Budget {
+export function getPropagationBudget(domain: RoutingDomain): Budget {
   return isBgp(domain)
     ? { ms: 0, words: 'immediate BGP update' }
     : { ms: 2 * domain.throttle, words: `LSA and SPF throttle 2 × ${formatMs(domain.throttle)}` };
 }
 
 /** Returns the protocol name that prefixes check IDs. */
-export function protocolOf(domain: RoutingDomain): 'ospf' | 'bgp' {
+export function getRoutingProtocol(domain: RoutingDomain): 'ospf' | 'bgp' {
   return isBgp(domain) ? 'bgp' : 'ospf';
 }
 
 /** Returns how long a neighbour that falls silent counts as alive. */
-export function silence(domain: RoutingDomain): Budget {
+export function getNeighbourTimeoutBudget(domain: RoutingDomain): Budget {
   return isBgp(domain)
     ? { ms: domain.hold, words: `hold time ${formatMs(domain.hold)}` }
     : { ms: domain.dead, words: `dead interval ${formatMs(domain.dead)}` };
@@ -133,53 +135,57 @@ export function silence(domain: RoutingDomain): Budget {
  * Returns how long BFD can take to recover after routes are restored. A new session sends once a second until timers
  * are negotiated (RFC 5880 §6.8.3), and a peer that responded to the old session first waits for it to time out.
  */
-function watchedAgain({ misses }: Bfd): number {
+function bfdRecoveryMs({ misses }: Bfd): number {
   return (misses + 3) * 1000;
 }
 
 /** Checks that every router has exactly these directors as next hops for each VIP, with BFD up if configured. */
-export function nextHopsCheck(
+export function buildNextHopsCheck(
   id: string,
   lab: Lab,
   domain: RoutingDomain,
   members: readonly string[],
   budget: Budget,
 ): CheckSpec {
-  const vips = vipsOf(lab, domain);
-  const wanted = [...members].sort().join(', ');
-  const began = performance.now();
-  const within = budget.ms + SCHEDULING_MARGIN_MS;
+  const vips = getDomainVips(lab, domain);
+  const expectedHops = [...members].sort().join(', ');
+  const startMs = performance.now();
+  const timeoutMs = budget.ms + SCHEDULING_MARGIN_MS;
   return {
     id,
     subject: domain.name,
     promise: `${domain.routers.join(' and ')} ${domain.routers.length > 1 ? 'route' : 'routes'} ${vips.join(' and ')} to ${members.join(' and ') || 'no director'} within ${formatMs(budget.ms)} (${budget.words}), margin ${formatMs(SCHEDULING_MARGIN_MS)}`,
-    within: within + (domain.bfd ? watchedAgain(domain.bfd) : 0),
+    within: timeoutMs + (domain.bfd ? bfdRecoveryMs(domain.bfd) : 0),
     every: 50,
-    look: async (bed) => {
-      const late = performance.now() - began >= within;
-      const seen = await Promise.all(
+    look: async (testbed) => {
+      const timedOut = performance.now() - startMs >= timeoutMs;
+      const routes = await Promise.all(
         domain.routers.flatMap((router) =>
-          vips.map(async (vip) => ({ router, vip, to: (await nextHops(bed, router, vip)).join(', ') })),
+          vips.map(async (vip) => ({ router, vip, to: (await readNextHops(testbed, router, vip)).join(', ') })),
         ),
       );
-      const up = domain.bfd ? await Promise.all(domain.routers.map((router) => bfdUp(bed, router, domain))) : [];
-      const after = performance.now() - began;
-      const right = seen.every((s) => s.to === wanted);
+      const up = domain.bfd
+        ? await Promise.all(domain.routers.map((router) => readUpBfdPeers(testbed, router, domain)))
+        : [];
+      const elapsedMs = performance.now() - startMs;
+      const routesMatch = routes.every((s) => s.to === expectedHops);
       return {
-        ok: right && up.every((u) => members.every((m) => u.includes(m))),
-        final: late && !right,
-        seen: `${seen.map((s) => `${s.router}: ${s.vip} to ${s.to || 'none'}`).join('; ')}${up.map((u) => `, BFD with ${[...u].sort().join(', ') || 'none'}`).join('')}, after ${formatMs(after)}`,
-        figures: { convergenceMs: after },
+        ok: routesMatch && up.every((u) => members.every((m) => u.includes(m))),
+        final: timedOut && !routesMatch,
+        seen: `${routes.map((s) => `${s.router}: ${s.vip} to ${s.to || 'none'}`).join('; ')}${up.map((u) => `, BFD with ${[...u].sort().join(', ') || 'none'}`).join('')}, after ${formatMs(elapsedMs)}`,
+        figures: { convergenceMs: elapsedMs },
       };
     },
   };
 }
 
 /** Returns the nodes whose FRR timers cannot have been changed by custom files or scripts. */
-function timedByLab(lab: Lab, names: readonly string[]): readonly string[] {
+function filterNodesWithLabTimers(lab: Lab, names: readonly string[]): readonly string[] {
   return names.filter((name) => {
-    const node = nodeOf(lab, name);
-    return isAsMade(node, lab.scenario) && !Object.keys(node.files).some((path) => path.startsWith('/etc/frr/'));
+    const node = getNode(lab, name);
+    return (
+      isUnmodifiedNode(node, lab.scenario) && !Object.keys(node.files).some((path) => path.startsWith('/etc/frr/'))
+    );
   });
 }
 
@@ -189,41 +195,43 @@ const BGP_NEIGHBOURS = z.record(z.string(), z.object({ minBtwnAdvertisementRunsT
  * Reads how long a node's routing daemon may delay a change: the BGP advertisement interval, or the OSPF LSA and SPF
  * throttles.
  */
-async function holdsBack(bed: Testbed, node: string, domain: RoutingDomain): Promise<number> {
-  const shown = async (of: string) => await bed.run(node, ['vtysh', '-c', `show ${of}`]);
+async function readUpdateDelayMs(testbed: Testbed, node: string, domain: RoutingDomain): Promise<number> {
+  const show = async (topic: string) => await testbed.run(node, ['vtysh', '-c', `show ${topic}`]);
   if (isBgp(domain)) {
-    const neighbours = readSaid(BGP_NEIGHBOURS, await shown('bgp neighbors json'));
+    const neighbours = parseJsonWithSchema(BGP_NEIGHBOURS, await show('bgp neighbors json'));
     if (!neighbours) throw new ObservationError(`could not parse the BGP neighbours of ${node}`);
-    const own = Object.entries(neighbours).filter(([address]) => familyOf(address) === domain.family);
-    return Math.max(0, ...own.map(([, n]) => n.minBtwnAdvertisementRunsTimerMsecs));
+    const sessions = Object.entries(neighbours).filter(([address]) => getAddressFamily(address) === domain.family);
+    return Math.max(0, ...sessions.map(([, n]) => n.minBtwnAdvertisementRunsTimerMsecs));
   }
-  const text = await shown(domain.family === 4 ? 'ip ospf' : 'ipv6 ospf6');
-  const times =
+  const text = await show(domain.family === 4 ? 'ip ospf' : 'ipv6 ospf6');
+  const timerPattern =
     /(?:Initial SPF scheduling delay|Maximum hold time between consecutive SPFs|LSA minimum interval) (\d+)/g;
-  const found = [...text.matchAll(times)].map(([, ms]) => Number(ms));
-  if (found.length < 2) throw new ObservationError(`could not parse the OSPF timers of ${node}`);
-  return Math.max(...found);
+  const timersMs = [...text.matchAll(timerPattern)].map(([, ms]) => Number(ms));
+  if (timersMs.length < 2) throw new ObservationError(`could not parse the OSPF timers of ${node}`);
+  return Math.max(...timersMs);
 }
 
 /**
  * Checks that route update timers match the lab file, since failover budgets depend on them. Skips customized nodes.
  */
-export function paceChecks(lab: Lab, domain: RoutingDomain): readonly CheckSpec[] {
-  const nodes = timedByLab(lab, [...domain.members, ...domain.routers]);
-  const most = isBgp(domain) ? 0 : domain.throttle;
+export function buildRoutingTimerChecks(lab: Lab, domain: RoutingDomain): readonly CheckSpec[] {
+  const nodes = filterNodesWithLabTimers(lab, [...domain.members, ...domain.routers]);
+  const maxDelayMs = isBgp(domain) ? 0 : domain.throttle;
   if (nodes.length === 0) return [];
   return [
     {
-      id: `${protocolOf(domain)}.pace`,
+      id: `${getRoutingProtocol(domain)}.pace`,
       subject: domain.name,
-      promise: `${nodes.join(' and ')} ${isBgp(domain) ? 'send BGP updates immediately' : `announce changes and recalculate routes within ${formatMs(most)}`}`,
+      promise: `${nodes.join(' and ')} ${isBgp(domain) ? 'send BGP updates immediately' : `announce changes and recalculate routes within ${formatMs(maxDelayMs)}`}`,
       within: 0,
       every: 0,
-      look: async (bed) => {
-        const each = await Promise.all(nodes.map(async (node) => ({ node, ms: await holdsBack(bed, node, domain) })));
+      look: async (testbed) => {
+        const results = await Promise.all(
+          nodes.map(async (node) => ({ node, ms: await readUpdateDelayMs(testbed, node, domain) })),
+        );
         return {
-          ok: each.every(({ ms }) => ms <= most),
-          seen: each.map((e) => `${e.node}: ${formatMs(e.ms)}`).join('; '),
+          ok: results.every(({ ms }) => ms <= maxDelayMs),
+          seen: results.map((e) => `${e.node}: ${formatMs(e.ms)}`).join('; '),
         };
       },
     },
@@ -231,29 +239,34 @@ export function paceChecks(lab: Lab, domain: RoutingDomain): readonly CheckSpec[
 }
 
 /** Checks that BFD timers match the lab file, since slower ones lengthen an outage. Skips customized directors. */
-export function bfdChecks(lab: Lab, domain: RoutingDomain): readonly CheckSpec[] {
+export function buildBfdChecks(lab: Lab, domain: RoutingDomain): readonly CheckSpec[] {
   const { bfd, routers } = domain;
-  const members = timedByLab(lab, domain.members);
+  const members = filterNodesWithLabTimers(lab, domain.members);
   if (!bfd || members.length === 0) return [];
-  const meant = `interval ${formatMs(bfd.every)}, multiplier ${bfd.misses}`;
+  const expectedTimers = `interval ${formatMs(bfd.every)}, multiplier ${bfd.misses}`;
   return [
     {
-      id: `${protocolOf(domain)}.bfd`,
+      id: `${getRoutingProtocol(domain)}.bfd`,
       subject: domain.name,
-      promise: `BFD on ${routers.join(' and ')} monitors ${members.join(' and ')} with the configured timers: ${meant}`,
-      within: joining(domain).ms + watchedAgain(bfd) + SCHEDULING_MARGIN_MS,
+      promise: `BFD on ${routers.join(' and ')} monitors ${members.join(' and ')} with the configured timers: ${expectedTimers}`,
+      within: getAdjacencyBudget(domain).ms + bfdRecoveryMs(bfd) + SCHEDULING_MARGIN_MS,
       every: 100,
-      look: async (bed) => {
-        const each = await Promise.all(
+      look: async (testbed) => {
+        const results = await Promise.all(
           routers.map(async (router) =>
-            (await bfdSessions(bed, router, domain)).map((session) => ({
-              member: nodeAt(bed.lab, session.peer)?.name ?? session.peer,
-              seen: `interval ${formatMs(heardEvery(session))}, multiplier ${session['remote-detect-multiplier']}`,
+            (await readBfdSessions(testbed, router, domain)).map((session) => ({
+              member: findNodeByAddress(testbed.lab, session.peer)?.name ?? session.peer,
+              seen: `interval ${formatMs(negotiatedIntervalMs(session))}, multiplier ${session['remote-detect-multiplier']}`,
             })),
           ),
         );
-        const ok = each.every((own) => members.every((m) => own.some((s) => s.member === m && s.seen === meant)));
-        return { ok, seen: each.flatMap((own) => own.map((s) => `${s.member}: ${s.seen}`)).join('; ') || 'no session' };
+        const ok = results.every((sessions) =>
+          members.every((m) => sessions.some((s) => s.member === m && s.seen === expectedTimers)),
+        );
+        return {
+          ok,
+          seen: results.flatMap((sessions) => sessions.map((s) => `${s.member}: ${s.seen}`)).join('; ') || 'no session',
+        };
       },
     },
   ];
@@ -263,56 +276,56 @@ export function bfdChecks(lab: Lab, domain: RoutingDomain): readonly CheckSpec[]
  * Waits until every router has routes to all directors, with BFD up if configured. Returns silently on timeout; the
  * next hops check reports the problem.
  */
-export async function routesSettle(bed: Testbed, domain: RoutingDomain): Promise<void> {
-  const within = 2 * (joining(domain).ms + spreading(domain).ms) + SCHEDULING_MARGIN_MS;
-  const { look } = nextHopsCheck('', bed.lab, domain, domain.members, { ms: within, words: '' });
+export async function waitForRoutes(testbed: Testbed, domain: RoutingDomain): Promise<void> {
+  const timeoutMs = 2 * (getAdjacencyBudget(domain).ms + getPropagationBudget(domain).ms) + SCHEDULING_MARGIN_MS;
+  const { look: observe } = buildNextHopsCheck('', testbed.lab, domain, domain.members, { ms: timeoutMs, words: '' });
   const { bfd, members, routers } = domain;
-  const watched = async () =>
+  const isBfdReady = async () =>
     !bfd ||
-    (await Promise.all(routers.map((router) => bfdUp(bed, router, domain, bfd.every)))).every((up) =>
+    (await Promise.all(routers.map((router) => readUpBfdPeers(testbed, router, domain, bfd.every)))).every((up) =>
       members.every((m) => up.includes(m)),
     );
-  const all = async () => {
+  const poll = async () => {
     try {
-      return (await look(bed)).ok && (await watched()) ? true : undefined;
+      return (await observe(testbed)).ok && (await isBfdReady()) ? true : undefined;
     } catch (error) {
       if (error instanceof ObservationError) return undefined;
       throw error;
     }
   };
-  await eventually(all, { within, every: 50, signal: bed.signal });
+  await pollUntil(poll, { within: timeoutMs, every: 50, signal: testbed.signal });
 }
 
 /**
  * Checks that every director announcing a VIP gets connections. ECMP picks a path by hash, so if the first batch misses
  * a director, enough extra connections are opened to rule out chance.
  */
-export function spreadCheck(
+export function buildEcmpCheck(
   lab: Lab,
   domain: RoutingDomain,
   service: string,
   traffic: () => Promise<Traffic>,
-  more: (count: number) => Promise<Traffic>,
+  sendMore: (count: number) => Promise<Traffic>,
 ): CheckSpec {
   return {
-    id: `${protocolOf(domain)}.spread`,
+    id: `${getRoutingProtocol(domain)}.spread`,
     subject: service,
     promise: `connections are spread over ${domain.members.join(' and ')}`,
     within: 0,
     every: 0,
-    look: async (bed) => {
-      const parts = [await traffic()];
-      const own = serviceOf(lab, service);
-      const by = () =>
-        parts.flatMap((t) => [
-          ...arrivals(lab, own, t.packets).map((packet) => bed.nameOfMac(packet.srcMac)),
-          ...kept(lab, own, t).map(({ node }) => node),
+    look: async (testbed) => {
+      const batches = [await traffic()];
+      const target = getService(lab, service);
+      const getForwarders = () =>
+        batches.flatMap((t) => [
+          ...findServerArrivals(lab, target, t.packets).map((packet) => testbed.nameOfMac(packet.srcMac)),
+          ...findLocalConnections(lab, target, t).map(({ node }) => node),
         ]);
-      const all = () => domain.members.every((m) => by().includes(nodeOf(lab, m).name));
+      const reachedAll = () => domain.members.every((m) => getForwarders().includes(getNode(lab, m).name));
       // A stalled director may have briefly lost its route since the routes were checked.
-      if (!all()) await routesSettle(bed, domain);
-      if (!all()) parts.push(await more(enoughFor(domain.members.map(() => 1))));
-      return { ok: all(), seen: tally(by()), evidence: parts.flatMap((t) => t.evidence) };
+      if (!reachedAll()) await waitForRoutes(testbed, domain);
+      if (!reachedAll()) batches.push(await sendMore(minSamplesToReachAll(domain.members.map(() => 1))));
+      return { ok: reachedAll(), seen: formatTally(getForwarders()), evidence: batches.flatMap((t) => t.evidence) };
     },
   };
 }

@@ -1,18 +1,18 @@
-import { appOf } from '../apps/index.ts';
+import { getServiceApp } from '../apps/index.ts';
 import type { Lab } from '../model/lab.ts';
-import { realName } from '../model/lookup.ts';
+import { getRealServerName } from '../model/lookup.ts';
 import type { RealServer, Service } from '../model/service.ts';
-import { roundOf, takers, turnOf } from '../model/turn.ts';
-import { endpoint } from '../net/cidr.ts';
+import { getConnectionsPerRound, getRoundLength, getSchedulableServers } from '../model/turn.ts';
+import { formatEndpoint } from '../net/cidr.ts';
 import { ObservationError } from '../plan/hand.ts';
-import { without } from './aside.ts';
+import { withServersExcluded } from './aside.ts';
 import type { Testbed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
-import { byClient, byConnection, byDestination, maglev } from './hashing.ts';
-import { hold, MOST_HELD } from './hold.ts';
-import { judged, tally } from './path.ts';
+import { destinationHashCheck, maglevHashCheck, portHashCheck, sourceHashCheck } from './hashing.ts';
+import { holdConnections, MAX_HELD_CONNECTIONS } from './hold.ts';
+import { defineTrafficCheck, formatTally } from './path.ts';
 import type { RequestResult } from './requests.ts';
-import { arrivals, ask, REQUESTS, servers, type Traffic } from './traffic.ts';
+import { findServerArrivals, getRespondingServers, REQUESTS_PER_BATCH, sendRequests, type Traffic } from './traffic.ts';
 import type { IsolatedCheck } from './trial.ts';
 
 /** Number of connections allowed out of order, since another client's connection can advance the scheduler. */
@@ -22,7 +22,7 @@ const TOLERANCE = 1;
  * Returns how far a server's connection count may deviate from its share. Each worker of a director schedules
  * independently and may be mid-cycle.
  */
-function slackOf(lab: Lab): number {
+function getTolerance(lab: Lab): number {
   const workers = Math.max(1, ...lab.nodes.map((n) => n.workers ?? 1));
   return workers > 1 ? workers + TOLERANCE : TOLERANCE;
 }
@@ -31,32 +31,40 @@ function slackOf(lab: Lab): number {
 const ROUNDS = 4;
 
 /** Checks the rr scheduler (ipvsadm(8), -s) against the shared traffic batch. */
-export function schedulerChecks(lab: Lab, service: Service, traffic: () => Promise<Traffic>): readonly CheckSpec[] {
-  const { namesServer, oneWay } = appOf(service);
-  if (service.scheduler !== 'rr' || service.persistence || !namesServer) return [];
-  const names = takers(service).map(realName).join(', ');
-  const slack = slackOf(lab);
+export function buildRoundRobinChecks(
+  lab: Lab,
+  service: Service,
+  traffic: () => Promise<Traffic>,
+): readonly CheckSpec[] {
+  const { namesServer: identifiesServer, oneWay } = getServiceApp(service);
+  if (service.scheduler !== 'rr' || service.persistence || !identifiesServer) return [];
+  const names = getSchedulableServers(service).map(getRealServerName).join(', ');
+  const tolerance = getTolerance(lab);
   // The capture does not show which worker handled a connection.
-  const counts = oneWay || slack > TOLERANCE;
+  const compareTotals = oneWay || tolerance > TOLERANCE;
   return [
-    judged(
+    defineTrafficCheck(
       'scheduler.rr',
       service,
-      counts
-        ? `${names} get equal shares, ±${slack} ${oneWay ? 'to allow for other clients' : 'because each worker schedules independently'}`
-        : `${names} ${takers(service).length === 1 ? 'gets every connection' : 'get connections in rotation'}, with at most ${TOLERANCE} out of order`,
+      compareTotals
+        ? `${names} get equal shares, ±${tolerance} ${oneWay ? 'to allow for other clients' : 'because each worker schedules independently'}`
+        : `${names} ${getSchedulableServers(service).length === 1 ? 'gets every connection' : 'get connections in rotation'}, with at most ${TOLERANCE} out of order`,
       traffic,
-      (bed, t) => {
-        const order = servers(t.stretches[0].requests);
-        const all = takers(service).every((r) => order.includes(realName(r)));
+      (testbed, batch) => {
+        const order = getRespondingServers(batch.stretches[0].requests);
+        const reachedAll = getSchedulableServers(service).every((r) => order.includes(getRealServerName(r)));
         // One-way datagrams are sent back to back and can be reordered before they reach the director.
-        const off = counts ? unequal : outOfTurn;
+        const measureDeviation = compareTotals ? measureImbalance : countRotationBreaks;
         // Each director has its own rotation.
-        const worst = Math.max(...byDirector(bed, service, t).map((own) => off(own, takers(service).length)));
+        const worst = Math.max(
+          ...groupServersByDirector(testbed, service, batch).map((sequence) =>
+            measureDeviation(sequence, getSchedulableServers(service).length),
+          ),
+        );
         return {
-          ok: all && worst <= slack,
-          seen: `${tally(order)}, ${counts ? `largest difference ${worst}` : `${worst} out of order`}`,
-          evidence: t.evidence,
+          ok: reachedAll && worst <= tolerance,
+          seen: `${formatTally(order)}, ${compareTotals ? `largest difference ${worst}` : `${worst} out of order`}`,
+          evidence: batch.evidence,
         };
       },
     ),
@@ -64,88 +72,102 @@ export function schedulerChecks(lab: Lab, service: Service, traffic: () => Promi
 }
 
 /** Groups the responding servers by the director that forwarded each connection. */
-function byDirector(bed: Testbed, service: Service, t: Traffic): readonly (readonly string[])[] {
-  const { requests } = t.stretches[0];
-  if (t.directors.length === 1) return [servers(requests)];
-  const by = new Map(
-    arrivals(bed.lab, service, t.packets).map((p) => [endpoint(p.src, p.srcPort), bed.nameOfMac(p.srcMac)]),
+function groupServersByDirector(testbed: Testbed, service: Service, batch: Traffic): readonly (readonly string[])[] {
+  const { requests } = batch.stretches[0];
+  if (batch.directors.length === 1) return [getRespondingServers(requests)];
+  const directorByClient = new Map(
+    findServerArrivals(testbed.lab, service, batch.packets).map((p) => [
+      formatEndpoint(p.src, p.srcPort),
+      testbed.nameOfMac(p.srcMac),
+    ]),
   );
   // A DNS server does not report the client's address.
-  const from = (r: RequestResult) => r.seenClient || endpoint(r.source, r.port);
-  return t.directors.map((d) => servers(requests.filter((r) => by.get(from(r)) === d.name)));
+  const getClientEndpoint = (r: RequestResult) => r.seenClient || formatEndpoint(r.source, r.port);
+  return batch.directors.map((d) =>
+    getRespondingServers(requests.filter((r) => directorByClient.get(getClientEndpoint(r)) === d.name)),
+  );
 }
 
 /** Returns the difference in connections between the most and least used of `n` servers. */
-function unequal(order: readonly string[], n: number): number {
-  const each = [...new Set(order)].map((server) => count(order, server));
-  return Math.max(0, ...each) - (each.length < n ? 0 : Math.min(...each));
+function measureImbalance(order: readonly string[], n: number): number {
+  const totals = [...new Set(order)].map((server) => countOccurrences(order, server));
+  return Math.max(0, ...totals) - (totals.length < n ? 0 : Math.min(...totals));
 }
 
 /**
  * Counts how often a server repeats within `n` consecutive connections. One foreign connection shifts the rotation and
  * causes n − 1 repeats, which count as a single break.
  */
-export function outOfTurn(order: readonly string[], n: number): number {
-  let times = 0;
+export function countRotationBreaks(order: readonly string[], n: number): number {
+  let breaks = 0;
   for (let i = 0; i < order.length; i++) {
     if (!order.slice(Math.max(0, i - n + 1), i).includes(order[i] ?? '')) continue;
-    times++;
+    breaks++;
     i += n - 2;
   }
-  return times;
+  return breaks;
 }
 
 /**
  * Builds the scheduler checks that need their own traffic. For schedulers that count connections, they are opened one
  * by one and held, so that each choice is predictable.
  */
-export function schedulerTrials(lab: Lab, service: Service): readonly CheckSpec[] {
-  const trial = service.hashesPort ? byConnection : TRIALS[service.scheduler];
+export function buildIsolatedSchedulerChecks(lab: Lab, service: Service): readonly CheckSpec[] {
+  const check = service.hashesPort ? portHashCheck : SCHEDULER_CHECKS[service.scheduler];
   if (
-    !trial ||
+    !check ||
     service.persistence ||
-    !appOf(service).namesServer ||
+    !getServiceApp(service).namesServer ||
     service.protocol === 'udp' ||
     service.reals.length < 2
   )
     return [];
   // With weights such as 10000 and 9999, a cycle would take too long.
-  if (trial === weighted && roundOf(service) > MOST_HELD) return [];
+  if (check === weightedRoundRobinCheck && getRoundLength(service) > MAX_HELD_CONNECTIONS) return [];
   // The check is meaningless unless a server can be overloaded.
-  if (trial === replicated && takers(service).every((r) => r.weight + 1 >= overfull(service))) return [];
+  if (
+    check === replicatedLocalityCheck &&
+    getSchedulableServers(service).every((r) => r.weight + 1 >= connectionsToOverload(service))
+  )
+    return [];
   return [
     {
       id: `scheduler.${service.scheduler}`,
       subject: service.name,
-      promise: trial.promise(service, lab),
+      promise: check.promise(service, lab),
       within: 0,
       every: 0,
-      look: (bed) => trial.look(bed, service),
+      look: (testbed) => check.look(testbed, service),
     },
   ];
 }
 
-function count(values: readonly string[], value: string): number {
+function countOccurrences(values: readonly string[], value: string): number {
   return values.filter((v) => v === value).length;
 }
 
 /** Opens and holds connections one after the other, and returns the server of each. */
-async function held(bed: Testbed, service: Service, n: number): Promise<string[]> {
-  const requests = await hold(bed, service, { count: n });
+async function holdAndListServers(testbed: Testbed, service: Service, n: number): Promise<string[]> {
+  const requests = await holdConnections(testbed, service, { count: n });
   if (requests.length < n) throw new ObservationError(`only ${requests.length} of ${n} connections were opened`);
-  return servers(requests);
+  return getRespondingServers(requests);
 }
 
 /**
  * Predicts the distribution of `n` connections if each goes to the lowest-cost server, with ties going to the first.
  */
-function foretell(service: Service, n: number, cost: (active: number, weight: number) => number): Map<string, number> {
-  const active = new Map(service.reals.map((r) => [realName(r), 0]));
+function predictDistribution(
+  service: Service,
+  n: number,
+  cost: (active: number, weight: number) => number,
+): Map<string, number> {
+  const active = new Map(service.reals.map((r) => [getRealServerName(r), 0]));
   for (let i = 0; i < n; i++) {
     let best: { node: string; cost: number } | undefined;
     for (const r of service.reals) {
-      const c = r.weight === 0 ? Number.POSITIVE_INFINITY : cost(active.get(realName(r)) ?? 0, r.weight);
-      if (!best || c < best.cost) best = { node: realName(r), cost: c };
+      const serverCost =
+        r.weight === 0 ? Number.POSITIVE_INFINITY : cost(active.get(getRealServerName(r)) ?? 0, r.weight);
+      if (!best || serverCost < best.cost) best = { node: getRealServerName(r), cost: serverCost };
     }
     if (best) active.set(best.node, (active.get(best.node) ?? 0) + 1);
   }
@@ -153,53 +175,60 @@ function foretell(service: Service, n: number, cost: (active: number, weight: nu
 }
 
 /** Checks that open connections are distributed as a cost function predicts, allowing for ties. */
-function counting(what: string, cost: (active: number, weight: number) => number): IsolatedCheck {
-  const amount = (service: Service) =>
+function defineLeastCostCheck(policy: string, cost: (active: number, weight: number) => number): IsolatedCheck {
+  const getConnectionCount = (service: Service) =>
     ROUNDS * service.reals.reduce((sum, r) => sum + Math.max(1, Math.min(r.weight, 8)), 0);
   return {
     promise: (s, lab) =>
-      `${amount(s)} concurrent connections are distributed by ${what}: ${[...foretell(s, amount(s), cost)].map(([node, n]) => `${node} ${n}`).join(', ')}, each ±${slackOf(lab)}`,
-    look: async (bed, service) => {
-      const n = amount(service);
-      const seen = await held(bed, service, n);
-      const wanted = foretell(service, n, cost);
+      `${getConnectionCount(s)} concurrent connections are distributed by ${policy}: ${[...predictDistribution(s, getConnectionCount(s), cost)].map(([node, n]) => `${node} ${n}`).join(', ')}, each ±${getTolerance(lab)}`,
+    look: async (testbed, service) => {
+      const n = getConnectionCount(service);
+      const responders = await holdAndListServers(testbed, service, n);
+      const predicted = predictDistribution(service, n, cost);
       return {
-        ok: seen.length === n && [...wanted].every(([node, w]) => Math.abs(count(seen, node) - w) <= slackOf(bed.lab)),
-        seen: tally(seen),
+        ok:
+          responders.length === n &&
+          [...predicted].every(
+            ([node, w]) => Math.abs(countOccurrences(responders, node) - w) <= getTolerance(testbed.lab),
+          ),
+        seen: formatTally(responders),
       };
     },
   };
 }
 
 /** Returns twice the capacity of the server with the highest weight. */
-function overfull(service: Service): number {
-  return 2 * (Math.min(most(service), MOST_HELD) + 1);
+function connectionsToOverload(service: Service): number {
+  return 2 * (Math.min(maxWeight(service), MAX_HELD_CONNECTIONS) + 1);
 }
 
 /**
  * Counts connections sent to a server that was over its weight while another was under half of its own (is_overloaded
  * in the kernel's ip_vs_lblc.c).
  */
-function overloaded({ reals }: Service, seen: readonly string[]): number {
-  const active = (at: number, real: RealServer) => count(seen.slice(0, at), realName(real));
-  return seen.filter((name, i) => {
-    const isFull = reals.some((r) => realName(r) === name && active(i, r) > r.weight);
-    return isFull && reals.some((r) => 2 * active(i, r) < r.weight);
+function countOverloadedChoices({ reals: realServers }: Service, responders: readonly string[]): number {
+  const active = (index: number, realServer: RealServer) =>
+    countOccurrences(responders.slice(0, index), getRealServerName(realServer));
+  return responders.filter((name, i) => {
+    const isFull = realServers.some((r) => getRealServerName(r) === name && active(i, r) > r.weight);
+    return isFull && realServers.some((r) => 2 * active(i, r) < r.weight);
   }).length;
 }
 
 /** Locality: one destination stays with one server until that server has more connections than its weight. */
-const locality: IsolatedCheck = {
+const localityCheck: IsolatedCheck = {
   promise: (s) => `connections to ${s.vip} go to one server until they exceed its weight, then spill over to another`,
-  look: async (bed, service) => {
-    const seen = await held(bed, service, overfull(service));
-    const [first = ''] = seen;
-    const run = seen.findIndex((s) => s !== first);
-    const alone = run < 0 ? seen.length : run;
-    const { weight = 0 } = service.reals.find((r) => realName(r) === first) ?? {};
+  look: async (testbed, service) => {
+    const responders = await holdAndListServers(testbed, service, connectionsToOverload(service));
+    const [first = ''] = responders;
+    const firstSwitch = responders.findIndex((s) => s !== first);
+    const initialCount = firstSwitch < 0 ? responders.length : firstSwitch;
+    const { weight = 0 } = service.reals.find((r) => getRealServerName(r) === first) ?? {};
     return {
-      ok: alone === (takers(service).length > 1 ? Math.min(weight + 1, seen.length) : seen.length),
-      seen: `${alone} to ${first} (weight ${weight}), then ${tally(seen.slice(alone))}`,
+      ok:
+        initialCount ===
+        (getSchedulableServers(service).length > 1 ? Math.min(weight + 1, responders.length) : responders.length),
+      seen: `${initialCount} to ${first} (weight ${weight}), then ${formatTally(responders.slice(initialCount))}`,
     };
   },
 };
@@ -207,12 +236,15 @@ const locality: IsolatedCheck = {
 /**
  * Locality with replication: the kernel may already have several servers for a destination, and caches them for a day.
  */
-const replicated: IsolatedCheck = {
+const replicatedLocalityCheck: IsolatedCheck = {
   promise: (s) => `a server for ${s.vip} with more connections than its weight gets no new ones while another is idle`,
-  look: async (bed, service) => {
-    const seen = await held(bed, service, overfull(service));
-    const wrong = overloaded(service, seen);
-    return { ok: wrong === 0, seen: `${tally(seen)}; ${wrong} went to an overloaded server while another was idle` };
+  look: async (testbed, service) => {
+    const responders = await holdAndListServers(testbed, service, connectionsToOverload(service));
+    const wrong = countOverloadedChoices(service, responders);
+    return {
+      ok: wrong === 0,
+      seen: `${formatTally(responders)}; ${wrong} went to an overloaded server while another was idle`,
+    };
   },
 };
 
@@ -220,107 +252,117 @@ const replicated: IsolatedCheck = {
  * Returns the real servers with the highest non-zero weight. The kernel breaks ties by table order, which depends on
  * when each was added.
  */
-function heaviest(reals: readonly RealServer[]): readonly string[] {
-  const most = Math.max(1, ...reals.map((r) => r.weight));
-  return reals.filter((r) => r.weight === most).map(realName);
+function findHighestWeighted(realServers: readonly RealServer[]): readonly string[] {
+  const highestWeight = Math.max(1, ...realServers.map((r) => r.weight));
+  return realServers.filter((r) => r.weight === highestWeight).map(getRealServerName);
 }
 
 /** Returns the candidates for the scheduler's first and second choice. */
-function inTurn({ reals }: Service): readonly [readonly string[], readonly string[]] {
-  const first = heaviest(reals);
-  return [first, first.length > 1 ? first : heaviest(reals.filter((r) => !first.includes(realName(r))))];
+function getPreferredServers({ reals: realServers }: Service): readonly [readonly string[], readonly string[]] {
+  const first = findHighestWeighted(realServers);
+  return [
+    first,
+    first.length > 1 ? first : findHighestWeighted(realServers.filter((r) => !first.includes(getRealServerName(r)))),
+  ];
 }
 
-const failover: IsolatedCheck = {
+const failoverCheck: IsolatedCheck = {
   promise: (s) => {
-    const [first, second] = inTurn(s).map((names) => names.join(' or ') || 'no server');
+    const [first, second] = getPreferredServers(s).map((names) => names.join(' or ') || 'no server');
     return `all connections go to ${first} (highest weight), and to ${second} when it is drained`;
   },
-  look: async (bed, service) => {
-    const [first, second] = inTurn(service);
-    const before = servers(await ask(bed, service, {}));
-    const [one = ''] = before;
-    const after = await without(
-      bed,
+  look: async (testbed, service) => {
+    const [first, second] = getPreferredServers(service);
+    const before = getRespondingServers(await sendRequests(testbed, service, {}));
+    const [chosen = ''] = before;
+    const after = await withServersExcluded(
+      testbed,
       service,
-      service.reals.filter((r) => realName(r) === one),
+      service.reals.filter((r) => getRealServerName(r) === chosen),
       'drained',
-      async () => servers(await ask(bed, service, {})),
+      async () => getRespondingServers(await sendRequests(testbed, service, {})),
     );
-    const only = (seen: readonly string[], names: readonly string[]) =>
-      seen.length === (names.length > 0 ? REQUESTS : 0) && seen.every((s) => s === seen[0] && names.includes(s));
+    const allWentToOneOf = (responders: readonly string[], names: readonly string[]) =>
+      responders.length === (names.length > 0 ? REQUESTS_PER_BATCH : 0) &&
+      responders.every((s) => s === responders[0] && names.includes(s));
     return {
-      ok: only(before, first) && only(after, second) && !after.includes(one),
-      seen: `${tally(before)}; without ${one || 'it'}: ${tally(after)}`,
+      ok: allWentToOneOf(before, first) && allWentToOneOf(after, second) && !after.includes(chosen),
+      seen: `${formatTally(before)}; without ${chosen || 'it'}: ${formatTally(after)}`,
     };
   },
 };
 
-const overflow: IsolatedCheck = {
+const overflowCheck: IsolatedCheck = {
   promise: (s) => {
-    const [first, second] = inTurn(s).map((names) => names.join(' or ') || 'no server');
-    return most(s) > MOST_HELD
-      ? `${MOST_HELD} concurrent connections go to ${first}, which has the highest weight and spare capacity`
-      : `concurrent connections go to ${first} until they exceed its weight (${most(s)}), then to ${second}`;
+    const [first, second] = getPreferredServers(s).map((names) => names.join(' or ') || 'no server');
+    return maxWeight(s) > MAX_HELD_CONNECTIONS
+      ? `${MAX_HELD_CONNECTIONS} concurrent connections go to ${first}, which has the highest weight and spare capacity`
+      : `concurrent connections go to ${first} until they exceed its weight (${maxWeight(s)}), then to ${second}`;
   },
-  look: async (bed, service) => {
-    const [first, second] = inTurn(service);
-    const fills = most(service) <= MOST_HELD;
-    const seen = await held(bed, service, fills ? most(service) + 2 : MOST_HELD);
-    const [full, next] = [seen.slice(0, most(service) + 1), seen.slice(most(service) + 1)];
-    const [one = ''] = full;
+  look: async (testbed, service) => {
+    const [first, second] = getPreferredServers(service);
+    const canOverflow = maxWeight(service) <= MAX_HELD_CONNECTIONS;
+    const responders = await holdAndListServers(
+      testbed,
+      service,
+      canOverflow ? maxWeight(service) + 2 : MAX_HELD_CONNECTIONS,
+    );
+    const [full, next] = [responders.slice(0, maxWeight(service) + 1), responders.slice(maxWeight(service) + 1)];
+    const [chosen = ''] = full;
     return {
       ok:
-        first.includes(one) &&
-        full.every((s) => s === one) &&
-        next.length === (fills ? Math.min(1, second.length) : 0) &&
-        next.every((s) => s !== one && second.includes(s)),
-      seen: `${tally(full)}, then ${tally(next)}`,
+        first.includes(chosen) &&
+        full.every((s) => s === chosen) &&
+        next.length === (canOverflow ? Math.min(1, second.length) : 0) &&
+        next.every((s) => s !== chosen && second.includes(s)),
+      seen: `${formatTally(full)}, then ${formatTally(next)}`,
     };
   },
 };
 
-function most({ reals }: Service): number {
-  return Math.max(...reals.map((r) => r.weight));
+function maxWeight({ reals: realServers }: Service): number {
+  return Math.max(...realServers.map((r) => r.weight));
 }
 
-const weighted: IsolatedCheck = {
+const weightedRoundRobinCheck: IsolatedCheck = {
   promise: (s, lab) =>
-    `connections are distributed by weight over ${ROUNDS} cycles: ${[...turnOf(s)].map(([node, n]) => `${node} ${ROUNDS * n}`).join(', ')}, each ±${slackOf(lab)}`,
-  look: async (bed, service) => {
-    const turn = turnOf(service);
-    const n = ROUNDS * roundOf(service);
-    const seen = servers(await ask(bed, service, { count: n }));
+    `connections are distributed by weight over ${ROUNDS} cycles: ${[...getConnectionsPerRound(s)].map(([node, n]) => `${node} ${ROUNDS * n}`).join(', ')}, each ±${getTolerance(lab)}`,
+  look: async (testbed, service) => {
+    const shares = getConnectionsPerRound(service);
+    const n = ROUNDS * getRoundLength(service);
+    const responders = getRespondingServers(await sendRequests(testbed, service, { count: n }));
     return {
       ok:
-        seen.length === n &&
-        [...turn].every(([node, own]) => Math.abs(count(seen, node) - ROUNDS * own) <= slackOf(bed.lab)),
-      seen: tally(seen),
+        responders.length === n &&
+        [...shares].every(
+          ([node, share]) => Math.abs(countOccurrences(responders, node) - ROUNDS * share) <= getTolerance(testbed.lab),
+        ),
+      seen: formatTally(responders),
     };
   },
 };
 
-const neverQueue: IsolatedCheck = {
+const neverQueueCheck: IsolatedCheck = {
   promise: (s) =>
-    `idle servers are used first: ${takers(s).length} concurrent connections go to ${takers(s).length} different servers`,
-  look: async (bed, service) => {
-    const seen = await held(bed, service, takers(service).length);
-    return { ok: new Set(seen).size === takers(service).length, seen: seen.join(', ') };
+    `idle servers are used first: ${getSchedulableServers(s).length} concurrent connections go to ${getSchedulableServers(s).length} different servers`,
+  look: async (testbed, service) => {
+    const responders = await holdAndListServers(testbed, service, getSchedulableServers(service).length);
+    return { ok: new Set(responders).size === getSchedulableServers(service).length, seen: responders.join(', ') };
   },
 };
 
-const TRIALS: Readonly<Record<string, IsolatedCheck>> = {
-  wrr: weighted,
-  lc: counting('least connections', (active) => active),
-  wlc: counting('weighted least connections', (active, weight) => active / weight),
-  sed: counting('shortest expected delay', (active, weight) => (active + 1) / weight),
-  nq: neverQueue,
-  lblc: locality,
-  lblcr: replicated,
-  dh: byDestination,
-  sh: byClient,
-  mh: maglev,
-  conhash: maglev,
-  fo: failover,
-  ovf: overflow,
+const SCHEDULER_CHECKS: Readonly<Record<string, IsolatedCheck>> = {
+  wrr: weightedRoundRobinCheck,
+  lc: defineLeastCostCheck('least connections', (active) => active),
+  wlc: defineLeastCostCheck('weighted least connections', (active, weight) => active / weight),
+  sed: defineLeastCostCheck('shortest expected delay', (active, weight) => (active + 1) / weight),
+  nq: neverQueueCheck,
+  lblc: localityCheck,
+  lblcr: replicatedLocalityCheck,
+  dh: destinationHashCheck,
+  sh: sourceHashCheck,
+  mh: maglevHashCheck,
+  conhash: maglevHashCheck,
+  fo: failoverCheck,
+  ovf: overflowCheck,
 };

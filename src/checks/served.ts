@@ -1,15 +1,23 @@
 import type { Lab } from '../model/lab.ts';
-import { askedPorts, macsOf, nodeOf } from '../model/lookup.ts';
+import { getNode, getNodeMacs, getRequestPorts } from '../model/lookup.ts';
 import type { RealServer, Service } from '../model/service.ts';
-import { endpoint } from '../net/cidr.ts';
-import { arrivals, departures, mark, opens, sentByDirector, type Traffic, type TransportPacket } from './traffic.ts';
+import { formatEndpoint } from '../net/cidr.ts';
+import {
+  correlationKey,
+  findServerArrivals,
+  findServerDepartures,
+  isSentByDirector,
+  startsFlow,
+  type Traffic,
+  type TransportPacket,
+} from './traffic.ts';
 
 /** The packets of a batch and the directors that were active during it. */
 type ObservedTraffic = Pick<Traffic, 'packets' | 'directors'>;
 
 /** Returns a key for a client's connection to a service, from a packet that the client sent. */
-export function clientEnd(p: Pick<TransportPacket, 'src' | 'srcPort'>): string {
-  return endpoint(p.src, p.srcPort);
+export function getSourceEndpoint(p: Pick<TransportPacket, 'src' | 'srcPort'>): string {
+  return formatEndpoint(p.src, p.srcPort);
 }
 
 /** A connection that a director served itself, as one of the real servers. */
@@ -22,67 +30,84 @@ export interface LocalConnection {
  * Finds the connections that directors served locally. The only sign in the capture is that they arrived and were not
  * forwarded.
  */
-export function kept(lab: Lab, service: Service, { packets, directors }: ObservedTraffic): readonly LocalConnection[] {
-  const own = directors.filter((d) => service.reals.some((r) => r.node === d.name));
+export function findLocalConnections(
+  lab: Lab,
+  service: Service,
+  { packets, directors }: ObservedTraffic,
+): readonly LocalConnection[] {
+  const servingDirectors = directors.filter((d) => service.reals.some((r) => r.node === d.name));
   // Masquerading changes the source address and port.
-  const connection = service.masquerades ? mark : clientEnd;
-  return own.flatMap((d) => {
-    const [to, from] = [macsOf(d, lab), macsOf(d)];
-    const asked = packets.filter(
+  const getKey = service.masquerades ? correlationKey : getSourceEndpoint;
+  return servingDirectors.flatMap((d) => {
+    const [inboundMacs, outboundMacs] = [getNodeMacs(d, lab), getNodeMacs(d)];
+    const received = packets.filter(
       (p): p is TransportPacket =>
-        opens(service, p) &&
+        startsFlow(service, p) &&
         p.outer === undefined &&
         p.dst === service.vip &&
-        askedPorts(service).includes(p.dstPort) &&
-        to.includes(p.dstMac) &&
-        !sentByDirector(lab, p, d),
+        getRequestPorts(service).includes(p.dstPort) &&
+        inboundMacs.includes(p.dstMac) &&
+        !isSentByDirector(lab, p, d),
     );
-    const onward = new Set(
-      packets.filter((p): p is TransportPacket => opens(service, p) && from.includes(p.srcMac)).map(connection),
+    const forwarded = new Set(
+      packets
+        .filter((p): p is TransportPacket => startsFlow(service, p) && outboundMacs.includes(p.srcMac))
+        .map(getKey),
     );
-    return asked.filter((p) => !onward.has(connection(p))).map((opening) => ({ opening, node: d.name }));
+    return received.filter((p) => !forwarded.has(getKey(p))).map((opening) => ({ opening, node: d.name }));
   });
 }
 
 /** Maps each connection's client endpoint to the real server it reached. */
-export function reachedBy(lab: Lab, service: Service, seen: ObservedTraffic): ReadonlyMap<string, string> {
-  const nodes = service.reals.map((r) => nodeOf(lab, r.node));
+export function mapConnectionsToServers(
+  lab: Lab,
+  service: Service,
+  traffic: ObservedTraffic,
+): ReadonlyMap<string, string> {
+  const nodes = service.reals.map((r) => getNode(lab, r.node));
   return new Map([
-    ...kept(lab, service, seen).map(({ opening, node }) => [clientEnd(opening), node] as const),
-    ...arrivals(lab, service, seen.packets).flatMap((p) => {
-      const node = nodes.find((n) => macsOf(n).includes(p.dstMac));
-      return node ? [[clientEnd(p), node.name] as const] : [];
+    ...findLocalConnections(lab, service, traffic).map(
+      ({ opening: firstPacket, node }) => [getSourceEndpoint(firstPacket), node] as const,
+    ),
+    ...findServerArrivals(lab, service, traffic.packets).flatMap((p) => {
+      const node = nodes.find((n) => getNodeMacs(n).includes(p.dstMac));
+      return node ? [[getSourceEndpoint(p), node.name] as const] : [];
     }),
   ]);
 }
 
 /** Returns whether a real server got any connection, either forwarded or served locally on a director. */
-export function isReached(lab: Lab, service: Service, seen: ObservedTraffic, real: RealServer): boolean {
-  const macs = macsOf(nodeOf(lab, real.node));
-  const here = (p: TransportPacket) => real.name === undefined || p.dstPort === real.port;
+export function wasServerReached(
+  lab: Lab,
+  service: Service,
+  traffic: ObservedTraffic,
+  realServer: RealServer,
+): boolean {
+  const macs = getNodeMacs(getNode(lab, realServer.node));
+  const matchesPort = (p: TransportPacket) => realServer.name === undefined || p.dstPort === realServer.port;
   return (
-    arrivals(lab, service, seen.packets).some((p) => macs.includes(p.dstMac) && here(p)) ||
-    kept(lab, service, seen).some((k) => k.node === real.node)
+    findServerArrivals(lab, service, traffic.packets).some((p) => macs.includes(p.dstMac) && matchesPort(p)) ||
+    findLocalConnections(lab, service, traffic).some((k) => k.node === realServer.node)
   );
 }
 
 /** Returns the real servers that must get connections and got none. */
-export function unreached(lab: Lab, service: Service, seen: ObservedTraffic): readonly RealServer[] {
-  return service.reals.filter((r) => r.weight > 0 && !isReached(lab, service, seen, r));
+export function findUnreachedServers(lab: Lab, service: Service, traffic: ObservedTraffic): readonly RealServer[] {
+  return service.reals.filter((r) => r.weight > 0 && !wasServerReached(lab, service, traffic, r));
 }
 
 /**
  * Returns the replies that real servers sent. For a director that is also a real server, excludes replies it only
  * forwarded.
  */
-export function replies(lab: Lab, service: Service, seen: ObservedTraffic): readonly TransportPacket[] {
-  const all = departures(lab, service, seen.packets);
-  const balancing = service.reals.map((r) => nodeOf(lab, r.node)).filter((n) => n.kind === 'director');
-  if (balancing.length === 0) return all;
-  const reached = reachedBy(lab, service, seen);
+export function findServerReplies(lab: Lab, service: Service, traffic: ObservedTraffic): readonly TransportPacket[] {
+  const all = findServerDepartures(lab, service, traffic.packets);
+  const servingDirectors = service.reals.map((r) => getNode(lab, r.node)).filter((n) => n.kind === 'director');
+  if (servingDirectors.length === 0) return all;
+  const reached = mapConnectionsToServers(lab, service, traffic);
   return all.filter((p) => {
-    const sender = balancing.find((n) => macsOf(n).includes(p.srcMac));
-    return sender === undefined || reached.get(endpoint(p.dst, p.dstPort)) === sender.name;
+    const sender = servingDirectors.find((n) => getNodeMacs(n).includes(p.srcMac));
+    return sender === undefined || reached.get(formatEndpoint(p.dst, p.dstPort)) === sender.name;
   });
 }
 
@@ -90,13 +115,22 @@ export function replies(lab: Lab, service: Service, seen: ObservedTraffic): read
  * Keeps only the connections that reached these real servers. Relies on mixed-mode services preserving the client's
  * address and port.
  */
-export function trafficTo(lab: Lab, service: Service, t: Traffic, nodes: readonly string[]): Traffic {
-  const reached = [...reachedBy(lab, service, t)].filter(([, node]) => nodes.includes(node));
+export function filterTrafficByServers(
+  lab: Lab,
+  service: Service,
+  traffic: Traffic,
+  nodes: readonly string[],
+): Traffic {
+  const reached = [...mapConnectionsToServers(lab, service, traffic)].filter(([, node]) => nodes.includes(node));
   const clients = new Set(reached.map(([client]) => client));
-  const packets = t.packets.filter(
+  const packets = traffic.packets.filter(
     (p) =>
       p.kind === service.protocol &&
-      (clients.has(endpoint(p.src, p.srcPort)) || clients.has(endpoint(p.dst, p.dstPort))),
+      (clients.has(formatEndpoint(p.src, p.srcPort)) || clients.has(formatEndpoint(p.dst, p.dstPort))),
   );
-  return { ...t, packets, requests: t.requests.filter((r) => clients.has(endpoint(r.source, r.port))) };
+  return {
+    ...traffic,
+    packets,
+    requests: traffic.requests.filter((r) => clients.has(formatEndpoint(r.source, r.port))),
+  };
 }

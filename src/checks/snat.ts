@@ -1,21 +1,21 @@
 import type { Lab } from '../model/lab.ts';
-import { addressesOf, familyOf, found, macsOf, nodeOf } from '../model/lookup.ts';
+import { getAddressFamily, getNode, getNodeAddresses, getNodeMacs, requireDefined } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { SnatRule } from '../model/snat.ts';
 import type { SnatProtocol } from '../model/words.ts';
-import { contains, parseAddress, parseSubnet } from '../net/cidr.ts';
+import { parseAddress, parseSubnet, subnetContains } from '../net/cidr.ts';
 import type { IcmpPacket, Packet, TcpPacket, UdpPacket } from '../net/packet.ts';
-import { shell } from '../shell.ts';
+import { shellCommand } from '../shell.ts';
 import type { Testbed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
-import { framesOf } from './frames.ts';
+import { selectEvidenceFrames } from './frames.ts';
 import type { Observation } from './observation.ts';
-import { tally } from './path.ts';
+import { formatTally } from './path.ts';
 import { parseRequests, type RequestResult } from './requests.ts';
 
-const EACH = 5;
+const REQUESTS_PER_PROTOCOL = 5;
 
-const PING_MS = 1000;
+const PING_TIMEOUT_MS = 1000;
 
 /** The results of requests from the inside host to the outside host, with the packets captured meanwhile. */
 export interface SnatTraffic {
@@ -31,29 +31,31 @@ export interface SnatTraffic {
 }
 
 /** Sends traffic from the inside host to the outside host in every protocol of the rule. */
-export async function exchange(bed: Testbed, rule: SnatRule, name: string): Promise<SnatTraffic> {
-  const inside = nodeOf(bed.lab, rule.inside);
-  const outside = nodeOf(bed.lab, rule.outside);
-  const family = familyOf(rule.to);
-  const from = parseSubnet(rule.from);
-  const insideAddress = found(
-    addressesOf(inside).find((a) => from && contains(from, parseAddress(a) ?? from.address)),
+export async function sendSnatTraffic(testbed: Testbed, rule: SnatRule, name: string): Promise<SnatTraffic> {
+  const inside = getNode(testbed.lab, rule.inside);
+  const outside = getNode(testbed.lab, rule.outside);
+  const family = getAddressFamily(rule.to);
+  const sourceSubnet = parseSubnet(rule.from);
+  const insideAddress = requireDefined(
+    getNodeAddresses(inside).find(
+      (a) => sourceSubnet && subnetContains(sourceSubnet, parseAddress(a) ?? sourceSubnet.address),
+    ),
     `address of ${inside.name} in ${rule.from}`,
   );
-  const outsideAddress = found(
-    addressesOf(outside).find((a) => familyOf(a) === family && isWithin(a, rule.destination)),
+  const outsideAddress = requireDefined(
+    getNodeAddresses(outside).find((a) => getAddressFamily(a) === family && isInNetwork(a, rule.destination)),
     `address of ${outside.name}`,
   );
-  const start = await bed.newestPacket();
-  const answers: Partial<Record<SnatProtocol, readonly RequestResult[]>> = {};
-  let said = '';
+  const startUs = await testbed.newestPacket();
+  const responses: Partial<Record<SnatProtocol, readonly RequestResult[]>> = {};
+  let transcript = '';
   let pings = 0;
   for (const protocol of rule.protocols) {
     const command =
       protocol === 'icmp'
         ? // Ping one at a time: with a higher count, ping waits only two round trips for the last reply.
-          shell(
-            `for i in $(seq ${EACH}); do ping -c 1 -W ${PING_MS / 1000} -I $1 $2; done || true`,
+          shellCommand(
+            `for i in $(seq ${REQUESTS_PER_PROTOCOL}); do ping -c 1 -W ${PING_TIMEOUT_MS / 1000} -I $1 $2; done || true`,
             insideAddress,
             outsideAddress,
           )
@@ -63,21 +65,21 @@ export async function exchange(bed: Testbed, rule: SnatRule, name: string): Prom
             '-s',
             insideAddress,
             '-n',
-            String(EACH),
+            String(REQUESTS_PER_PROTOCOL),
             outsideAddress,
             String(rule.ports[protocol]),
           ];
-    const output = await bed.run(inside.name, command);
-    said += output;
+    const output = await testbed.run(inside.name, command);
+    transcript += output;
     if (protocol === 'icmp') pings = output.match(/\b1 received/g)?.length ?? 0;
-    else answers[protocol] = parseRequests(output);
+    else responses[protocol] = parseRequests(output);
   }
-  const evidence = [bed.evidence.write(`exchange-${name}.txt`, said)];
+  const evidence = [testbed.evidence.write(`exchange-${name}.txt`, transcript)];
   return {
-    since: start,
-    answers,
+    since: startUs,
+    answers: responses,
     pings,
-    packets: await bed.packetsSince(start + 1),
+    packets: await testbed.packetsSince(startUs + 1),
     inside,
     insideAddress,
     outside,
@@ -86,9 +88,9 @@ export async function exchange(bed: Testbed, rule: SnatRule, name: string): Prom
   };
 }
 
-function isWithin(address: string, network: string | undefined): boolean {
+function isInNetwork(address: string, network: string | undefined): boolean {
   const [parsed, subnet] = [parseAddress(address), network === undefined ? undefined : parseSubnet(network)];
-  return subnet === undefined || (parsed !== undefined && contains(subnet, parsed));
+  return subnet === undefined || (parsed !== undefined && subnetContains(subnet, parsed));
 }
 
 type SnatObservation = Pick<Observation, 'ok' | 'seen' | 'frames' | 'stall'>;
@@ -96,101 +98,128 @@ type SnatObservation = Pick<Observation, 'ok' | 'seen' | 'frames' | 'stall'>;
 /**
  * Builds the checks for an SNAT rule: each protocol gets responses, and the outside host sees the translated address.
  */
-export function snatChecks(lab: Lab, rule: SnatRule, get: () => Promise<SnatTraffic>): readonly CheckSpec[] {
-  const once = (
+export function buildSnatChecks(
+  lab: Lab,
+  rule: SnatRule,
+  getTraffic: () => Promise<SnatTraffic>,
+): readonly CheckSpec[] {
+  const defineCheck = (
     id: string,
-    promise: string,
-    look: (e: SnatTraffic, bed: Testbed) => SnatObservation | Promise<SnatObservation>,
+    expected: string,
+    evaluate: (traffic: SnatTraffic, testbed: Testbed) => SnatObservation | Promise<SnatObservation>,
   ): CheckSpec => ({
     id,
     subject: rule.name,
-    promise,
+    promise: expected,
     within: 0,
     every: 0,
-    look: async (bed) => {
-      const e = await get();
-      return { ...(await look(e, bed)), evidence: [...e.evidence, ...lab.segments.map((s) => `${s.name}.pcap`)] };
+    look: async (testbed) => {
+      const traffic = await getTraffic();
+      return {
+        ...(await evaluate(traffic, testbed)),
+        evidence: [...traffic.evidence, ...lab.segments.map((s) => `${s.name}.pcap`)],
+      };
     },
   });
-  const answered = rule.protocols.map((protocol) =>
-    once(
+  const responseChecks = rule.protocols.map((protocol) =>
+    defineCheck(
       `snat.${protocol}`,
-      `${EACH} ${NOUN[protocol]} from ${rule.inside} to ${rule.outside} get responses`,
-      async (e, bed) => {
-        const got = protocol === 'icmp' ? e.pings : (e.answers[protocol] ?? []).filter((r) => r.status === 200).length;
-        const stall = got === EACH ? undefined : await bed.stalls.since(e.since, { atOnce: PING_MS / 2 });
-        return { ok: got === EACH, seen: `${got} succeeded`, stall };
+      `${REQUESTS_PER_PROTOCOL} ${REQUEST_NOUNS[protocol]} from ${rule.inside} to ${rule.outside} get responses`,
+      async (traffic, testbed) => {
+        const succeeded =
+          protocol === 'icmp'
+            ? traffic.pings
+            : (traffic.answers[protocol] ?? []).filter((r) => r.status === 200).length;
+        const stall =
+          succeeded === REQUESTS_PER_PROTOCOL
+            ? undefined
+            : await testbed.stalls.since(traffic.since, { atOnce: PING_TIMEOUT_MS / 2 });
+        return { ok: succeeded === REQUESTS_PER_PROTOCOL, seen: `${succeeded} succeeded`, stall };
       },
     ),
   );
   const { to } = rule;
   return [
-    ...answered,
-    once('snat.out', `${rule.inside} sends outbound traffic through ${rule.director}`, (e, bed) => {
-      const seen = e.packets.filter(
+    ...responseChecks,
+    defineCheck('snat.out', `${rule.inside} sends outbound traffic through ${rule.director}`, (traffic, testbed) => {
+      const outbound = traffic.packets.filter(
         (p): p is RequestPacket =>
-          isQuestion(p, rule) && p.src === e.insideAddress && macsOf(e.inside).includes(p.srcMac),
+          isOutboundRequest(p, rule) &&
+          p.src === traffic.insideAddress &&
+          getNodeMacs(traffic.inside).includes(p.srcMac),
       );
-      const director = macsOf(nodeOf(lab, rule.director), lab);
-      const inTunnel = e.packets.filter((p) => 'outer' in p && p.outer !== undefined && p.src === e.insideAddress);
+      const directorMacs = getNodeMacs(getNode(lab, rule.director), lab);
+      const inTunnel = traffic.packets.filter(
+        (p) => 'outer' in p && p.outer !== undefined && p.src === traffic.insideAddress,
+      );
       return {
-        ok: seen.length + inTunnel.length > 0 && seen.every((p) => director.includes(p.dstMac)),
-        frames: framesOf(
-          [...seen, ...inTunnel],
-          seen.filter((p) => !director.includes(p.dstMac)),
+        ok: outbound.length + inTunnel.length > 0 && outbound.every((p) => directorMacs.includes(p.dstMac)),
+        frames: selectEvidenceFrames(
+          [...outbound, ...inTunnel],
+          outbound.filter((p) => !directorMacs.includes(p.dstMac)),
         ),
-        seen: `${tally(seen.map((p) => `to ${bed.nameOfMac(p.dstMac)}`))}${inTunnel.length > 0 ? `, ${inTunnel.length} through the tunnel` : ''}`,
+        seen: `${formatTally(outbound.map((p) => `to ${testbed.nameOfMac(p.dstMac)}`))}${inTunnel.length > 0 ? `, ${inTunnel.length} through the tunnel` : ''}`,
       };
     }),
-    once(
+    defineCheck(
       'snat.source',
       `${rule.outside} sees source ${to} and never an address in ${rule.from}, according to both the capture and its responses`,
-      (e) => {
-        const seen = e.packets.filter(
-          (p) => isQuestion(p, rule) && p.dst === e.outsideAddress && macsOf(e.outside).includes(p.dstMac),
+      (traffic) => {
+        const outbound = traffic.packets.filter(
+          (p) =>
+            isOutboundRequest(p, rule) &&
+            p.dst === traffic.outsideAddress &&
+            getNodeMacs(traffic.outside).includes(p.dstMac),
         ) as readonly RequestPacket[];
-        const clients = Object.values(e.answers).flatMap((list) =>
+        const clients = Object.values(traffic.answers).flatMap((list) =>
           list.map((r) => r.seenClient).filter((c) => c !== ''),
         );
-        const strangers = clients.filter((c) => !c.startsWith(`${to}:`) && !c.startsWith(`[${to}]:`));
+        const untranslated = clients.filter((c) => !c.startsWith(`${to}:`) && !c.startsWith(`[${to}]:`));
         return {
-          ok: seen.length > 0 && seen.every((p) => p.src === to) && strangers.length === 0,
-          frames: framesOf(
-            seen,
-            seen.filter((p) => p.src !== to),
+          ok: outbound.length > 0 && outbound.every((p) => p.src === to) && untranslated.length === 0,
+          frames: selectEvidenceFrames(
+            outbound,
+            outbound.filter((p) => p.src !== to),
           ),
-          seen: `${tally(seen.map((p) => p.src))} in the capture${strangers.length > 0 ? `, ${strangers.join(', ')} reported by ${rule.outside}` : ''}`,
+          seen: `${formatTally(outbound.map((p) => p.src))} in the capture${untranslated.length > 0 ? `, ${untranslated.join(', ')} reported by ${rule.outside}` : ''}`,
         };
       },
     ),
-    once('snat.return', `replies to ${to} reach ${rule.director} and are forwarded to ${rule.inside}`, (e, bed) => {
-      const director = nodeOf(lab, rule.director);
-      const back = e.packets.filter(
-        (p): p is Packet & { src: string; dst: string } =>
-          'src' in p && p.src === e.outsideAddress && !('outer' in p && p.outer),
-      );
-      const toDirector = back.filter((p) => p.dst === to && macsOf(director, lab).includes(p.dstMac));
-      const toInside = e.packets.filter(
-        (p): p is Packet & { src: string; dst: string } =>
-          'src' in p && p.src === e.outsideAddress && p.dst === e.insideAddress && macsOf(e.inside).includes(p.dstMac),
-      );
-      return {
-        ok: toDirector.length > 0 && toInside.length > 0,
-        frames: framesOf([...toDirector, ...toInside]),
-        seen: `${toDirector.length} packets to ${to}, ${toInside.length} forwarded to ${e.inside.name} (${tally(back.map((p) => `to ${p.dst} via ${bed.nameOfMac(p.dstMac)}`))})`,
-      };
-    }),
+    defineCheck(
+      'snat.return',
+      `replies to ${to} reach ${rule.director} and are forwarded to ${rule.inside}`,
+      (traffic, testbed) => {
+        const director = getNode(lab, rule.director);
+        const replies = traffic.packets.filter(
+          (p): p is Packet & { src: string; dst: string } =>
+            'src' in p && p.src === traffic.outsideAddress && !('outer' in p && p.outer),
+        );
+        const toDirector = replies.filter((p) => p.dst === to && getNodeMacs(director, lab).includes(p.dstMac));
+        const toInside = traffic.packets.filter(
+          (p): p is Packet & { src: string; dst: string } =>
+            'src' in p &&
+            p.src === traffic.outsideAddress &&
+            p.dst === traffic.insideAddress &&
+            getNodeMacs(traffic.inside).includes(p.dstMac),
+        );
+        return {
+          ok: toDirector.length > 0 && toInside.length > 0,
+          frames: selectEvidenceFrames([...toDirector, ...toInside]),
+          seen: `${toDirector.length} packets to ${to}, ${toInside.length} forwarded to ${traffic.inside.name} (${formatTally(replies.map((p) => `to ${p.dst} via ${testbed.nameOfMac(p.dstMac)}`))})`,
+        };
+      },
+    ),
   ];
 }
 
 type RequestPacket = TcpPacket | UdpPacket | IcmpPacket;
 
-const ECHO = { 4: 8, 6: 128 } as const;
+const ECHO_REQUEST_TYPES = { 4: 8, 6: 128 } as const;
 
 /** Returns whether a packet is one of the test requests, as opposed to a router's own traffic. */
-function isQuestion(p: Packet, rule: SnatRule): p is RequestPacket {
-  if (p.kind === 'icmp') return p.type === ECHO[p.family] && p.outer === undefined;
+function isOutboundRequest(p: Packet, rule: SnatRule): p is RequestPacket {
+  if (p.kind === 'icmp') return p.type === ECHO_REQUEST_TYPES[p.family] && p.outer === undefined;
   return (p.kind === 'tcp' || p.kind === 'udp') && p.dstPort === rule.ports[p.kind] && p.outer === undefined;
 }
 
-const NOUN: Readonly<Record<SnatProtocol, string>> = { tcp: 'connections', udp: 'datagrams', icmp: 'pings' };
+const REQUEST_NOUNS: Readonly<Record<SnatProtocol, string>> = { tcp: 'connections', udp: 'datagrams', icmp: 'pings' };

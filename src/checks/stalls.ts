@@ -1,19 +1,19 @@
 import type { ExecStream } from '../engine/engine.ts';
-import { eachLine } from '../engine/line-reader.ts';
-import { eventually } from '../eventually.ts';
+import { forEachLine } from '../engine/line-reader.ts';
+import { pollUntil } from '../eventually.ts';
 import { formatMs } from '../net/duration.ts';
 import { type LabExecutor, ObservationError } from '../plan/hand.ts';
 import type { Evidence } from '../report/evidence.ts';
 
 /** How often the heartbeat process wakes up, and how late a wake-up must be to be reported. */
-const EVERY_MS = 50;
-const LATE_MS = 100;
+const TICK_INTERVAL_MS = 50;
+const MIN_REPORTED_DELAY_MS = 100;
 /** Total stall time beyond which a missed time limit is inconclusive. */
 export const STALL_MS = 250;
 /** How often the heartbeat process confirms that it has reported all stalls so far, and how long to wait for that. */
-const BEAT_MS = 500;
-const LONGEST_MS = 10_000;
-const FILE = 'stalls.ndjson';
+const HEARTBEAT_INTERVAL_MS = 500;
+const HEARTBEAT_TIMEOUT_MS = 10_000;
+const EVIDENCE_FILE = 'stalls.ndjson';
 
 /** How long a node must have stalled to be reported. */
 export interface StallThresholds {
@@ -52,10 +52,10 @@ export class StallMonitor {
   readonly #seen: Stall[] = [];
 
   /** @param timeoutMs How long to wait for a stalled node to resume. */
-  constructor(hand: LabExecutor, evidence: Evidence, longest = LONGEST_MS) {
-    this.#hand = hand;
+  constructor(executor: LabExecutor, evidence: Evidence, timeoutMs = HEARTBEAT_TIMEOUT_MS) {
+    this.#hand = executor;
     this.#evidence = evidence;
-    this.#longest = longest;
+    this.#longest = timeoutMs;
   }
 
   /** Watches every running node that is not watched yet. */
@@ -74,32 +74,39 @@ export class StallMonitor {
    * Describes the node that stalled longest since `sinceUs`, or returns undefined if none meets the thresholds. A stall
    * is only reported once it ends, so this waits for stalled nodes, and reports them as still stalled on timeout.
    */
-  async since(at: number, { least = STALL_MS, atOnce = 0 }: StallThresholds = {}): Promise<string | undefined> {
-    const now = await this.#hand.now().catch((error: unknown) => {
+  async since(
+    sinceUs: number,
+    { least: minTotalMs = STALL_MS, atOnce: minSingleStallMs = 0 }: StallThresholds = {},
+  ): Promise<string | undefined> {
+    const nowUs = await this.#hand.now().catch((error: unknown) => {
       if (error instanceof ObservationError) return 0;
       throw error;
     });
-    const silent = () => [...this.#pulses].filter(([, pulse]) => pulse.reported < now).map(([node]) => node);
-    const allReported = () => (silent().length === 0 ? true : undefined);
-    if (!(await eventually(allReported, { within: this.#longest, every: 20, signal: this.#hand.signal })))
-      return `${silent().join(' and ')} stalled and did not resume within ${formatMs(this.#longest)}`;
+    const getSilentNodes = () =>
+      [...this.#pulses].filter(([, heartbeat]) => heartbeat.reported < nowUs).map(([node]) => node);
+    const allReported = () => (getSilentNodes().length === 0 ? true : undefined);
+    if (!(await pollUntil(allReported, { within: this.#longest, every: 20, signal: this.#hand.signal })))
+      return `${getSilentNodes().join(' and ')} stalled and did not resume within ${formatMs(this.#longest)}`;
     const byNode = new Map<string, Stall[]>();
     for (const stall of this.#seen)
-      if (stall.at > at) byNode.set(stall.node, [...(byNode.get(stall.node) ?? []), stall]);
+      if (stall.at > sinceUs) byNode.set(stall.node, [...(byNode.get(stall.node) ?? []), stall]);
     const [worst] = [...byNode]
-      .filter(([, stalls]) => stalls.some((s) => s.late >= 1000 * atOnce))
+      .filter(([, stalls]) => stalls.some((s) => s.late >= 1000 * minSingleStallMs))
       .map(([node, stalls]) => ({ node, times: stalls.length, ms: stalls.reduce((sum, s) => sum + s.late, 0) / 1000 }))
       .sort((a, b) => b.ms - a.ms);
-    if (worst === undefined || worst.ms < least) return undefined;
-    return `${worst.node} was stalled for ${formatMs(worst.ms)}${worst.times > 1 ? ` in ${worst.times} intervals` : ''} (${FILE})`;
+    if (worst === undefined || worst.ms < minTotalMs) return undefined;
+    return `${worst.node} was stalled for ${formatMs(worst.ms)}${worst.times > 1 ? ` in ${worst.times} intervals` : ''} (${EVIDENCE_FILE})`;
   }
 
   /**
    * Sums the stall time of all nodes within a time range. Call `describeWorstSince` first so that all stalls have been
    * reported.
    */
-  during(from: number, to: number): number {
-    return this.#seen.reduce((sum, s) => sum + Math.max(0, Math.min(to, s.at) - Math.max(from, s.at - s.late)), 0);
+  during(startUs: number, endUs: number): number {
+    return this.#seen.reduce(
+      (sum, s) => sum + Math.max(0, Math.min(endUs, s.at) - Math.max(startUs, s.at - s.late)),
+      0,
+    );
   }
 
   close(): void {
@@ -108,30 +115,30 @@ export class StallMonitor {
 
   /** Starts a node's heartbeat and waits until it reports, exits (the node can stop at any time) or times out. */
   async #start(node: string): Promise<void> {
-    const command = ['heartbeat', ...[EVERY_MS, LATE_MS, BEAT_MS].map(String)];
-    const run = await this.#hand.spawn(node, command).catch(() => undefined);
-    if (!run) return; // the checks report missing nodes
-    const pulse: Heartbeat = { run, reported: 0 };
-    this.#pulses.set(node, pulse);
-    run.stderr.resume();
-    eachLine(run.stdout, (line) => this.#read(node, pulse, line));
-    run.stdout.once('close', () => {
-      if (this.#pulses.get(node) === pulse) this.#pulses.delete(node);
+    const command = ['heartbeat', ...[TICK_INTERVAL_MS, MIN_REPORTED_DELAY_MS, HEARTBEAT_INTERVAL_MS].map(String)];
+    const stream = await this.#hand.spawn(node, command).catch(() => undefined);
+    if (!stream) return; // the checks report missing nodes
+    const heartbeat: Heartbeat = { run: stream, reported: 0 };
+    this.#pulses.set(node, heartbeat);
+    stream.stderr.resume();
+    forEachLine(stream.stdout, (line) => this.#read(node, heartbeat, line));
+    stream.stdout.once('close', () => {
+      if (this.#pulses.get(node) === heartbeat) this.#pulses.delete(node);
     });
-    const known = () => (pulse.reported > 0 || this.#pulses.get(node) !== pulse ? true : undefined);
-    await eventually(known, { within: this.#longest, every: 5, signal: this.#hand.signal });
+    const startedOrExited = () => (heartbeat.reported > 0 || this.#pulses.get(node) !== heartbeat ? true : undefined);
+    await pollUntil(startedOrExited, { within: this.#longest, every: 5, signal: this.#hand.signal });
   }
 
-  #read(node: string, pulse: Heartbeat, line: string): void {
-    const beat = /^\{"at":(\d+),"late":(\d+)\}$/.exec(line);
-    if (!beat) return; // the engine also writes exec errors to this stream
-    const [at, late] = [Number(beat[1]), Number(beat[2])];
-    if (late === 0) pulse.reported = at;
+  #read(node: string, heartbeat: Heartbeat, line: string): void {
+    const match = /^\{"at":(\d+),"late":(\d+)\}$/.exec(line);
+    if (!match) return; // the engine also writes exec errors to this stream
+    const [at, late] = [Number(match[1]), Number(match[2])];
+    if (late === 0) heartbeat.reported = at;
     // A stall that ends after the node is no longer watched was intended.
-    if (late === 0 || this.#pulses.get(node) !== pulse) return;
+    if (late === 0 || this.#pulses.get(node) !== heartbeat) return;
     const record = `${JSON.stringify({ node, at, late })}\n`;
-    if (this.#seen.length > 0) this.#evidence.append(FILE, record);
-    else this.#evidence.write(FILE, record); // overwrite any file from an earlier run
+    if (this.#seen.length > 0) this.#evidence.append(EVIDENCE_FILE, record);
+    else this.#evidence.write(EVIDENCE_FILE, record); // overwrite any file from an earlier run
     this.#seen.push({ node, at, late });
   }
 }

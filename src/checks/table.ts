@@ -1,45 +1,51 @@
 import type { ExpectedSnatEntry } from '../drivers/driver.ts';
-import { distinctEntries, entryName, entryWords, findEntry, rowsAsAnswered } from '../drivers/entry.ts';
-import { driverOf } from '../drivers/index.ts';
+import {
+  deduplicateByTableEntry,
+  findTableEntry,
+  formatTableEntryKey,
+  getRowsWithEffectivePorts,
+  getTableEntryKey,
+} from '../drivers/entry.ts';
+import { getDriver } from '../drivers/index.ts';
 import type { ServiceTable, TableRealServer, TableService, TableTimeouts } from '../drivers/service-table.ts';
-import { timeoutsOf } from '../drivers/timeouts.ts';
+import { getEffectiveTimeouts } from '../drivers/timeouts.ts';
 import type { Lab } from '../model/lab.ts';
-import { directors, familyOf, modeOf, nodeOf, realName } from '../model/lookup.ts';
+import { getAddressFamily, getDirectors, getForwardingMode, getNode, getRealServerName } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { Persistence, RealServer, Service } from '../model/service.ts';
 import type { SnatRule } from '../model/snat.ts';
-import { isCommanded } from '../model/step.ts';
-import { endpoint } from '../net/cidr.ts';
+import { runsCustomCommand } from '../model/step.ts';
+import { formatEndpoint } from '../net/cidr.ts';
 import type { Testbed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
-import { checkersOf } from './health.ts';
+import { getHealthCheckingDirectors } from './health.ts';
 import type { Observation } from './observation.ts';
 
 /** How many existing entries to list when the expected one is missing. */
-const SHOWN = 5;
+const MAX_ENTRIES_SHOWN = 5;
 
 /**
  * Returns a service's table entry, filling in the real servers' ports where the entry preserves the destination port.
  */
-function entryOf(table: ServiceTable, service: Service): TableService | undefined {
-  const found = findEntry(table, service);
-  return found && { ...found.entry, reals: rowsAsAnswered(found) };
+function findResolvedEntry(table: ServiceTable, service: Service): TableService | undefined {
+  const found = findTableEntry(table, service);
+  return found && { ...found.entry, reals: getRowsWithEffectivePorts(found) };
 }
 
 /** Reads a real server's weight on each running director. The weight is `none` if the server is not in the table. */
-export async function weightsOf(
-  bed: Testbed,
+export async function readServerWeights(
+  testbed: Testbed,
   service: Service,
   node: string,
-  on: readonly LabNode[] = directors(bed.lab),
+  candidates: readonly LabNode[] = getDirectors(testbed.lab),
 ): Promise<readonly { readonly director: string; readonly weight: number | 'none' }[]> {
-  const own = service.reals.find((r) => realName(r) === node) ?? service.reals.find((r) => r.node === node);
+  const server = service.reals.find((r) => getRealServerName(r) === node) ?? service.reals.find((r) => r.node === node);
   return Promise.all(
-    on
-      .filter((d) => bed.running.nodes.get(d.name)?.running)
+    candidates
+      .filter((d) => testbed.running.nodes.get(d.name)?.running)
       .map(async (d) => {
-        const reals = entryOf(await bed.control(d.name).servers(), service)?.reals ?? [];
-        const entry = reals.find((r) => r.address === own?.address && r.port === own.port);
+        const realServers = findResolvedEntry(await testbed.control(d.name).servers(), service)?.reals ?? [];
+        const entry = realServers.find((r) => r.address === server?.address && r.port === server.port);
         return { director: d.name, weight: entry?.weight ?? 'none' };
       }),
   );
@@ -54,167 +60,194 @@ interface TableProperty {
   readonly wanted: (director: LabNode) => string;
   readonly of: (entry: TableService, table: ServiceTable) => string;
   /** Selects the directors to check. Defaults to all. */
-  readonly judged?: (bed: Testbed) => readonly LabNode[];
+  readonly judged?: (testbed: Testbed) => readonly LabNode[];
   /** Returns extra details to include in the result. */
   readonly notes?: (table: ServiceTable, director: string) => readonly string[];
 }
 
 /** Returns all properties that a director's table shows of a service. */
-function aspects(lab: Lab, service: Service): readonly TableProperty[] {
-  const wanted = (words: (r: RealServer) => string) => () => sorted(service.reals.map((r) => words(r)));
-  const of = (words: (r: TableRealServer) => string) => (entry: TableService) =>
-    sorted(entry.reals.map((r) => words(r)));
-  const at = (r: { address: string; port: number }) => endpoint(r.address, r.port);
+function getTableProperties(lab: Lab, service: Service): readonly TableProperty[] {
+  const listExpected = (describe: (r: RealServer) => string) => () =>
+    formatSorted(service.reals.map((r) => describe(r)));
+  const listActual = (describe: (r: TableRealServer) => string) => (entry: TableService) =>
+    formatSorted(entry.reals.map((r) => describe(r)));
+  const formatServer = (r: { address: string; port: number }) => formatEndpoint(r.address, r.port);
   // A director without the VIP has a stale list of real servers, or an empty one with `alpha`.
-  const suspended = service.suspends ? { judged: (bed: Testbed) => checkersOf(bed, service) } : {};
-  const all: readonly TableProperty[] = [
-    { id: 'table.servers', what: 'real servers', listed: true, wanted: wanted(at), of: of(at), ...suspended },
+  const suspended = service.suspends
+    ? { judged: (testbed: Testbed) => getHealthCheckingDirectors(testbed, service) }
+    : {};
+  const properties: readonly TableProperty[] = [
+    {
+      id: 'table.servers',
+      what: 'real servers',
+      listed: true,
+      wanted: listExpected(formatServer),
+      of: listActual(formatServer),
+      ...suspended,
+    },
     {
       ...suspended,
       id: 'table.weight',
       what: 'weights',
-      wanted: wanted((r) => `${at(r)} ${r.weight}`),
-      of: of((r) => `${at(r)} ${r.weight}`),
+      wanted: listExpected((r) => `${formatServer(r)} ${r.weight}`),
+      of: listActual((r) => `${formatServer(r)} ${r.weight}`),
     },
     {
       ...suspended,
       id: 'table.forward',
       what: 'forwarding method',
       wanted: (d) =>
-        sorted(
-          service.reals.map((r) => `${at(r)} ${driverOf(d).shows({ ...service, mode: modeOf(service, r) }).forward}`),
+        formatSorted(
+          service.reals.map(
+            (r) =>
+              `${formatServer(r)} ${getDriver(d).shows({ ...service, mode: getForwardingMode(service, r) }).forward}`,
+          ),
         ),
-      of: of((r) => `${at(r)} ${r.forward}`),
+      of: listActual((r) => `${formatServer(r)} ${r.forward}`),
     },
     {
       ...suspended,
       id: 'table.limits',
       what: 'connection limits',
-      wanted: wanted((r) => `${at(r)} ${limitWords({ upper: r.limit?.upper ?? 0, lower: r.limit?.lower ?? 0 })}`),
-      of: of((r) => `${at(r)} ${limitWords(r)}`),
+      wanted: listExpected(
+        (r) => `${formatServer(r)} ${describeLimits({ upper: r.limit?.upper ?? 0, lower: r.limit?.lower ?? 0 })}`,
+      ),
+      of: listActual((r) => `${formatServer(r)} ${describeLimits(r)}`),
     },
     { id: 'table.scheduler', what: 'scheduler', wanted: () => service.scheduler, of: (entry) => entry.scheduler },
     {
       id: 'table.flags',
       what: 'flags',
-      wanted: (d) => flagWords(driverOf(d).shows(service)),
-      of: flagWords,
+      wanted: (d) => describeFlags(getDriver(d).shows(service)),
+      of: describeFlags,
     },
     {
       id: 'table.persistence',
       what: 'persistence',
-      wanted: () => persistenceWords(service, service.persistence),
+      wanted: () => describePersistence(service, service.persistence),
       of: ({ persistence, mask }) =>
-        persistenceWords(
+        describePersistence(
           service,
-          persistence === undefined ? undefined : { time: persistence * 1000, mask: mask ?? wholeMask(service) },
+          persistence === undefined ? undefined : { time: persistence * 1000, mask: mask ?? hostPrefixLength(service) },
         ),
     },
-    ...(directors(lab).every((d) => driverOf(d).tellsTimeouts) ? [timeoutAspect(lab)] : []),
+    ...(getDirectors(lab).every((d) => getDriver(d).tellsTimeouts) ? [getTimeoutProperty(lab)] : []),
   ];
-  return service.suspends === 'table' ? all.map((aspect) => ({ ...aspect, ...suspended })) : all;
+  return service.suspends === 'table' ? properties.map((property) => ({ ...property, ...suspended })) : properties;
 }
 
-function timeoutAspect(lab: Lab): TableProperty {
+function getTimeoutProperty(lab: Lab): TableProperty {
   return {
     id: 'table.timeouts',
     what: 'connection timeouts',
-    wanted: (d) => timeoutWords(timeoutsOf(lab, driverOf(d))),
-    of: (_, { timeouts }) => (timeouts ? timeoutWords(timeouts) : 'unknown'),
+    wanted: (d) => describeTimeouts(getEffectiveTimeouts(lab, getDriver(d))),
+    of: (_, { timeouts }) => (timeouts ? describeTimeouts(timeouts) : 'unknown'),
   };
 }
 
 const ABSENT = 'no such service';
 
 /** Describes the extra and missing items in a director's list. */
-function moreWords(director: LabNode, wanted: string, seen: string): readonly string[] {
-  if (seen.startsWith(ABSENT)) return [];
-  const [right, has] = [wanted, seen].map((list) => list.split(', ').filter((entry) => entry !== ''));
-  const only = (these: readonly string[] = [], others: readonly string[] = []) =>
-    these.filter((entry) => !others.includes(entry)).join(', ');
-  const [more, less] = [only(has, right), only(right, has)];
+function describeListDifference(director: LabNode, expected: string, actual: string): readonly string[] {
+  if (actual.startsWith(ABSENT)) return [];
+  const [expectedItems, actualItems] = [expected, actual].map((list) =>
+    list.split(', ').filter((entry) => entry !== ''),
+  );
+  const subtract = (items: readonly string[] = [], others: readonly string[] = []) =>
+    items.filter((entry) => !others.includes(entry)).join(', ');
+  const [extra, missing] = [subtract(actualItems, expectedItems), subtract(expectedItems, actualItems)];
   return [
-    ...(more === '' ? [] : [`${director.name} has ${more}, which is not in the lab file`]),
-    ...(less === '' ? [] : [`${director.name} is missing ${less}`]),
+    ...(extra === '' ? [] : [`${director.name} has ${extra}, which is not in the lab file`]),
+    ...(missing === '' ? [] : [`${director.name} is missing ${missing}`]),
   ];
 }
 
-function sorted(values: readonly string[]): string {
+function formatSorted(values: readonly string[]): string {
   return [...values].sort().join(', ');
 }
 
-function flagWords({ flags }: { readonly flags: readonly string[] }): string {
+function describeFlags({ flags }: { readonly flags: readonly string[] }): string {
   return flags.join(' ') || 'none';
 }
 
-function limitWords({ upper, lower }: Pick<TableRealServer, 'upper' | 'lower'>): string {
+function describeLimits({ upper, lower }: Pick<TableRealServer, 'upper' | 'lower'>): string {
   if (upper === undefined || lower === undefined) return 'unknown';
   if (upper === 0 && lower === 0) return 'none';
   return `upper ${upper}, lower ${lower === 0 ? '3/4 of upper' : lower}`;
 }
 
-function wholeMask({ vip }: Service): number {
-  return familyOf(vip) === 4 ? 32 : 128;
+function hostPrefixLength({ vip }: Service): number {
+  return getAddressFamily(vip) === 4 ? 32 : 128;
 }
 
-function persistenceWords(service: Service, persistence: Persistence | undefined): string {
+function describePersistence(service: Service, persistence: Persistence | undefined): string {
   if (!persistence) return 'none';
-  const whose = persistence.mask === wholeMask(service) ? '' : ` per /${persistence.mask} client network`;
-  return `${Math.ceil(persistence.time / 1000)} s${whose}`;
+  const scope = persistence.mask === hostPrefixLength(service) ? '' : ` per /${persistence.mask} client network`;
+  return `${Math.ceil(persistence.time / 1000)} s${scope}`;
 }
 
-function timeoutWords({ tcp, fin, udp }: TableTimeouts): string {
+function describeTimeouts({ tcp, fin, udp }: TableTimeouts): string {
   return `tcp ${tcp} s, tcpfin ${fin} s, udp ${udp} s`;
 }
 
 /** Reports a missing entry and lists what the table has instead. */
-function absentWords({ services }: ServiceTable): string {
-  const some = services.slice(0, SHOWN).map(entryWords).join(', ');
-  const more = services.length > SHOWN ? ` and ${services.length - SHOWN} more` : '';
-  return `${ABSENT}${some === '' ? ' (the table is empty)' : ` (the table has ${some}${more})`}`;
+function describeMissingEntry({ services }: ServiceTable): string {
+  const listed = services.slice(0, MAX_ENTRIES_SHOWN).map(formatTableEntryKey).join(', ');
+  const more = services.length > MAX_ENTRIES_SHOWN ? ` and ${services.length - MAX_ENTRIES_SHOWN} more` : '';
+  return `${ABSENT}${listed === '' ? ' (the table is empty)' : ` (the table has ${listed}${more})`}`;
 }
 
-function isOne(all: readonly string[]): boolean {
-  return all.every((s) => s === all[0]);
+function allEqual(values: readonly string[]): boolean {
+  return values.every((s) => s === values[0]);
 }
 
-function eachWords(names: readonly string[], words: readonly string[]): string {
-  return names.map((n, i) => `${n}: ${words[i]}`).join('; ');
+function formatPerDirector(names: readonly string[], values: readonly string[]): string {
+  return names.map((n, i) => `${n}: ${values[i]}`).join('; ');
 }
 
 /** Returns a check that each of these directors' tables has the expected value. */
-function saysCheck(
+function buildPropertyCheck(
   subject: string,
   nodes: readonly LabNode[],
-  within: number,
-  { id, what, wanted, listed, judged, notes = () => [] }: Omit<TableProperty, 'of'>,
-  of: (table: ServiceTable) => string,
+  timeoutMs: number,
+  {
+    id,
+    what: label,
+    wanted: getExpected,
+    listed: isList,
+    judged: selectDirectors,
+    notes = () => [],
+  }: Omit<TableProperty, 'of'>,
+  getActual: (table: ServiceTable) => string,
 ): CheckSpec {
   const names = nodes.map((n) => n.name);
-  const promised = nodes.map((n) => wanted(n) || 'none');
-  const judge = (bed: Testbed, tables: readonly ServiceTable[]): Observation => {
-    const seen = tables.map(of);
-    const more = [
-      ...(listed ? nodes.flatMap((n, i) => moreWords(n, wanted(n), seen[i] ?? '')) : []),
+  const expected = nodes.map((n) => getExpected(n) || 'none');
+  const evaluate = (testbed: Testbed, tables: readonly ServiceTable[]): Observation => {
+    const actual = tables.map(getActual);
+    const details = [
+      ...(isList ? nodes.flatMap((n, i) => describeListDifference(n, getExpected(n), actual[i] ?? '')) : []),
       ...tables.flatMap((table, i) => notes(table, names[i] ?? '')),
     ];
-    const those = judged?.(bed) ?? nodes;
-    const shown = seen.map((value) => value || 'none');
+    const checked = selectDirectors?.(testbed) ?? nodes;
+    const shown = actual.map((value) => value || 'none');
     return {
-      ok: those.length > 0 && nodes.every((n, i) => seen[i] === wanted(n) || !those.includes(n)),
-      seen: [isOne(shown) ? `${shown[0]} on ${names.join(' and ')}` : eachWords(names, shown), ...more].join('; '),
+      ok: checked.length > 0 && nodes.every((n, i) => actual[i] === getExpected(n) || !checked.includes(n)),
+      seen: [
+        allEqual(shown) ? `${shown[0]} on ${names.join(' and ')}` : formatPerDirector(names, shown),
+        ...details,
+      ].join('; '),
       evidence: names.map((n) => `table-${n}.json`),
     };
   };
   return {
     id,
     subject,
-    promise: `${what} on ${isOne(promised) ? `${names.join(' and ')}: ${promised[0]}` : eachWords(names, promised)}${judged ? '; directors without the VIP may differ' : ''}`,
-    within,
+    promise: `${label} on ${allEqual(expected) ? `${names.join(' and ')}: ${expected[0]}` : formatPerDirector(names, expected)}${selectDirectors ? '; directors without the VIP may differ' : ''}`,
+    within: timeoutMs,
     every: 250,
-    look: async (bed) => {
-      const earlier = judge(bed, await Promise.all(names.map((name) => bed.table(name, { shared: true }))));
-      return earlier.ok ? earlier : judge(bed, await Promise.all(names.map((name) => bed.table(name))));
+    look: async (testbed) => {
+      const cached = evaluate(testbed, await Promise.all(names.map((name) => testbed.table(name, { shared: true }))));
+      return cached.ok ? cached : evaluate(testbed, await Promise.all(names.map((name) => testbed.table(name))));
     },
   };
 }
@@ -223,16 +256,16 @@ function saysCheck(
  * Builds one check per table property of a service, plus one for unexpected services. Skips unbalanced services, which
  * directors serve directly.
  */
-export function tableChecks(lab: Lab, service: Service, within: number): readonly CheckSpec[] {
+export function buildTableChecks(lab: Lab, service: Service, timeoutMs: number): readonly CheckSpec[] {
   if (service.unbalanced) return [];
   return [
-    ...aspects(lab, service).map((aspect) =>
-      saysCheck(service.name, directors(lab), within, aspect, (table) => {
-        const entry = entryOf(table, service);
-        return entry ? aspect.of(entry, table) : absentWords(table);
+    ...getTableProperties(lab, service).map((property) =>
+      buildPropertyCheck(service.name, getDirectors(lab), timeoutMs, property, (table) => {
+        const entry = findResolvedEntry(table, service);
+        return entry ? property.of(entry, table) : describeMissingEntry(table);
       }),
     ),
-    servicesCheck(lab, service.name, directors(lab), within),
+    buildServiceListCheck(lab, service.name, getDirectors(lab), timeoutMs),
   ];
 }
 
@@ -240,58 +273,68 @@ export function tableChecks(lab: Lab, service: Service, within: number): readonl
  * Returns the services that may not be in the table yet during the contract of `subject`, because a command runs on a
  * director with a custom configuration before their own first contract.
  */
-export function laterServices(lab: Lab, subject: string): readonly Service[] {
-  const first = (name: string) => lab.scenario.findIndex((s) => s.kind === 'contract' && s.service === name);
-  const own = directors(lab).filter((d) => d.keepalived !== undefined);
-  const at = first(subject);
+export function findServicesAddedLater(lab: Lab, subject: string): readonly Service[] {
+  const findContractIndex = (name: string) =>
+    lab.scenario.findIndex((s) => s.kind === 'contract' && s.service === name);
+  const customDirectors = getDirectors(lab).filter((d) => d.keepalived !== undefined);
+  const contractIndex = findContractIndex(subject);
   return lab.services.filter((service) => {
-    const between = lab.scenario.slice(at, Math.max(at, first(service.name)));
-    return own.some((d) => isCommanded(d, between));
+    const between = lab.scenario.slice(contractIndex, Math.max(contractIndex, findContractIndex(service.name)));
+    return customDirectors.some((d) => runsCustomCommand(d, between));
   });
 }
 
 /** Returns the check that the tables of these directors hold the lab's services and SNAT rules, and nothing else. */
-function servicesCheck(lab: Lab, subject: string, nodes: readonly LabNode[], within: number): CheckSpec {
-  const moving = lab.services.filter((s) => s.suspends === 'table');
+function buildServiceListCheck(lab: Lab, subject: string, nodes: readonly LabNode[], timeoutMs: number): CheckSpec {
+  const masterOnly = lab.services.filter((s) => s.suspends === 'table');
   // Services that exist only on the master are covered by their own table checks.
-  const later = [...laterServices(lab, subject), ...moving];
-  const { untested = [] } = lab;
-  const beside = [
-    ...(untested.length === 0 ? [] : [`untested: ${untested.join(', ')}`]),
-    ...(moving.length === 0 ? [] : [`master-only: ${moving.map((s) => s.name).join(', ')}`]),
+  const optional = [...findServicesAddedLater(lab, subject), ...masterOnly];
+  const { untested: untestedServices = [] } = lab;
+  const ignored = [
+    ...(untestedServices.length === 0 ? [] : [`untested: ${untestedServices.join(', ')}`]),
+    ...(masterOnly.length === 0 ? [] : [`master-only: ${masterOnly.map((s) => s.name).join(', ')}`]),
   ];
-  const what = beside.length === 0 ? 'services' : `services (ignoring ${beside.join('; ')})`;
-  const named = (services: readonly Service[]) => distinctEntries(services).map((s) => entryWords(entryName(s)));
-  const wanted = (d: LabNode) =>
-    sorted([
-      ...named(lab.services.filter((s) => !later.includes(s))),
-      ...new Set(lab.snat.filter((rule) => rule.director === d.name).flatMap((rule) => shownOf(d, rule))),
+  const label = ignored.length === 0 ? 'services' : `services (ignoring ${ignored.join('; ')})`;
+  const describeEntries = (services: readonly Service[]) =>
+    deduplicateByTableEntry(services).map((s) => formatTableEntryKey(getTableEntryKey(s)));
+  const getExpected = (d: LabNode) =>
+    formatSorted([
+      ...describeEntries(lab.services.filter((s) => !optional.includes(s))),
+      ...new Set(
+        lab.snat.filter((rule) => rule.director === d.name).flatMap((rule) => getSnatMatchExpressions(d, rule)),
+      ),
     ]);
   // A custom configuration may match a service with a wildcard-port or firewall mark entry.
-  const takenBy = (table: ServiceTable) => {
-    const takers = lab.services.map((own) => ({ own, entry: findEntry(table, own)?.entry }));
-    return (entry: TableService) => named(takers.filter((t) => t.entry === entry).map((t) => t.own));
+  const createEntryMatcher = (table: ServiceTable) => {
+    const matches = lab.services.map((service) => ({ own: service, entry: findTableEntry(table, service)?.entry }));
+    return (entry: TableService) => describeEntries(matches.filter((t) => t.entry === entry).map((t) => t.own));
   };
-  const of = (table: ServiceTable) => {
-    const taken = takenBy(table);
-    const words = (s: TableService) => (s.protocol === 'match' ? [s.address] : taken(s));
-    const there = table.services.flatMap((s) => (words(s).length > 0 ? words(s) : [entryWords(s)]));
-    return sorted(there.filter((s) => !named(later).includes(s) && !untested.includes(s)));
+  const getActual = (table: ServiceTable) => {
+    const getMatchedServices = createEntryMatcher(table);
+    const describe = (s: TableService) => (s.protocol === 'match' ? [s.address] : getMatchedServices(s));
+    const present = table.services.flatMap((s) => (describe(s).length > 0 ? describe(s) : [formatTableEntryKey(s)]));
+    return formatSorted(present.filter((s) => !describeEntries(optional).includes(s) && !untestedServices.includes(s)));
   };
   const notes = (table: ServiceTable, director: string) => {
-    const taken = takenBy(table);
+    const getMatchedServices = createEntryMatcher(table);
     return table.services.flatMap((s) => {
-      const others = taken(s).filter((own) => own !== entryWords(s));
-      return others.length > 0 ? [`${entryWords(s)} on ${director} covers ${others.join(', ')}`] : [];
+      const others = getMatchedServices(s).filter((name) => name !== formatTableEntryKey(s));
+      return others.length > 0 ? [`${formatTableEntryKey(s)} on ${director} covers ${others.join(', ')}`] : [];
     });
   };
-  const check = saysCheck(subject, nodes, within, { id: 'table.services', what, listed: true, wanted, notes }, of);
-  return { ...check, look: (bed) => bed.shared(`${check.id} ${check.promise}`, () => check.look(bed)) };
+  const check = buildPropertyCheck(
+    subject,
+    nodes,
+    timeoutMs,
+    { id: 'table.services', what: label, listed: true, wanted: getExpected, notes },
+    getActual,
+  );
+  return { ...check, look: (testbed) => testbed.shared(`${check.id} ${check.promise}`, () => check.look(testbed)) };
 }
 
 /** Returns the match expressions that represent an SNAT rule in a director's table. */
-function shownOf(director: LabNode, rule: SnatRule): readonly string[] {
-  return driverOf(director)
+function getSnatMatchExpressions(director: LabNode, rule: SnatRule): readonly string[] {
+  return getDriver(director)
     .showsSnat(director, rule)
     .map((s) => s.address);
 }
@@ -300,15 +343,18 @@ function shownOf(director: LabNode, rule: SnatRule): readonly string[] {
  * Checks that the director's table contains an SNAT rule and no unexpected entries. Skipped if the driver does not list
  * SNAT rules.
  */
-export function snatTableChecks(lab: Lab, rule: SnatRule, within: number): readonly CheckSpec[] {
-  const director = nodeOf(lab, rule.director);
-  const shown = driverOf(director).showsSnat(director, rule);
+export function buildSnatTableChecks(lab: Lab, rule: SnatRule, timeoutMs: number): readonly CheckSpec[] {
+  const director = getNode(lab, rule.director);
+  const shown = getDriver(director).showsSnat(director, rule);
   if (shown.length === 0) return [];
-  const words = (s: Pick<TableService, 'address' | 'scheduler'> & { readonly reals: ExpectedSnatEntry['reals'] }) =>
-    `${s.address} ${s.scheduler} → ${sorted(s.reals.map((r) => `${endpoint(r.address, r.port)} ${r.forward} ${r.weight}`)) || 'no address'}`;
-  const aspect = { id: 'table.snat', what: 'SNAT services', wanted: () => sorted(shown.map(words)) };
+  const describe = (s: Pick<TableService, 'address' | 'scheduler'> & { readonly reals: ExpectedSnatEntry['reals'] }) =>
+    `${s.address} ${s.scheduler} → ${formatSorted(s.reals.map((r) => `${formatEndpoint(r.address, r.port)} ${r.forward} ${r.weight}`)) || 'no address'}`;
+  const property = { id: 'table.snat', what: 'SNAT services', wanted: () => formatSorted(shown.map(describe)) };
   const addresses = shown.map((s) => s.address);
-  const of = ({ services }: ServiceTable) =>
-    sorted(services.filter((s) => addresses.includes(s.address)).map(words)) || ABSENT;
-  return [saysCheck(rule.name, [director], within, aspect, of), servicesCheck(lab, rule.name, [director], within)];
+  const getActual = ({ services }: ServiceTable) =>
+    formatSorted(services.filter((s) => addresses.includes(s.address)).map(describe)) || ABSENT;
+  return [
+    buildPropertyCheck(rule.name, [director], timeoutMs, property, getActual),
+    buildServiceListCheck(lab, rule.name, [director], timeoutMs),
+  ];
 }

@@ -1,13 +1,21 @@
-import { appOf } from '../apps/index.ts';
-import { eventually } from '../eventually.ts';
+import { getServiceApp } from '../apps/index.ts';
+import { pollUntil } from '../eventually.ts';
 import type { Lab } from '../model/lab.ts';
-import { addressesOf, askedPorts, clientOf, directors, macsOf, nodeOf, servedPorts } from '../model/lookup.ts';
+import {
+  getDirectors,
+  getNode,
+  getNodeAddresses,
+  getNodeMacs,
+  getPrimaryClient,
+  getRealServerPorts,
+  getRequestPorts,
+} from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { Service } from '../model/service.ts';
-import { endpoint } from '../net/cidr.ts';
+import { formatEndpoint } from '../net/cidr.ts';
 import type { Packet, SctpPacket, TcpPacket, UdpPacket } from '../net/packet.ts';
 import type { Testbed } from './bed.ts';
-import { answersOf, nameAt, type RequestResult } from './requests.ts';
+import { getServerNameByPort, parseServiceRequests, type RequestResult } from './requests.ts';
 
 /** Requests sent sequentially under the same conditions. */
 export interface RequestBatch {
@@ -33,7 +41,7 @@ export interface Traffic {
 export type TransportPacket = TcpPacket | UdpPacket | SctpPacket;
 
 /** An even number, large enough to tell round-robin from chance. */
-export const REQUESTS = 20;
+export const REQUESTS_PER_BATCH = 20;
 /** Per-request timeout. A batch stops after three failures. */
 export const REQUEST_TIMEOUT_MS = 2000;
 
@@ -56,18 +64,18 @@ export interface RequestOptions {
 }
 
 /** Builds the command line for the test client (images/node/src/ask.c). */
-export function askCommand(service: Service, asking: RequestOptions): readonly string[] {
+export function buildRequestCommand(service: Service, options: RequestOptions): readonly string[] {
   return [
     'request',
-    ...appOf(service).asked.ask,
-    ...(asking.hold ? ['-k'] : []),
-    ...(asking.onePort ? ['-o'] : []),
-    ...['-n', String(asking.count ?? REQUESTS), '-t', String(asking.timeout ?? REQUEST_TIMEOUT_MS)],
-    ...(asking.sources ?? []).flatMap((s) => ['-s', s]),
-    ...(asking.path === undefined ? [] : ['-g', asking.path]),
-    ...(asking.post === undefined ? [] : ['-b', String(asking.post)]),
+    ...getServiceApp(service).asked.ask,
+    ...(options.hold ? ['-k'] : []),
+    ...(options.onePort ? ['-o'] : []),
+    ...['-n', String(options.count ?? REQUESTS_PER_BATCH), '-t', String(options.timeout ?? REQUEST_TIMEOUT_MS)],
+    ...(options.sources ?? []).flatMap((s) => ['-s', s]),
+    ...(options.path === undefined ? [] : ['-g', options.path]),
+    ...(options.post === undefined ? [] : ['-b', String(options.post)]),
     service.vip,
-    String(asking.to ?? service.port),
+    String(options.to ?? service.port),
   ];
 }
 
@@ -75,46 +83,59 @@ export function askCommand(service: Service, asking: RequestOptions): readonly s
  * Sends requests from the client and returns the results. If responses do not name their real server, it is identified
  * from the capture.
  */
-export async function ask(bed: Testbed, service: Service, asking: RequestOptions): Promise<readonly RequestResult[]> {
-  const { oneWay, namesServer } = appOf(service);
-  if (!oneWay && namesServer)
-    return answersOf(service, await bed.run(clientOf(bed.lab, service).name, askCommand(service, asking)));
-  const { output, packets } = await exchange(bed, service, asking);
-  const requests = requestsOf(bed.lab, service, output, packets);
-  return oneWay ? requests : namedByWire(bed.lab, service, requests, packets);
+export async function sendRequests(
+  testbed: Testbed,
+  service: Service,
+  options: RequestOptions,
+): Promise<readonly RequestResult[]> {
+  const { oneWay, namesServer: identifiesServer } = getServiceApp(service);
+  if (!oneWay && identifiesServer)
+    return parseServiceRequests(
+      service,
+      await testbed.run(getPrimaryClient(testbed.lab, service).name, buildRequestCommand(service, options)),
+    );
+  const { output, packets } = await sendAndCapture(testbed, service, options);
+  const requests = resolveRequests(testbed.lab, service, output, packets);
+  return oneWay ? requests : identifyServersFromCapture(testbed.lab, service, requests, packets);
 }
 
 /** Sends requests and returns the client's output and the captured packets. Waits for one-way datagrams to arrive. */
-async function exchange(
-  bed: Testbed,
+async function sendAndCapture(
+  testbed: Testbed,
   service: Service,
-  asking: RequestOptions,
+  options: RequestOptions,
 ): Promise<{ readonly from: number; readonly output: string; readonly packets: readonly Packet[] }> {
-  const from = (await bed.newestPacket()) + 1;
-  const output = await bed.run(clientOf(bed.lab, service).name, askCommand(service, asking));
-  let packets = await bed.packetsSince(from);
-  const arrived = async () => {
-    if (requestsOf(bed.lab, service, output, packets).every((r) => r.status === 200)) return true;
-    packets = await bed.packetsSince(from);
+  const startUs = (await testbed.newestPacket()) + 1;
+  const output = await testbed.run(getPrimaryClient(testbed.lab, service).name, buildRequestCommand(service, options));
+  let packets = await testbed.packetsSince(startUs);
+  const pollArrivals = async () => {
+    if (resolveRequests(testbed.lab, service, output, packets).every((r) => r.status === 200)) return true;
+    packets = await testbed.packetsSince(startUs);
     return undefined;
   };
-  if (appOf(service).oneWay) await eventually(arrived, { within: REQUEST_TIMEOUT_MS, every: 50, signal: bed.signal });
-  return { from, output, packets };
+  if (getServiceApp(service).oneWay)
+    await pollUntil(pollArrivals, { within: REQUEST_TIMEOUT_MS, every: 50, signal: testbed.signal });
+  return { from: startUs, output, packets };
 }
 
 /** Sends a batch of sequential requests, captures its packets and saves the results as evidence. */
-export async function drive(
-  bed: Testbed,
+export async function sendBatch(
+  testbed: Testbed,
   service: Service,
   name: string,
-  asking: RequestOptions = {},
-  words = 'directly',
+  options: RequestOptions = {},
+  description = 'directly',
 ): Promise<Traffic> {
-  const { from, output, packets } = await exchange(bed, service, asking);
-  const file = bed.evidence.write(`requests-${name}.txt`, output);
-  const stretch = { words, from, to: bed.wire.newest, directors: bed.carriers(service).map((d) => d.name) };
-  const about = bed.evidence.write(`traffic-${name}.json`, `${JSON.stringify(stretch)}\n`);
-  return { ...trafficOf(bed.lab, service, stretch, { output, packets }), evidence: [file, about] };
+  const { from: startUs, output, packets } = await sendAndCapture(testbed, service, options);
+  const file = testbed.evidence.write(`requests-${name}.txt`, output);
+  const metadata = {
+    words: description,
+    from: startUs,
+    to: testbed.wire.newest,
+    directors: testbed.carriers(service).map((d) => d.name),
+  };
+  const metadataFile = testbed.evidence.write(`traffic-${name}.json`, `${JSON.stringify(metadata)}\n`);
+  return { ...buildTraffic(testbed.lab, service, metadata, { output, packets }), evidence: [file, metadataFile] };
 }
 
 /**
@@ -132,36 +153,39 @@ export interface BatchMetadata {
  * Drops packets of connections opened before the batch, which a fault may have left open. Matches by port only, so that
  * packets with wrongly translated addresses are retained.
  */
-function withoutLeftovers(packets: readonly Packet[]): readonly Packet[] {
-  const opened = new Set(packets.flatMap((p) => ('srcPort' in p && connects(p) ? [`${p.kind} ${p.srcPort}`] : [])));
-  const isOf = (p: TransportPacket) => opened.has(`${p.kind} ${p.srcPort}`) || opened.has(`${p.kind} ${p.dstPort}`);
-  return packets.filter((p) => (p.kind !== 'tcp' && p.kind !== 'sctp') || isOf(p));
+function dropEarlierConnections(packets: readonly Packet[]): readonly Packet[] {
+  const opened = new Set(
+    packets.flatMap((p) => ('srcPort' in p && opensConnection(p) ? [`${p.kind} ${p.srcPort}`] : [])),
+  );
+  const belongsToBatch = (p: TransportPacket) =>
+    opened.has(`${p.kind} ${p.srcPort}`) || opened.has(`${p.kind} ${p.dstPort}`);
+  return packets.filter((p) => (p.kind !== 'tcp' && p.kind !== 'sctp') || belongsToBatch(p));
 }
 
 /** Builds `Traffic` from the client's output and the captured packets. */
-export function trafficOf(
+export function buildTraffic(
   lab: Lab,
   service: Service,
   { words, directors }: BatchMetadata,
   { output, packets }: { readonly output: string; readonly packets: readonly Packet[] },
 ): Omit<Traffic, 'evidence'> {
-  const requests = requestsOf(lab, service, output, packets);
+  const requests = resolveRequests(lab, service, output, packets);
   return {
     requests,
     stretches: [{ words, requests }],
-    packets: withoutLeftovers(packets),
-    directors: directors.map((name) => nodeOf(lab, name)),
-    client: clientOf(lab, service),
+    packets: dropEarlierConnections(packets),
+    directors: directors.map((name) => getNode(lab, name)),
+    client: getPrimaryClient(lab, service),
     sources: [...new Set(requests.map((r) => r.source))].filter((s) => s !== ''),
   };
 }
 
-export function together(first: Traffic, more: readonly Traffic[]): Traffic {
-  const all = [first, ...more];
+export function mergeTraffic(first: Traffic, others: readonly Traffic[]): Traffic {
+  const all = [first, ...others];
   return {
     ...first,
     requests: all.flatMap((t) => t.requests),
-    stretches: [first.stretches[0], ...more.flatMap((t) => t.stretches)],
+    stretches: [first.stretches[0], ...others.flatMap((t) => t.stretches)],
     packets: all.flatMap((t) => t.packets),
     sources: [...new Set(all.flatMap((t) => t.sources))],
     evidence: all.flatMap((t) => t.evidence),
@@ -169,28 +193,28 @@ export function together(first: Traffic, more: readonly Traffic[]): Traffic {
 }
 
 /** Returns the server of each successful request, in order. */
-export function servers(requests: readonly RequestResult[]): string[] {
+export function getRespondingServers(requests: readonly RequestResult[]): string[] {
   return requests.filter((r) => r.status === 200).map((r) => r.server);
 }
 
-function ofProtocol(service: Service, packets: readonly Packet[]): readonly TransportPacket[] {
+function filterByProtocol(service: Service, packets: readonly Packet[]): readonly TransportPacket[] {
   return packets.filter((p): p is TransportPacket => p.kind === service.protocol);
 }
 
-function portsOf(service: Service): readonly number[] {
-  return [...askedPorts(service), ...service.reals.flatMap((r) => servedPorts(service, r))];
+function getServicePorts(service: Service): readonly number[] {
+  return [...getRequestPorts(service), ...service.reals.flatMap((r) => getRealServerPorts(service, r))];
 }
 
 /** Returns the directors' own addresses, from which they send health checks. */
-function ownOfDirectors(lab: Lab): ReadonlySet<string> {
-  return new Set(directors(lab).flatMap(addressesOf));
+function getDirectorAddresses(lab: Lab): ReadonlySet<string> {
+  return new Set(getDirectors(lab).flatMap(getNodeAddresses));
 }
 
 /**
  * Matches a connection across NAT by its initial TCP sequence number, or else by its payload. Does not work across a
  * proxy.
  */
-export function mark(p: TransportPacket): string {
+export function correlationKey(p: TransportPacket): string {
   return p.kind === 'tcp' ? String(p.seq) : p.payload.toString('base64');
 }
 
@@ -198,163 +222,187 @@ export function mark(p: TransportPacket): string {
  * Returns the director endpoints that masquerade a service's clients. Unlike health checks, their packets correlate
  * with one that a client sent to the VIP.
  */
-export function hidden(lab: Lab, service: Service, packets: readonly Packet[]): ReadonlySet<string> {
+export function findMasqueradedEndpoints(lab: Lab, service: Service, packets: readonly Packet[]): ReadonlySet<string> {
   if (!service.masquerades) return new Set();
-  const own = ownOfDirectors(lab);
-  const opening = packets.filter((p): p is TransportPacket => opens(service, p));
-  const asked = new Set(
-    opening.filter((p) => p.dst === service.vip && p.dstPort === service.port && !own.has(p.src)).map(mark),
+  const directorAddresses = getDirectorAddresses(lab);
+  const opening = packets.filter((p): p is TransportPacket => startsFlow(service, p));
+  const clientKeys = new Set(
+    opening
+      .filter((p) => p.dst === service.vip && p.dstPort === service.port && !directorAddresses.has(p.src))
+      .map(correlationKey),
   );
   return new Set(
     opening
-      .filter((p) => own.has(p.src) && p.dst !== service.vip && asked.has(mark(p)))
-      .map((p) => endpoint(p.src, p.srcPort)),
+      .filter((p) => directorAddresses.has(p.src) && p.dst !== service.vip && clientKeys.has(correlationKey(p)))
+      .map((p) => formatEndpoint(p.src, p.srcPort)),
   );
 }
 
 /** Returns the real server with this MAC address on the packet's segment. */
-function realAt(lab: Lab, service: Service, p: Packet, mac: string): LabNode | undefined {
+function findServerByMac(lab: Lab, service: Service, p: Packet, mac: string): LabNode | undefined {
   return service.reals
-    .map((r) => nodeOf(lab, r.node))
-    .find((n) => macsOf(n).includes(mac) && n.interfaces.some((i) => i.segment === p.segment));
+    .map((r) => getNode(lab, r.node))
+    .find((n) => getNodeMacs(n).includes(mac) && n.interfaces.some((i) => i.segment === p.segment));
 }
 
 /** Returns whether a packet uses the service's protocol and either opens a connection or is a datagram. */
-export function opens(service: Service, p: Packet): p is TransportPacket {
-  return p.kind === service.protocol && (p.kind === 'udp' || connects(p));
+export function startsFlow(service: Service, p: Packet): p is TransportPacket {
+  return p.kind === service.protocol && (p.kind === 'udp' || opensConnection(p));
 }
 
 /** Returns whether a packet opens a connection to a service, or is a datagram to it. */
-export function asks(service: Service, p: Packet): p is TransportPacket {
+export function isServiceRequest(service: Service, p: Packet): p is TransportPacket {
   return (
-    opens(service, p) &&
-    portsOf(service).includes(p.dstPort) &&
+    startsFlow(service, p) &&
+    getServicePorts(service).includes(p.dstPort) &&
     [service.vip, ...service.reals.map((r) => r.address)].includes(p.dst)
   );
 }
 
-export function connects(p: Packet): boolean {
+export function opensConnection(p: Packet): boolean {
   return (p.kind === 'tcp' && p.syn && !p.ack) || (p.kind === 'sctp' && p.chunk === 'init');
 }
 
 /** Returns whether a director other than `except` sent a packet. */
-export function sentByDirector(lab: Lab, p: TransportPacket, than?: LabNode): boolean {
-  return directors(lab).some((d) => d.name !== than?.name && macsOf(d).includes(p.srcMac));
+export function isSentByDirector(lab: Lab, p: TransportPacket, except?: LabNode): boolean {
+  return getDirectors(lab).some((d) => d.name !== except?.name && getNodeMacs(d).includes(p.srcMac));
 }
 
 /**
  * Returns whether a packet at a real server has already been balanced. A real server that is also a director receives
  * packets for the VIP straight from clients too.
  */
-function isGiven(lab: Lab, service: Service, p: TransportPacket, to: LabNode): boolean {
-  return to.kind !== 'director' || p.outer !== undefined || p.dst !== service.vip || sentByDirector(lab, p, to);
+function wasForwarded(lab: Lab, service: Service, p: TransportPacket, receiver: LabNode): boolean {
+  return (
+    receiver.kind !== 'director' || p.outer !== undefined || p.dst !== service.vip || isSentByDirector(lab, p, receiver)
+  );
 }
 
 /** Returns the opening packets that reached a service's real servers, excluding health checks. */
-export function arrivals(lab: Lab, service: Service, packets: readonly Packet[]): readonly TransportPacket[] {
-  const own = ownOfDirectors(lab);
-  const masked = hidden(lab, service, packets);
+export function findServerArrivals(lab: Lab, service: Service, packets: readonly Packet[]): readonly TransportPacket[] {
+  const directorAddresses = getDirectorAddresses(lab);
+  const masqueraded = findMasqueradedEndpoints(lab, service, packets);
   return packets.filter((p): p is TransportPacket => {
-    if (!asks(service, p)) return false;
-    if (p.outer === undefined && own.has(p.src) && !masked.has(endpoint(p.src, p.srcPort))) return false;
-    const real = realAt(lab, service, p, p.dstMac);
-    return real !== undefined && isGiven(lab, service, p, real);
+    if (!isServiceRequest(service, p)) return false;
+    if (p.outer === undefined && directorAddresses.has(p.src) && !masqueraded.has(formatEndpoint(p.src, p.srcPort)))
+      return false;
+    const realServer = findServerByMac(lab, service, p, p.dstMac);
+    return realServer !== undefined && wasForwarded(lab, service, p, realServer);
   });
 }
 
 /** Returns the packets that a service's real servers sent, excluding health check responses. */
-export function departures(lab: Lab, service: Service, packets: readonly Packet[]): readonly TransportPacket[] {
-  const own = ownOfDirectors(lab);
-  const masked = hidden(lab, service, packets);
+export function findServerDepartures(
+  lab: Lab,
+  service: Service,
+  packets: readonly Packet[],
+): readonly TransportPacket[] {
+  const directorAddresses = getDirectorAddresses(lab);
+  const masqueraded = findMasqueradedEndpoints(lab, service, packets);
   const sources = [service.vip, ...service.reals.map((r) => r.address)];
-  return ofProtocol(service, packets).filter(
+  return filterByProtocol(service, packets).filter(
     (p) =>
-      realAt(lab, service, p, p.srcMac) !== undefined &&
-      portsOf(service).includes(p.srcPort) &&
+      findServerByMac(lab, service, p, p.srcMac) !== undefined &&
+      getServicePorts(service).includes(p.srcPort) &&
       sources.includes(p.src) &&
-      (!own.has(p.dst) || masked.has(endpoint(p.dst, p.dstPort))),
+      (!directorAddresses.has(p.dst) || masqueraded.has(formatEndpoint(p.dst, p.dstPort))),
   );
 }
 
 /** Returns the packets of a service that arrive at its client. */
-export function heard(service: Service, client: LabNode, packets: readonly Packet[]): readonly TransportPacket[] {
+export function findClientReplies(
+  service: Service,
+  client: LabNode,
+  packets: readonly Packet[],
+): readonly TransportPacket[] {
   const sources = [service.vip, ...service.reals.map((r) => r.address)];
-  const macs = macsOf(client);
-  return ofProtocol(service, packets).filter(
+  const macs = getNodeMacs(client);
+  return filterByProtocol(service, packets).filter(
     (p) =>
       macs.includes(p.dstMac) &&
       client.interfaces.some((i) => i.segment === p.segment) &&
-      portsOf(service).includes(p.srcPort) &&
+      getServicePorts(service).includes(p.srcPort) &&
       sources.includes(p.src),
   );
 }
 
 /** For example, `10.0.0.100:80 and 10.0.0.100:8080`. */
-export function askedWords(service: Service): string {
-  return askedPorts(service)
-    .map((port) => endpoint(service.vip, port))
+export function describeServiceEndpoints(service: Service): string {
+  return getRequestPorts(service)
+    .map((port) => formatEndpoint(service.vip, port))
     .join(' and ');
 }
 
-export function url(service: Service): string {
-  return `${appOf(service).scheme ?? 'http'}://${endpoint(service.vip, service.port)}`;
+export function getServiceUrl(service: Service): string {
+  return `${getServiceApp(service).scheme ?? 'http'}://${formatEndpoint(service.vip, service.port)}`;
 }
 
 /**
  * Returns the one-way datagrams that real servers received, keyed by payload. Built-in servers confirm each with a
  * receipt frame. For custom containers, arrival at the interface counts.
  */
-export function received(lab: Lab, service: Service, packets: readonly Packet[]): ReadonlyMap<string, Packet> {
-  if (service.foreign) return new Map(arrivals(lab, service, packets).map((p) => [mark(p), p]));
+export function findReceivedDatagrams(
+  lab: Lab,
+  service: Service,
+  packets: readonly Packet[],
+): ReadonlyMap<string, Packet> {
+  if (service.foreign) return new Map(findServerArrivals(lab, service, packets).map((p) => [correlationKey(p), p]));
   return new Map(packets.flatMap((p) => (p.kind === 'receipt' ? [[p.payload.toString('base64'), p] as const] : [])));
 }
 
 /** Parses the client's results. A one-way datagram succeeds if a real server received it. */
-function requestsOf(lab: Lab, service: Service, output: string, packets: readonly Packet[]): readonly RequestResult[] {
-  const requests = answersOf(service, output);
-  if (!appOf(service).oneWay) return requests;
-  const got = received(lab, service, packets);
-  return arrivedWith(lab, service, requests, packets).map(({ request, at }) =>
-    at && got.has(mark(at))
+function resolveRequests(
+  lab: Lab,
+  service: Service,
+  output: string,
+  packets: readonly Packet[],
+): readonly RequestResult[] {
+  const requests = parseServiceRequests(service, output);
+  if (!getServiceApp(service).oneWay) return requests;
+  const delivered = findReceivedDatagrams(lab, service, packets);
+  return matchArrivals(lab, service, requests, packets).map(({ request, at: arrival }) =>
+    arrival && delivered.has(correlationKey(arrival))
       ? {
           ...request,
-          server: serverAt(lab, service, at),
-          seenClient: endpoint(at.src, at.srcPort),
-          asked: endpoint(at.dst, at.dstPort),
+          server: getReceivingServer(lab, service, arrival),
+          seenClient: formatEndpoint(arrival.src, arrival.srcPort),
+          asked: formatEndpoint(arrival.dst, arrival.dstPort),
         }
       : { ...request, status: 0 },
   );
 }
 
 /** Sets each request's server to the real server that its packet reached. */
-export function namedByWire(
+export function identifyServersFromCapture(
   lab: Lab,
   service: Service,
   requests: readonly RequestResult[],
   packets: readonly Packet[],
 ): readonly RequestResult[] {
-  return arrivedWith(lab, service, requests, packets).map(({ request, at }) =>
-    at ? { ...request, server: serverAt(lab, service, at) } : request,
+  return matchArrivals(lab, service, requests, packets).map(({ request, at: arrival }) =>
+    arrival ? { ...request, server: getReceivingServer(lab, service, arrival) } : request,
   );
 }
 
-function serverAt(lab: Lab, service: Service, p: TransportPacket): string {
-  return nameAt(service, realAt(lab, service, p, p.dstMac)?.name ?? '', p.dstPort);
+function getReceivingServer(lab: Lab, service: Service, p: TransportPacket): string {
+  return getServerNameByPort(service, findServerByMac(lab, service, p, p.dstMac)?.name ?? '', p.dstPort);
 }
 
 /** Pairs each request with its opening packet at the real server. */
-function arrivedWith(
+function matchArrivals(
   lab: Lab,
   service: Service,
   requests: readonly RequestResult[],
   packets: readonly Packet[],
 ): readonly { readonly request: RequestResult; readonly at: TransportPacket | undefined }[] {
-  const arrived = new Map(arrivals(lab, service, packets).map((p) => [mark(p), p]));
-  const own = macsOf(clientOf(lab, service));
-  const sent = packets.filter((p): p is TransportPacket => asks(service, p) && own.includes(p.srcMac));
+  const arrived = new Map(findServerArrivals(lab, service, packets).map((p) => [correlationKey(p), p]));
+  const clientMacs = getNodeMacs(getPrimaryClient(lab, service));
+  const sent = packets.filter(
+    (p): p is TransportPacket => isServiceRequest(service, p) && clientMacs.includes(p.srcMac),
+  );
   return requests.map((request) => {
     const i = sent.findIndex((p) => p.src === request.source && p.srcPort === request.port);
-    const [line] = i < 0 ? [] : sent.splice(i, 1);
-    return { request, at: line && arrived.get(mark(line)) };
+    const [packet] = i < 0 ? [] : sent.splice(i, 1);
+    return { request, at: packet && arrived.get(correlationKey(packet)) };
   });
 }

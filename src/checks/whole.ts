@@ -1,15 +1,15 @@
-import { appOf } from '../apps/index.ts';
+import { getServiceApp } from '../apps/index.ts';
 import type { Lab } from '../model/lab.ts';
-import { clientOf, macsOf } from '../model/lookup.ts';
+import { getNodeMacs, getPrimaryClient } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { Service } from '../model/service.ts';
 import type { Packet, TcpPacket } from '../net/packet.ts';
 import type { Testbed } from './bed.ts';
 import type { CheckSpec } from './check.ts';
-import { ask, connects, heard, type TransportPacket } from './traffic.ts';
+import { findClientReplies, opensConnection, sendRequests, type TransportPacket } from './traffic.ts';
 
 /** Limit per direction and round. Enough for four requests to each real server of a small service. */
-const MOST_LARGE = 16;
+const MAX_LARGE_REQUESTS = 16;
 /** One round in this many may lose a packet, as can happen on an overloaded machine. */
 const ROUNDS = 4;
 
@@ -18,24 +18,24 @@ const ROUNDS = 4;
  * size-dependent or rare drops. A round sends about 170 packets over each path, which detects 1% loss in four runs out
  * of five.
  */
-export function wholeCheck(lab: Lab, service: Service): CheckSpec {
-  const big = appOf(service).big ?? 0;
-  const inOrder = !reorders(lab);
+export function buildLargeTransferCheck(lab: Lab, service: Service): CheckSpec {
+  const payloadBytes = getServiceApp(service).big ?? 0;
+  const inOrder = !canReorderPackets(lab);
   return {
     id: 'service.integrity',
     subject: service.name,
-    promise: `${big}-byte POSTs and responses arrive intact${inOrder ? `, with packet loss in at most one of ${ROUNDS} rounds` : ''}`,
+    promise: `${payloadBytes}-byte POSTs and responses arrive intact${inOrder ? `, with packet loss in at most one of ${ROUNDS} rounds` : ''}`,
     within: 0,
     every: 0,
-    look: async (bed) => {
+    look: async (testbed) => {
       const rounds: LargeTransfer[] = [];
-      const lossy = () => rounds.filter((r) => inOrder && r.lost > 0).length;
-      do rounds.push(await exchangeLarge(bed, service, big));
-      while (rounds.every(isWhole) && lossy() === 1 && rounds.length < ROUNDS);
+      const countLossyRounds = () => rounds.filter((r) => inOrder && r.lost > 0).length;
+      do rounds.push(await sendLargeRequests(testbed, service, payloadBytes));
+      while (rounds.every(isTransferIntact) && countLossyRounds() === 1 && rounds.length < ROUNDS);
       return {
-        ok: rounds.every(isWhole) && lossy() < 2,
+        ok: rounds.every(isTransferIntact) && countLossyRounds() < 2,
         seen: rounds
-          .map((r) => [...r.parts.map((p) => p.words), ...(inOrder ? [lossWords(r)] : [])].join('; '))
+          .map((r) => [...r.parts.map((p) => p.words), ...(inOrder ? [describeLoss(r)] : [])].join('; '))
           .join('; then '),
       };
     },
@@ -43,7 +43,7 @@ export function wholeCheck(lab: Lab, service: Service): CheckSpec {
 }
 
 /** Returns whether the lab has a round-robin bond, whose reordering looks like packet loss. */
-function reorders({ nodes }: Lab): boolean {
+function canReorderPackets({ nodes }: Lab): boolean {
   return nodes.some((n) => n.devices.some((d) => d.kind === 'bond' && d.mode === 0));
 }
 
@@ -55,57 +55,67 @@ interface LargeTransfer {
   readonly lost: number;
 }
 
-export function isWhole({ parts }: LargeTransfer): boolean {
+export function isTransferIntact({ parts }: LargeTransfer): boolean {
   return parts.every((p) => p.ok);
 }
 
-function lossWords({ count, lost }: LargeTransfer): string {
+function describeLoss({ count, lost }: LargeTransfer): string {
   return lost === 0 ? 'no packet loss' : `packet loss in ${lost} of ${count} requests`;
 }
 
 /** Downloads and uploads large payloads. */
-export async function exchangeLarge(bed: Testbed, service: Service, big: number): Promise<LargeTransfer> {
-  const count = Math.min(4 * service.reals.length, MOST_LARGE);
-  const from = await bed.newestPacket();
-  const got = await ask(bed, service, { count, path: '/big' });
-  const posted = await ask(bed, service, { count, post: big });
-  const suspects = [...got, ...posted].filter((r) => r.lost).map((r) => r.port);
-  const packets = suspects.length === 0 ? [] : await bed.packetsSince(from + 1);
-  const client = clientOf(bed.lab, service);
-  const arrived = heard(service, client, packets);
-  const trip = roundTrip(client, packets, arrived);
+export async function sendLargeRequests(
+  testbed: Testbed,
+  service: Service,
+  payloadBytes: number,
+): Promise<LargeTransfer> {
+  const count = Math.min(4 * service.reals.length, MAX_LARGE_REQUESTS);
+  const startUs = await testbed.newestPacket();
+  const downloads = await sendRequests(testbed, service, { count, path: '/big' });
+  const uploads = await sendRequests(testbed, service, { count, post: payloadBytes });
+  const suspectPorts = [...downloads, ...uploads].filter((r) => r.lost).map((r) => r.port);
+  const packets = suspectPorts.length === 0 ? [] : await testbed.packetsSince(startUs + 1);
+  const client = getPrimaryClient(testbed.lab, service);
+  const arrived = findClientReplies(service, client, packets);
+  const roundTripUs = minRoundTripUs(client, packets, arrived);
   return {
     parts: [
-      sizeWords('responses', count, got.filter((r) => r.status === 200 && r.bytes === big).length),
-      sizeWords('POSTs', count, posted.filter((r) => r.status === 200 && r.unsent === 0).length),
+      evaluateIntactCount(
+        'responses',
+        count,
+        downloads.filter((r) => r.status === 200 && r.bytes === payloadBytes).length,
+      ),
+      evaluateIntactCount('POSTs', count, uploads.filter((r) => r.status === 200 && r.unsent === 0).length),
     ],
     count: 2 * count,
-    lost: suspects.filter((port) => !overtaken(arrived, port, trip)).length,
+    lost: suspectPorts.filter((port) => !wasOnlyReordered(arrived, port, roundTripUs)).length,
   };
 }
 
 /** Returns the shortest time between a client's opening packet and the reply. */
-function roundTrip(client: LabNode, packets: readonly Packet[], arrived: readonly TransportPacket[]): number {
-  const first = new Map([...arrived].reverse().map((p) => [p.dstPort, p.at]));
-  const opening = packets.filter((p): p is TransportPacket => connects(p) && macsOf(client).includes(p.srcMac));
-  const times = opening.flatMap((p) => {
-    const at = first.get(p.srcPort) ?? 0;
-    return at < p.at ? [] : [at - p.at];
+function minRoundTripUs(client: LabNode, packets: readonly Packet[], arrived: readonly TransportPacket[]): number {
+  const firstReplyUsByPort = new Map([...arrived].reverse().map((p) => [p.dstPort, p.at]));
+  const opening = packets.filter(
+    (p): p is TransportPacket => opensConnection(p) && getNodeMacs(client).includes(p.srcMac),
+  );
+  const timesUs = opening.flatMap((p) => {
+    const replyUs = firstReplyUsByPort.get(p.srcPort) ?? 0;
+    return replyUs < p.at ? [] : [replyUs - p.at];
   });
-  return Math.min(...times);
+  return Math.min(...timesUs);
 }
 
 /**
  * Returns whether out-of-order packets were merely reordered, as happens between CPUs, rather than lost. A
  * retransmission takes at least one round trip.
  */
-export function overtaken(arrived: readonly TransportPacket[], port: number, roundTrip: number): boolean {
-  const own = arrived.filter((p): p is TcpPacket => p.kind === 'tcp' && p.dstPort === port);
+export function wasOnlyReordered(arrived: readonly TransportPacket[], port: number, roundTripUs: number): boolean {
+  const received = arrived.filter((p): p is TcpPacket => p.kind === 'tcp' && p.dstPort === port);
   // Sequence numbers wrap at 2^32.
-  const before = (p: TcpPacket, than: TcpPacket) => ((p.seq - than.seq) | 0) < 0;
-  for (const [i, late] of own.entries()) {
-    const passed = own.slice(0, i).find((p) => before(late, p));
-    if (passed) return late.at - passed.at < roundTrip / 2;
+  const precedes = (p: TcpPacket, other: TcpPacket) => ((p.seq - other.seq) | 0) < 0;
+  for (const [i, late] of received.entries()) {
+    const overtaking = received.slice(0, i).find((p) => precedes(late, p));
+    if (overtaking) return late.at - overtaking.at < roundTripUs / 2;
   }
   return false;
 }
@@ -115,6 +125,6 @@ export interface PartialObservation {
   readonly words: string;
 }
 
-function sizeWords(what: string, count: number, whole: number): PartialObservation {
-  return { ok: whole === count, words: `${whole} of ${count} ${what} intact` };
+function evaluateIntactCount(label: string, count: number, intact: number): PartialObservation {
+  return { ok: intact === count, words: `${intact} of ${count} ${label} intact` };
 }

@@ -2,18 +2,18 @@ import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { EXIT, Failure } from '../failure.ts';
-import { type LabOptions, loadLab, useBuild } from '../library/load-lab.ts';
+import { EXIT_CODES, Failure } from '../failure.ts';
+import { applyBuildOverrides, type LabOptions, loadLab } from '../library/load-lab.ts';
 import type { Lab } from '../model/lab.ts';
-import { nearest } from '../nearest.ts';
+import { findClosestMatch } from '../nearest.ts';
 import { resolveDeprecatedName } from '../output/deprecation-warnings.ts';
 import { print } from '../output/print.ts';
-import { ownImagesOf, runsOwn } from '../plan/choose-kernels.ts';
+import { getCustomImageTags, usesCustomBuild } from '../plan/choose-kernels.ts';
 import type { Report } from '../report/report-types.ts';
-import { promisesOf } from '../scenario/run.ts';
-import { testUntilJudged } from '../scenario/test-lab.ts';
-import { visibleLine } from '../visible.ts';
-import { endOf, GitRepository } from './git.ts';
+import { declareStepChecks } from '../scenario/run.ts';
+import { testUntilConclusive } from '../scenario/test-lab.ts';
+import { escapeToSingleLine } from '../visible.ts';
+import { GitRepository, parseBisectOutcome } from './git.ts';
 import { type CommandSession, INTERRUPTED, withSession } from './session.ts';
 import { findLab } from './test-how.ts';
 
@@ -42,40 +42,40 @@ interface BisectJob {
 }
 
 /** How often to rerun a lab when a stalled node makes the result inconclusive. */
-const AGAIN = 2;
+const INCONCLUSIVE_RETRIES = 2;
 /** Pseudo check ID that passes if the lab starts. */
-const UP = 'up';
+const STARTUP_CHECK = 'up';
 
 /**
  * `lab bisect`: uses `git bisect` to find the first commit at which a check fails. Each commit is built with the user's
  * command and tested with the lab. Returns 3 if no commit is found.
  */
-export async function bisect(argument: string, command: readonly string[], flags: BisectOptions): Promise<number> {
+export async function runBisect(argument: string, command: readonly string[], flags: BisectOptions): Promise<number> {
   const options = { ...flags, check: resolveDeprecatedName('checkId', flags.check) };
-  const lab = upTo(loadLab(argument, options), options.check); // report lab file errors first
-  if (!runsOwn(lab)) throw new Failure('nothing-bisected', { lab: lab.name });
+  const lab = truncateScenario(loadLab(argument, options), options.check); // report lab file errors first
+  if (!usesCustomBuild(lab)) throw new Failure('nothing-bisected', { lab: lab.name });
   const repository = new GitRepository(resolve(options.repo ?? '.'));
-  const trial = { argument, command, folder: repository.folder, options };
+  const job = { argument, command, folder: repository.folder, options };
   return withSession({ quiet: true }, async (session) => {
     const images = new Set<string>();
-    const judged = new Map<string, CommitResult['verdict']>();
-    const next = async () => {
-      const { verdict, why } = await judge(session, trial, images);
+    const verdicts = new Map<string, CommitResult['verdict']>();
+    const testCurrentCommit = async () => {
+      const { verdict, why: reason } = await testCommit(session, job, images);
       if (session.signal.aborted) throw INTERRUPTED;
-      judged.set(repository.id('HEAD'), verdict);
-      print(`${verdict.padEnd(4)}  ${visibleLine(repository.describe('HEAD'))}: ${why}`);
+      verdicts.set(repository.id('HEAD'), verdict);
+      print(`${verdict.padEnd(4)}  ${escapeToSingleLine(repository.describe('HEAD'))}: ${reason}`);
       return verdict;
     };
-    let printed = repository.start(options.good, options.bad, options.firstParent);
+    let gitOutput = repository.start(options.good, options.bad, options.firstParent);
     try {
-      let end = endOf(printed);
-      for (; !end; end = endOf(printed)) {
+      let outcome = parseBisectOutcome(gitOutput);
+      for (; !outcome; outcome = parseBisectOutcome(gitOutput)) {
         if (session.signal.aborted) throw INTERRUPTED;
-        printed = repository.say(await next());
+        gitOutput = repository.say(await testCurrentCommit());
       }
-      return await tell(repository, end.first, options, judged, next);
+      return await reportFirstBadCommit(repository, outcome.first, options, verdicts, testCurrentCommit);
     } finally {
-      if (session.signal.aborted) print(goOn(judged, options));
+      if (session.signal.aborted) print(formatResumeHint(verdicts, options));
       repository.reset();
       for (const tag of images) await session.engine.store.remove(tag);
     }
@@ -86,18 +86,24 @@ export async function bisect(argument: string, command: readonly string[], flags
  * Drops the scenario steps after the last one that reports `check`, to save time.
  * @throws Failure if no step reports it.
  */
-export function upTo(lab: Lab, check: string): Lab {
-  if (check === UP) return { ...lab, scenario: [] };
-  const checks = lab.scenario.map((step) => promisesOf(lab, step).map(({ id }) => id));
+export function truncateScenario(lab: Lab, check: string): Lab {
+  if (check === STARTUP_CHECK) return { ...lab, scenario: [] };
+  const checks = lab.scenario.map((step) => declareStepChecks(lab, step).map(({ id }) => id));
   const last = checks.findLastIndex((ids) => ids.includes(check));
   if (last >= 0) return { ...lab, scenario: lab.scenario.slice(0, last + 1) };
-  const there = [...new Set(checks.flat())].sort();
-  throw new Failure('no-such-check', { lab: lab.name, check, near: nearest(check, there), there });
+  const available = [...new Set(checks.flat())].sort();
+  throw new Failure('no-such-check', {
+    lab: lab.name,
+    check,
+    near: findClosestMatch(check, available),
+    there: available,
+  });
 }
 
 /** Returns the options that resume an interrupted bisection. */
-function goOn(judged: ReadonlyMap<string, CommitResult['verdict']>, options: BisectOptions): string {
-  const last = (verdict: 'good' | 'bad') => [...judged].findLast(([, is]) => is === verdict)?.[0] ?? options[verdict];
+function formatResumeHint(verdicts: ReadonlyMap<string, CommitResult['verdict']>, options: BisectOptions): string {
+  const last = (verdict: 'good' | 'bad') =>
+    [...verdicts].findLast(([, actual]) => actual === verdict)?.[0] ?? options[verdict];
   return `to resume, use: --good ${last('good')} --bad ${last('bad')}`;
 }
 
@@ -105,52 +111,66 @@ function goOn(judged: ReadonlyMap<string, CommitResult['verdict']>, options: Bis
  * Prints the first bad commit. If the result depends on an untested `--good` or `--bad` revision, tests that revision
  * first.
  */
-async function tell(
+async function reportFirstBadCommit(
   repository: GitRepository,
-  first: string | undefined,
+  firstBad: string | undefined,
   { check, good, bad }: BisectOptions,
-  judged: ReadonlyMap<string, CommitResult['verdict']>,
-  next: () => Promise<CommitResult['verdict']>,
+  verdicts: ReadonlyMap<string, CommitResult['verdict']>,
+  testCurrentCommit: () => Promise<CommitResult['verdict']>,
 ): Promise<number> {
-  if (first === undefined) {
+  if (firstBad === undefined) {
     print(`the first commit that fails ${check} is one of the skipped commits`);
-    return EXIT.environment;
+    return EXIT_CODES.environment;
   }
-  const ends = [
-    ...(judged.has(first) ? [] : [['bad', bad] as const]),
-    ...([...judged.values()].includes('good') ? [] : [['good', good] as const]),
+  const untestedEndpoints = [
+    ...(verdicts.has(firstBad) ? [] : [['bad', bad] as const]),
+    ...([...verdicts.values()].includes('good') ? [] : [['good', good] as const]),
   ];
-  for (const [said, revision] of ends) {
+  for (const [expected, revision] of untestedEndpoints) {
     repository.visit(revision);
-    const is = await next();
-    if (is === said) continue;
-    const seen = is === 'skip' ? 'cannot be evaluated' : is === 'good' ? 'passes' : 'fails';
-    print(`no commit found: ${check} ${seen} at --${said} ${revision}`);
-    return EXIT.environment;
+    const actual = await testCurrentCommit();
+    if (actual === expected) continue;
+    const description = actual === 'skip' ? 'cannot be evaluated' : actual === 'good' ? 'passes' : 'fails';
+    print(`no commit found: ${check} ${description} at --${expected} ${revision}`);
+    return EXIT_CODES.environment;
   }
-  print(`first commit that fails ${check}: ${visibleLine(repository.describe(first))}`);
-  return EXIT.ok;
+  print(`first commit that fails ${check}: ${escapeToSingleLine(repository.describe(firstBad))}`);
+  return EXIT_CODES.ok;
 }
 
 /** Builds and tests the current commit. Adds the tags of newly built images to `images`. */
-async function judge(
+async function testCommit(
   session: CommandSession,
   { argument, command, folder, options }: BisectJob,
   images: Set<string>,
 ): Promise<CommitResult> {
-  const failed = await build(folder, command, session.signal);
-  if (failed !== undefined) return { verdict: 'skip', why: failed };
-  useBuild(options);
+  const buildError = await build(folder, command, session.signal);
+  if (buildError !== undefined) return { verdict: 'skip', why: buildError };
+  applyBuildOverrides(options);
   const found = await findLab(session, argument, options);
-  const lab = upTo(found.lab, options.check);
-  const { runs } = found;
-  if (runs) throw new Failure('bisected-lab-runs', { lab: lab.name });
-  for (const tag of ownImagesOf(lab)) if (!(await session.engine.hasImage(tag))) images.add(tag);
+  const lab = truncateScenario(found.lab, options.check);
+  const { runs: alreadyRunning } = found;
+  if (alreadyRunning) throw new Failure('bisected-lab-runs', { lab: lab.name });
+  for (const tag of getCustomImageTags(lab)) if (!(await session.engine.hasImage(tag))) images.add(tag);
   const report = mkdtempSync(join(tmpdir(), 'lvslab-bisect-'));
   try {
-    const run = { lab, argument, runs, report, keep: false, bail: false, bootDeadline: options.timeout };
-    const tested = await testUntilJudged(session.engine, run, AGAIN, () => undefined, session.signal);
-    return judgedBy(tested.report, options.check);
+    const run = {
+      lab,
+      argument,
+      runs: alreadyRunning,
+      report,
+      keep: false,
+      bail: false,
+      bootDeadline: options.timeout,
+    };
+    const tested = await testUntilConclusive(
+      session.engine,
+      run,
+      INCONCLUSIVE_RETRIES,
+      () => undefined,
+      session.signal,
+    );
+    return classifyCommit(tested.report, options.check);
   } finally {
     rmSync(report, { recursive: true, force: true });
   }
@@ -159,22 +179,23 @@ async function judge(
 /**
  * Classifies a commit from its report: bad if the check failed in any step, skipped if it neither passed nor failed.
  */
-export function judgedBy(
+export function classifyCommit(
   { results, error, errorKind: ending }: Pick<Report, 'results' | 'error' | 'errorKind'>,
   check: string,
 ): CommitResult {
-  const because = visibleLine((error ?? '').split('\n')[0] ?? '');
-  if (check === UP) {
+  const errorSummary = escapeToSingleLine((error ?? '').split('\n')[0] ?? '');
+  if (check === STARTUP_CHECK) {
     if (error === undefined) return { verdict: 'good', why: 'the lab started' };
-    return { verdict: ending === 'failed' ? 'bad' : 'skip', why: because };
+    return { verdict: ending === 'failed' ? 'bad' : 'skip', why: errorSummary };
   }
-  const own = results.filter((r) => r.id === check);
-  const failed = own.find((r) => r.verdict === 'failed');
-  if (failed) return { verdict: 'bad', why: `${failed.subject}: ${visibleLine(failed.actual)}` };
-  const open = own.find((r) => r.verdict !== 'passed');
-  if (open) return { verdict: 'skip', why: `${check} is ${open.verdict}: ${visibleLine(open.actual)}` };
-  if (own.length > 0) return { verdict: 'good', why: `${check} passed` };
-  return { verdict: 'skip', why: `the test did not reach ${check}${because === '' ? '' : `: ${because}`}` };
+  const checkResults = results.filter((r) => r.id === check);
+  const failed = checkResults.find((r) => r.verdict === 'failed');
+  if (failed) return { verdict: 'bad', why: `${failed.subject}: ${escapeToSingleLine(failed.actual)}` };
+  const undecided = checkResults.find((r) => r.verdict !== 'passed');
+  if (undecided)
+    return { verdict: 'skip', why: `${check} is ${undecided.verdict}: ${escapeToSingleLine(undecided.actual)}` };
+  if (checkResults.length > 0) return { verdict: 'good', why: `${check} passed` };
+  return { verdict: 'skip', why: `the test did not reach ${check}${errorSummary === '' ? '' : `: ${errorSummary}`}` };
 }
 
 /** Runs the user's build command with its output on stderr. Returns an error message if the build fails. */
@@ -184,10 +205,10 @@ async function build(
   signal: AbortSignal,
 ): Promise<string | undefined> {
   const child = spawn(program, args, { cwd: folder, stdio: ['ignore', 2, 2], signal });
-  return new Promise((ended) => {
-    child.once('error', (error) => ended(`cannot run ${program}: ${error.message}`));
-    child.once('close', (code, killed) =>
-      ended(code === 0 ? undefined : `build failed: ${program} exited with ${code ?? killed}`),
+  return new Promise((settle) => {
+    child.once('error', (error) => settle(`cannot run ${program}: ${error.message}`));
+    child.once('close', (code, signalName) =>
+      settle(code === 0 ? undefined : `build failed: ${program} exited with ${code ?? signalName}`),
     );
   });
 }

@@ -1,23 +1,31 @@
-import { common, given, one, required, several, text, verb } from './verb.ts';
+import {
+  booleanFlag,
+  commonFlags,
+  defineCommand,
+  requiredArgument,
+  requiredFlag,
+  stringFlag,
+  variadicArgument,
+} from './verb.ts';
 
-const { driver: _, ...flags } = common.lab();
+const { driver: _, ...flags } = commonFlags.lab();
 
-export const bisect = verb({
+export const bisectCommand = defineCommand({
   name: 'bisect',
   summary: 'Find the commit of a program that broke a check',
   arguments: {
-    lab: one('<lab>', 'Lab name (a folder in labs/) or path to a lab file', 'lab'),
-    command: several('<command...>', 'Command that builds the program (after --)', 'command'),
+    lab: requiredArgument('<lab>', 'Lab name (a folder in labs/) or path to a lab file', 'lab'),
+    command: variadicArgument('<command...>', 'Command that builds the program (after --)', 'command'),
   },
   flags: {
-    check: required('--check <id>', 'ID of the check to bisect, or `up` to test whether the lab starts'),
-    good: required('--good <revision>', 'Commit at which the check passes'),
-    bad: required('--bad <revision>', 'Later commit at which the check fails'),
-    repo: text('--repo <dir>', 'Git repository of the program (default: current folder)', 'folder'),
-    firstParent: given('--first-parent', 'Follow only the first parent of merge commits'),
+    check: requiredFlag('--check <id>', 'ID of the check to bisect, or `up` to test whether the lab starts'),
+    good: requiredFlag('--good <revision>', 'Commit at which the check passes'),
+    bad: requiredFlag('--bad <revision>', 'Later commit at which the check fails'),
+    repo: stringFlag('--repo <dir>', 'Git repository of the program (default: current folder)', 'folder'),
+    firstParent: booleanFlag('--first-parent', 'Follow only the first parent of merge commits'),
     ...flags,
-    allowOutside: common.allowOutside(),
-    timeout: common.timeout(),
+    allowOutside: commonFlags.allowOutside(),
+    timeout: commonFlags.timeout(),
   },
   notes: [
     'The build command runs in the repository once per commit. A commit is skipped if the build fails or the check neither',
@@ -28,5 +36,5 @@ export const bisect = verb({
   examples: [
     'lab bisect vrrp --check failover.outage --good v2.2.8 --bad master --repo ~/keepalived --keepalived ~/keepalived/bin/keepalived -- make -j4',
   ],
-  run: async ({ lab, command }, options) => (await import('./bisect.ts')).bisect(lab, command, options),
+  run: async ({ lab, command }, options) => (await import('./bisect.ts')).runBisect(lab, command, options),
 });

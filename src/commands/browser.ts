@@ -2,14 +2,14 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { EXIT } from '../failure.ts';
+import { EXIT_CODES } from '../failure.ts';
 import { isTerminal, print } from '../output/print.ts';
 import { PRIVATE_MODES } from '../permissions.ts';
 
 /** Opens a URL in the browser. Errors are ignored because callers also print the URL. */
-export async function show(address: string): Promise<void> {
+export async function openBrowser(url: string): Promise<void> {
   const { default: openInBrowser } = await import('open');
-  const browser = await openInBrowser(address).catch(() => undefined);
+  const browser = await openInBrowser(url).catch(() => undefined);
   browser?.on('error', () => undefined);
 }
 
@@ -17,7 +17,7 @@ export async function show(address: string): Promise<void> {
  * Opens a URL that contains a token. Every local user can read a process's arguments, so the browser is given a private file
  * that redirects to the URL. The file is removed when this process exits.
  */
-export async function openSecretUrl(url: string, launch = show): Promise<void> {
+export async function openSecretUrl(url: string, launch = openBrowser): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'lvslab-open-'));
   process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
   const file = join(folder, 'open.html');
@@ -28,8 +28,8 @@ export async function openSecretUrl(url: string, launch = show): Promise<void> {
 
 /** Prints the URL of a file and, if stdout is a terminal, opens it in the browser. Returns the exit code. */
 export async function openPage(file: string): Promise<number> {
-  const address = pathToFileURL(file).href;
-  print(address);
-  if (isTerminal('stdout')) await show(address);
-  return EXIT.ok;
+  const url = pathToFileURL(file).href;
+  print(url);
+  if (isTerminal('stdout')) await openBrowser(url);
+  return EXIT_CODES.ok;
 }

@@ -1,20 +1,20 @@
-import { count, one, several, text, verb } from './verb.ts';
+import { countFlag, defineCommand, requiredArgument, stringFlag, variadicArgument } from './verb.ts';
 
-export const capture = verb({
+export const captureCommand = defineCommand({
   name: 'capture',
   summary: 'Capture packets and print them or write them to a pcap file',
   arguments: {
-    lab: one('<lab>', 'Name of a running lab', 'running lab'),
-    where: one(
+    lab: requiredArgument('<lab>', 'Name of a running lab', 'running lab'),
+    where: requiredArgument(
       '<where>',
       'Node, segment, or NODE:DEVICE (DEVICE is an interface, a segment, tunl0, bond1, ...)',
       'place',
     ),
-    filter: several('[filter...]', 'Filter expression in tcpdump syntax (default: all packets)'),
+    filter: variadicArgument('[filter...]', 'Filter expression in tcpdump syntax (default: all packets)'),
   },
   flags: {
-    write: text('-w, --write <file>', 'Write pcap to a file (- for stdout)', 'file'),
-    count: count('-c, --count <n>', 'Stop after n packets'),
+    write: stringFlag('-w, --write <file>', 'Write pcap to a file (- for stdout)', 'file'),
+    count: countFlag('-c, --count <n>', 'Stop after n packets'),
   },
   passThrough: true,
   examples: [
@@ -22,5 +22,5 @@ export const capture = verb({
     'lab capture -w - tun-one-arm lan | wireshark -k -i -',
     'lab capture -w rs1.pcap -c 100 tun-one-arm rs1:tunl0 tcp port 80',
   ],
-  run: async (args, options) => (await import('./capture.ts')).capture(args.lab, args.where, args.filter, options),
+  run: async (args, options) => (await import('./capture.ts')).runCapture(args.lab, args.where, args.filter, options),
 });

@@ -5,10 +5,10 @@ import { Failure } from '../failure.ts';
 import { findLabFile } from '../lab/read.ts';
 import { loadLab } from '../library/load-lab.ts';
 import { print } from '../output/print.ts';
-import { type AnnotationLocation, annotations } from '../report/annotations.ts';
+import { type AnnotationLocation, buildGithubAnnotations } from '../report/annotations.ts';
 import type { Report } from '../report/report-types.ts';
-import { summaryMarkdown } from '../report/summary.ts';
-import { stepLines } from '../scenario/step-lines.ts';
+import { formatMarkdownSummary } from '../report/summary.ts';
+import { findStepLines } from '../scenario/step-lines.ts';
 
 /** Reports checks that did not pass as GitHub Actions annotations. */
 export interface Annotator {
@@ -19,25 +19,29 @@ export interface Annotator {
  * Disables GitHub Actions workflow commands until the process exits, so that node output cannot inject any; only
  * `annotate` emits them. Returns undefined outside GitHub Actions and with `--json`.
  */
-export function annotator({ json }: { readonly json?: boolean }): Annotator | undefined {
+export function createAnnotator({ json }: { readonly json?: boolean }): Annotator | undefined {
   if (process.env['GITHUB_ACTIONS'] !== 'true' || json) return undefined;
   const token = randomUUID();
   print(`::stop-commands::${token}`);
   process.once('exit', () => print(`::${token}::`));
   return {
     annotate: (reports) =>
-      print([`::${token}::`, ...annotations(reports, placer()), `::stop-commands::${token}`].join('\n')),
+      print(
+        [`::${token}::`, ...buildGithubAnnotations(reports, createStepLocator()), `::stop-commands::${token}`].join(
+          '\n',
+        ),
+      ),
   };
 }
 
 /**
  * Appends a Markdown summary to `file`, or else to $GITHUB_STEP_SUMMARY if set. Returns an error message on failure.
  */
-export function summarise(reports: readonly Report[], file: string | undefined): string | undefined {
+export function appendSummary(reports: readonly Report[], file: string | undefined): string | undefined {
   const path = file ?? process.env['GITHUB_STEP_SUMMARY'];
   if (path === undefined || path === '') return undefined;
   try {
-    appendFileSync(path, `${summaryMarkdown(reports)}\n`);
+    appendFileSync(path, `${formatMarkdownSummary(reports)}\n`);
     return undefined;
   } catch (error) {
     return `cannot write the summary to ${path}: ${(error as Error).message}`;
@@ -45,14 +49,14 @@ export function summarise(reports: readonly Report[], file: string | undefined):
 }
 
 /** Returns a function that maps a step to its file and line. Each lab file is read once. */
-function placer(): (report: Report, step: string | undefined) => AnnotationLocation | undefined {
+function createStepLocator(): (report: Report, step: string | undefined) => AnnotationLocation | undefined {
   const files = new Map<string, { readonly file: string; readonly lines: ReadonlyMap<string, number> } | undefined>();
   const root = process.env['GITHUB_WORKSPACE'] ?? resolve();
   return (report, step) => {
     const { file: argument } = report;
-    if (!files.has(argument)) files.set(argument, found(argument, root));
-    const known = files.get(argument);
-    return known && { file: known.file, line: step === undefined ? 1 : known.lines.get(step) };
+    if (!files.has(argument)) files.set(argument, locateLabFile(argument, root));
+    const labFile = files.get(argument);
+    return labFile && { file: labFile.file, line: step === undefined ? 1 : labFile.lines.get(step) };
   };
 }
 
@@ -60,11 +64,13 @@ function placer(): (report: Report, step: string | undefined) => AnnotationLocat
  * Returns a lab file's path relative to the repository and the line of each step, or undefined if it is not in the
  * repository.
  */
-function found(argument: string, root: string) {
+function locateLabFile(argument: string, root: string) {
   try {
     const file = findLabFile(argument);
-    const shown = relative(root, resolve(file));
-    return shown.startsWith('..') ? undefined : { file: shown, lines: stepLines(file, loadLab(argument)) };
+    const relativePath = relative(root, resolve(file));
+    return relativePath.startsWith('..')
+      ? undefined
+      : { file: relativePath, lines: findStepLines(file, loadLab(argument)) };
   } catch (error) {
     if (error instanceof Failure) return undefined;
     throw error;

@@ -1,14 +1,14 @@
-import { table } from '../columns.ts';
-import { counted } from '../counted.ts';
-import { EXIT } from '../failure.ts';
+import { formatColumns } from '../columns.ts';
+import { pluralize } from '../counted.ts';
+import { EXIT_CODES } from '../failure.ts';
 import { formatMs } from '../net/duration.ts';
 import { print, printJson } from '../output/print.ts';
 import {
-  CHANCE,
   type Comparison,
-  compare,
+  compareReports,
   type LabChange,
   type MetricChange,
+  SIGNIFICANCE_LEVEL,
   type VerdictChange,
 } from '../report/compare.ts';
 import { readReports } from '../report/read.ts';
@@ -19,30 +19,30 @@ import { Probe } from '../scenario/probe.ts';
  * `lab compare`: shows the verdicts and metrics that differ between two sets of reports. Returns 1 if anything
  * regressed. Does not need an engine.
  */
-export async function compareReports(
-  before: string,
-  after: string,
-  options: { readonly json?: boolean },
-): Promise<number> {
-  const [a, b] = [readReports(before), readReports(after)];
-  const comparison = compare(a, b, Probe.everyMs);
-  if (options.json) printJson({ before: namesOf(a), after: namesOf(b), ...comparison });
-  else print(compareText([before, a], [after, b], comparison));
-  return comparison.changes.some((c) => c.direction === 'worse') ? EXIT.failed : EXIT.ok;
+export async function runCompare(before: string, after: string, options: { readonly json?: boolean }): Promise<number> {
+  const [beforeReports, afterReports] = [readReports(before), readReports(after)];
+  const comparison = compareReports(beforeReports, afterReports, Probe.everyMs);
+  if (options.json) printJson({ before: getLabNames(beforeReports), after: getLabNames(afterReports), ...comparison });
+  else print(formatComparison([before, beforeReports], [after, afterReports], comparison));
+  return comparison.changes.some((c) => c.direction === 'worse') ? EXIT_CODES.failed : EXIT_CODES.ok;
 }
 
 type Side = readonly [path: string, reports: readonly Report[]];
 
-function namesOf(reports: readonly Report[]): readonly string[] {
+function getLabNames(reports: readonly Report[]): readonly string[] {
   return [...new Set(reports.map((r) => r.lab))];
 }
 
-function compareText(
+function formatComparison(
   before: Side,
   after: Side,
   { changes, unchanged: same, metricsCompared: judged, metricsSkipped: unjudged, setup }: Comparison,
 ): string {
-  const side = ([path, reports]: Side) => [path, counted(reports.length, 'report'), namesOf(reports).join(', ')];
+  const sideRow = ([path, reports]: Side) => [
+    path,
+    pluralize(reports.length, 'report'),
+    getLabNames(reports).join(', '),
+  ];
   const rows = changes.map((c) => [
     c.direction === 'other' ? 'changed' : c.direction,
     c.lab,
@@ -50,33 +50,33 @@ function compareText(
     describeChange(c),
   ]);
   return [
-    table([
-      ['before', ...side(before)],
-      ['after', ...side(after)],
+    formatColumns([
+      ['before', ...sideRow(before)],
+      ['after', ...sideRow(after)],
     ]),
     ...setup,
-    ...(rows.length > 0 ? ['', table(rows)] : []),
+    ...(rows.length > 0 ? ['', formatColumns(rows)] : []),
     '',
-    `${counted(same, 'check')} unchanged, ${changes.filter((c) => c.kind === 'verdict').length} changed`,
-    `${counted(judged, 'metric')} compared (Wilcoxon-Mann-Whitney rank-sum test, false positive rate at most ${CHANCE * 100}%)`,
+    `${pluralize(same, 'check')} unchanged, ${changes.filter((c) => c.kind === 'verdict').length} changed`,
+    `${pluralize(judged, 'metric')} compared (Wilcoxon-Mann-Whitney rank-sum test, false positive rate at most ${SIGNIFICANCE_LEVEL * 100}%)`,
     ...(unjudged > 0
       ? [
-          `${counted(unjudged, 'metric')} not compared: too few runs for a significant result; collect more with \`lab measure --runs 20 --report DIR\``,
+          `${pluralize(unjudged, 'metric')} not compared: too few runs for a significant result; collect more with \`lab measure --runs 20 --report DIR\``,
         ]
       : []),
   ].join('\n');
 }
 
-function labWords({ before, after }: LabChange): string {
+function describeLabChange({ before, after }: LabChange): string {
   return `${before ?? 'tested'}, now ${after ?? 'tested'}`;
 }
 
-function verdictWords({ before, after, actual: seen }: VerdictChange): string {
-  const gone = after === undefined ? `${before}, now absent` : `${before ?? 'absent'}, now ${after}`;
-  return after === undefined || after === 'passed' ? gone : `${gone}: ${seen}`;
+function describeVerdictChange({ before, after, actual: seen }: VerdictChange): string {
+  const transition = after === undefined ? `${before}, now absent` : `${before ?? 'absent'}, now ${after}`;
+  return after === undefined || after === 'passed' ? transition : `${transition}: ${seen}`;
 }
 
-function figureWords({
+function describeMetricChange({
   metric: figure,
   unit,
   before,
@@ -85,8 +85,8 @@ function figureWords({
   pValue: chance,
   uncertainty: error,
 }: MetricChange): string {
-  const value = (n: number) => (unit === 'ms' ? formatMs(n) : String(n));
-  const noise = error > 0 ? `, each ± ${formatMs(error)}` : '';
-  const p = chance < 1e-4 ? 'p < 0.0001' : `p = ${chance.toFixed(4)}`;
-  return `${figure}: median ${value(before)} over ${counted(runs[0], 'run')}, now ${value(after)} over ${runs[1]} (${p}${noise})`;
+  const formatValue = (n: number) => (unit === 'ms' ? formatMs(n) : String(n));
+  const uncertainty = error > 0 ? `, each ± ${formatMs(error)}` : '';
+  const pValueText = chance < 1e-4 ? 'p < 0.0001' : `p = ${chance.toFixed(4)}`;
+  return `${figure}: median ${formatValue(before)} over ${pluralize(runs[0], 'run')}, now ${formatValue(after)} over ${runs[1]} (${pValueText}${uncertainty})`;
 }

@@ -26,21 +26,25 @@ const NOTHING: CompletionTarget = { kind: 'words', words: [] };
  * Determines what can complete a command line. `words` are the words after `lab`; the last is incomplete and may be
  * empty.
  */
-export function wantedAt(words: readonly string[], verbs: readonly (CliCommand | CommandGroup)[]): CompletionTarget {
+export function findCompletionTarget(
+  words: readonly string[],
+  commands: readonly (CliCommand | CommandGroup)[],
+): CompletionTarget {
   const [first = '', ...rest] = words;
-  if (rest.length === 0) return { kind: 'words', words: [...verbs.map(named), ...(first.startsWith('-') ? HELP : [])] };
-  const found = verbs.find((v) => v.name === first);
+  if (rest.length === 0)
+    return { kind: 'words', words: [...commands.map(toCandidate), ...(first.startsWith('-') ? HELP : [])] };
+  const found = commands.find((v) => v.name === first);
   if (!found) return NOTHING;
-  if ('run' in found) return inVerb(found, rest);
+  if ('run' in found) return findTargetInCommand(found, rest);
   const [second = '', ...more] = rest;
-  if (more.length === 0) return { kind: 'words', words: found.verbs.map(named) };
-  const verb = found.verbs.find((v) => v.name === second);
-  return verb ? inVerb(verb, more) : NOTHING;
+  if (more.length === 0) return { kind: 'words', words: found.verbs.map(toCandidate) };
+  const command = found.verbs.find((v) => v.name === second);
+  return command ? findTargetInCommand(command, more) : NOTHING;
 }
 
 const HELP: readonly CompletionCandidate[] = [{ word: '--help', help: 'Show help' }];
 
-function named({ name, summary }: CliCommand | CommandGroup): CompletionCandidate {
+function toCandidate({ name, summary }: CliCommand | CommandGroup): CompletionCandidate {
   return { word: name, help: summary };
 }
 
@@ -56,61 +60,68 @@ interface ParseState {
   ended: boolean;
 }
 
-function inVerb(verb: CliCommand, words: readonly string[]): CompletionTarget {
-  const flags = Object.values(verb.flags);
-  const read: ParseState = { given: [], flags: new Set(), open: undefined, plain: false, ended: false };
-  for (const word of words.slice(0, -1)) take(verb, flags, read, word);
+function findTargetInCommand(command: CliCommand, words: readonly string[]): CompletionTarget {
+  const flags = Object.values(command.flags);
+  const state: ParseState = { given: [], flags: new Set(), open: undefined, plain: false, ended: false };
+  for (const word of words.slice(0, -1)) consumeWord(command, flags, state, word);
   const last = words.at(-1) ?? '';
-  const several = read.open?.option.variadic === true;
-  if (read.open && !(several && last.startsWith('-'))) return valueFor(read.open, read.given, '');
-  if (!read.plain && last.startsWith('-')) {
+  const isVariadic = state.open?.option.variadic === true;
+  if (state.open && !(isVariadic && last.startsWith('-'))) return getFlagValueTarget(state.open, state.given, '');
+  if (!state.plain && last.startsWith('-')) {
     const [name, value] = last.split('=', 2);
     const flag = value === undefined ? undefined : flags.find((f) => f.option.long === name);
-    if (flag && takesValue(flag)) return valueFor(flag, read.given, `${name}=`);
-    return { kind: 'words', words: [...flagsLeft(flags, read.flags), ...HELP] };
+    if (flag && takesValue(flag)) return getFlagValueTarget(flag, state.given, `${name}=`);
+    return { kind: 'words', words: [...getUnusedFlags(flags, state.flags), ...HELP] };
   }
-  const all: readonly Argument<unknown>[] = Object.values(verb.arguments);
-  const next = all[read.given.length] ?? (all.at(-1)?.form.includes('...') ? all.at(-1) : undefined);
-  if (!next) return { kind: 'words', words: flagsLeft(flags, read.flags) };
-  return { kind: 'thing', thing: next.completes, given: read.given, before: '' };
+  const declared: readonly Argument<unknown>[] = Object.values(command.arguments);
+  const next = declared[state.given.length] ?? (declared.at(-1)?.form.includes('...') ? declared.at(-1) : undefined);
+  if (!next) return { kind: 'words', words: getUnusedFlags(flags, state.flags) };
+  return { kind: 'thing', thing: next.completes, given: state.given, before: '' };
 }
 
-function take(verb: CliCommand, flags: readonly Flag<unknown>[], read: ParseState, word: string): void {
-  if (read.open && !word.startsWith('-')) {
-    if (!read.open.option.variadic) read.open = undefined;
+function consumeWord(command: CliCommand, flags: readonly Flag<unknown>[], state: ParseState, word: string): void {
+  if (state.open && !word.startsWith('-')) {
+    if (!state.open.option.variadic) state.open = undefined;
     return;
   }
-  read.open = undefined;
-  if (word === '--' && !read.ended) {
-    read.ended = true;
-    read.plain = true;
+  state.open = undefined;
+  if (word === '--' && !state.ended) {
+    state.ended = true;
+    state.plain = true;
     return;
   }
-  if (read.plain || !word.startsWith('-') || word === '-') {
-    read.given.push(word);
+  if (state.plain || !word.startsWith('-') || word === '-') {
+    state.given.push(word);
     // The remaining words are passed through to the command in the node.
-    if (verb.passThrough) read.plain = true;
+    if (command.passThrough) state.plain = true;
     return;
   }
   const [name, value] = word.split('=', 2);
   const flag = flags.find(({ option }) => option.long === name || option.short === name);
   if (!flag) return;
-  read.flags.add(flag);
-  if (takesValue(flag) && value === undefined) read.open = flag;
+  state.flags.add(flag);
+  if (takesValue(flag) && value === undefined) state.open = flag;
 }
 
 function takesValue({ option }: Flag<unknown>): boolean {
   return option.required || option.optional;
 }
 
-function flagsLeft(flags: readonly Flag<unknown>[], used: ReadonlySet<Flag<unknown>>): readonly CompletionCandidate[] {
+function getUnusedFlags(
+  flags: readonly Flag<unknown>[],
+  used: ReadonlySet<Flag<unknown>>,
+): readonly CompletionCandidate[] {
   return flags
     .filter((flag) => !used.has(flag) || flag.option.variadic)
     .map(({ option }) => ({ word: option.long ?? option.flags, help: option.description }));
 }
 
-function valueFor({ option, completes }: Flag<unknown>, given: readonly string[], before: string): CompletionTarget {
+function getFlagValueTarget(
+  { option, completes }: Flag<unknown>,
+  positionals: readonly string[],
+  prefix: string,
+): CompletionTarget {
   if (option.argChoices)
-    return { kind: 'words', words: option.argChoices.map((word) => ({ word: `${before}${word}`, help: '' })) };
-  return { kind: 'thing', thing: completes, given, before };
+    return { kind: 'words', words: option.argChoices.map((word) => ({ word: `${prefix}${word}`, help: '' })) };
+  return { kind: 'thing', thing: completes, given: positionals, before: prefix };
 }

@@ -1,35 +1,39 @@
-import { faultsOfKind, programsOn } from '../faults/every.ts';
-import { faults } from '../faults/index.ts';
+import { listFaultsOfKind, listNodePrograms } from '../faults/every.ts';
+import { faultDefinitions } from '../faults/index.ts';
 import type { Lab } from '../model/lab.ts';
-import { linksOf } from '../model/lookup.ts';
+import { getLinks } from '../model/lookup.ts';
 import type { FaultKind } from '../model/words.ts';
 import type { CompletionCandidate } from './complete-line.ts';
 
-export function nodesOf(lab: Lab): readonly CompletionCandidate[] {
+export function completeNodes(lab: Lab): readonly CompletionCandidate[] {
   return lab.nodes.map(({ name, kind }) => ({ word: name, help: kind }));
 }
 
-export function placesOf(lab: Lab): readonly CompletionCandidate[] {
-  const devices = lab.nodes.flatMap((n) => linksOf(n).map((l) => ({ word: `${n.name}:${l.name}`, help: 'device' })));
-  return [...lab.segments.map(({ name }) => ({ word: name, help: 'segment' })), ...nodesOf(lab), ...devices];
+export function completeCaptureLocations(lab: Lab): readonly CompletionCandidate[] {
+  const devices = lab.nodes.flatMap((n) => getLinks(n).map((l) => ({ word: `${n.name}:${l.name}`, help: 'device' })));
+  return [...lab.segments.map(({ name }) => ({ word: name, help: 'segment' })), ...completeNodes(lab), ...devices];
 }
 
 /** Completes the fault kind first, then the faults of that kind that are valid in this lab. */
-export function faultsOf(lab: Lab, typed: string): readonly CompletionCandidate[] {
-  const kinds = Object.keys(faults) as FaultKind[];
+export function completeFaults(lab: Lab, typed: string): readonly CompletionCandidate[] {
+  const kinds = Object.keys(faultDefinitions) as FaultKind[];
   const kind = kinds.find((k) => typed.startsWith(`${k}:`));
-  if (kind !== undefined) return faultsOfKind(lab, kind).map((word) => ({ word, help: '' }));
+  if (kind !== undefined) return listFaultsOfKind(lab, kind).map((word) => ({ word, help: '' }));
   return kinds
-    .filter((k) => k.startsWith(typed) && faultsOfKind(lab, k).length > 0)
-    .map((k) => ({ word: `${k}:`, help: faults[k].summary }));
+    .filter((k) => k.startsWith(typed) && listFaultsOfKind(lab, k).length > 0)
+    .map((k) => ({ word: `${k}:`, help: faultDefinitions[k].summary }));
 }
 
 /** Completes `svc ACTION PROGRAM` for `lab exec`. */
-export function commandOf(lab: Lab, node: string, before: readonly string[]): readonly CompletionCandidate[] {
+export function completeNodeCommand(
+  lab: Lab,
+  node: string,
+  previousWords: readonly string[],
+): readonly CompletionCandidate[] {
   const found = lab.nodes.find((n) => n.name === node);
   if (!found) return [];
-  if (before.length === 0) return [{ word: 'svc', help: 'Manage the programs on the node' }];
-  if (before[0] !== 'svc') return [];
-  if (before.length === 1) return ['status', 'start', 'stop'].map((word) => ({ word, help: '' }));
-  return before[1] === 'status' ? [] : programsOn(lab, found).map((word) => ({ word, help: 'program' }));
+  if (previousWords.length === 0) return [{ word: 'svc', help: 'Manage the programs on the node' }];
+  if (previousWords[0] !== 'svc') return [];
+  if (previousWords.length === 1) return ['status', 'start', 'stop'].map((word) => ({ word, help: '' }));
+  return previousWords[1] === 'status' ? [] : listNodePrograms(lab, found).map((word) => ({ word, help: 'program' }));
 }

@@ -1,28 +1,28 @@
 import { printRaw } from '../output/print.ts';
-import { visibleLine } from '../visible.ts';
-import { type CompletionCandidate, type CompletionTarget, wantedAt } from './complete-line.ts';
-import { verbs } from './verbs.ts';
+import { escapeToSingleLine } from '../visible.ts';
+import { type CompletionCandidate, type CompletionTarget, findCompletionTarget } from './complete-line.ts';
+import { cliCommands } from './verbs.ts';
 
 /** How the shell completes: whole words, partial words (no trailing space), files or folders. */
 type CompletionMode = 'words' | 'parts' | 'files' | 'folders';
 
 /** Excludes shell metacharacters. Lab names come from containers, which anyone can create. */
-const PLAIN = /^[\w./:@+=%,-]+$/;
+const SHELL_SAFE_WORD = /^[\w./:@+=%,-]+$/;
 
 /**
  * Handles a completion request from a shell. `words` are the words after `lab`; the last is incomplete. Prints the
  * completion mode, then one `WORD<tab>DESCRIPTION` line per candidate. Lookup errors yield no candidates.
  */
-export async function complete(words: readonly string[]): Promise<number> {
-  const wanted = wantedAt(words, verbs);
+export async function runComplete(words: readonly string[]): Promise<number> {
+  const target = findCompletionTarget(words, cliCommands);
   const typed = words.at(-1) ?? '';
-  const { how, candidates } = await answer(wanted, typed).catch(() => ({
+  const { how: mode, candidates } = await getCompletions(target, typed).catch(() => ({
     how: 'words' as CompletionMode,
     candidates: [],
   }));
-  const fitting = candidates.filter(({ word }) => word.startsWith(typed) && PLAIN.test(word));
-  const lines = fitting.map(({ word, help }) => `${word}\t${visibleLine(help)}`);
-  printRaw([how, ...new Set(lines)].join('\n'));
+  const matches = candidates.filter(({ word }) => word.startsWith(typed) && SHELL_SAFE_WORD.test(word));
+  const lines = matches.map(({ word, help }) => `${word}\t${escapeToSingleLine(help)}`);
+  printRaw([mode, ...new Set(lines)].join('\n'));
   return 0;
 }
 
@@ -31,49 +31,49 @@ interface Completions {
   readonly candidates: readonly CompletionCandidate[];
 }
 
-async function answer(wanted: CompletionTarget, typed: string): Promise<Completions> {
-  if (wanted.kind === 'words') return { how: 'words', candidates: wanted.words };
-  const { thing, given, before } = wanted;
-  const own = typed.slice(before.length);
-  if (thing === 'file' || thing === 'folder') return { how: thing === 'file' ? 'files' : 'folders', candidates: [] };
-  const candidates = await things(wanted, own);
-  const path = (thing === 'lab' || thing === 'lab or running lab') && /[./]/.test(own);
-  const left = candidates.filter(({ word }) => !given.includes(word));
+async function getCompletions(target: CompletionTarget, typed: string): Promise<Completions> {
+  if (target.kind === 'words') return { how: 'words', candidates: target.words };
+  const { thing: source, given: positionals, before: prefix } = target;
+  const value = typed.slice(prefix.length);
+  if (source === 'file' || source === 'folder') return { how: source === 'file' ? 'files' : 'folders', candidates: [] };
+  const candidates = await lookUpCandidates(target, value);
+  const isPath = (source === 'lab' || source === 'lab or running lab') && /[./]/.test(value);
+  const unused = candidates.filter(({ word }) => !positionals.includes(word));
   return {
-    how: path ? 'files' : left.some(({ word }) => word.endsWith(':')) ? 'parts' : 'words',
-    candidates: left.map(({ word, help }) => ({ word: `${before}${word}`, help })),
+    how: isPath ? 'files' : unused.some(({ word }) => word.endsWith(':')) ? 'parts' : 'words',
+    candidates: unused.map(({ word, help }) => ({ word: `${prefix}${word}`, help })),
   };
 }
 
-async function things(
-  { thing, given }: CompletionTarget & { kind: 'thing' },
+async function lookUpCandidates(
+  { thing: source, given: positionals }: CompletionTarget & { kind: 'thing' },
   typed: string,
 ): Promise<readonly CompletionCandidate[]> {
-  if (thing === 'nothing') return [];
-  const running = thing === 'lab' ? [] : await (await import('../engine/glance.ts')).glance();
+  if (source === 'nothing') return [];
+  const running = source === 'lab' ? [] : await (await import('../engine/glance.ts')).listRunningLabsQuickly();
   const names = running.map(({ name }) => ({ word: name, help: 'running' }));
-  if (thing === 'running lab') return names;
-  if (thing === 'lab' || thing === 'lab or running lab') {
-    const files = (await import('../lab/names.ts')).labNames();
+  if (source === 'running lab') return names;
+  if (source === 'lab' || source === 'lab or running lab') {
+    const files = (await import('../lab/names.ts')).listLabNames();
     const rest = files.filter((name) => !running.some((lab) => lab.name === name));
     return [...names, ...rest.map((word) => ({ word, help: 'lab' }))];
   }
-  const lab = running.find((l) => l.name === given[0]) ?? (await fromFile(given[0] ?? ''));
+  const lab = running.find((l) => l.name === positionals[0]) ?? (await tryLoadLab(positionals[0] ?? ''));
   if (!lab) return [];
-  const of = await import('./complete-things.ts');
-  switch (thing) {
+  const values = await import('./complete-things.ts');
+  switch (source) {
     case 'node':
-      return of.nodesOf(lab);
+      return values.completeNodes(lab);
     case 'client':
-      return of.nodesOf(lab).filter(({ help }) => help === 'client');
+      return values.completeNodes(lab).filter(({ help }) => help === 'client');
     case 'service':
       return lab.services.map(({ name, vip }) => ({ word: name, help: vip }));
     case 'place':
-      return of.placesOf(lab);
+      return values.completeCaptureLocations(lab);
     case 'fault':
-      return of.faultsOf(lab, typed);
+      return values.completeFaults(lab, typed);
     case 'command':
-      return of.commandOf(lab, given[1] ?? '', given.slice(2));
+      return values.completeNodeCommand(lab, positionals[1] ?? '', positionals.slice(2));
     default:
       return [];
   }
@@ -82,7 +82,7 @@ async function things(
 /**
  * Loads a lab file if it is valid. Used as a fallback, because importing the parser is slower than querying the engine.
  */
-async function fromFile(argument: string) {
+async function tryLoadLab(argument: string) {
   const { findLabFile, readLab } = await import('../lab/read.ts');
   const lab = readLab(findLabFile(argument));
   return lab.ok ? lab.value : undefined;

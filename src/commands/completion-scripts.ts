@@ -1,4 +1,4 @@
-import { ASKING } from '../asking.ts';
+import { COMPLETION_COMMAND } from '../asking.ts';
 
 /** Shells with completion support. */
 export const SHELLS = ['bash', 'zsh', 'fish'] as const;
@@ -16,7 +16,7 @@ _lab() {
   read -r -a words <<< "$line"
   [[ $line == *[[:space:]] ]] && words[${'$'}{#words[@]}]=
   word=${'$'}{words[${'$'}{#words[@]}-1]}
-  answer=$("${'$'}{words[0]/#\~/$HOME}" ${ASKING} "${'$'}{words[@]:1}" 2>/dev/null) || return 0
+  answer=$("${'$'}{words[0]/#\~/$HOME}" ${COMPLETION_COMMAND} "${'$'}{words[@]:1}" 2>/dev/null) || return 0
   how=${'$'}{answer%%$'\n'*}
   breaks=${'$'}{COMP_WORDBREAKS//[^=:@]/}
   [[ -n $breaks ]] && before=${'$'}{word%"${'$'}{word##*[$breaks]}"}
@@ -44,7 +44,7 @@ const ZSH = String.raw`#compdef lab
 _lab() {
   local -a lines values described
   local how line
-  lines=("${'$'}{(@f)$(${'$'}{(Q)words[1]/#\~/$HOME} ${ASKING} "${'$'}{(@Q)words[2,CURRENT-1]}" "${'$'}{(Q)PREFIX}" 2>/dev/null)}")
+  lines=("${'$'}{(@f)$(${'$'}{(Q)words[1]/#\~/$HOME} ${COMPLETION_COMMAND} "${'$'}{(@Q)words[2,CURRENT-1]}" "${'$'}{(Q)PREFIX}" 2>/dev/null)}")
   how=$lines[1]
   case $how in
     files) _files; return ;;
@@ -69,7 +69,7 @@ const FISH = String.raw`# Completion of lab for fish; written by: lab completion
 function __lab_complete
     set -l words (commandline -opc)
     set -l typed (commandline -ct)
-    set -l lines ($words[1] ${ASKING} $words[2..-1] "$typed" 2>/dev/null)
+    set -l lines ($words[1] ${COMPLETION_COMMAND} $words[2..-1] "$typed" 2>/dev/null)
     switch "$lines[1]"
         case files
             __fish_complete_path "$typed"
@@ -83,4 +83,4 @@ complete -c lab -f -a '(__lab_complete)'
 `;
 
 /** Each script calls back into `lab` to get the candidates. */
-export const scripts: Readonly<Record<CompletionShell, string>> = { bash: BASH, zsh: ZSH, fish: FISH };
+export const completionScripts: Readonly<Record<CompletionShell, string>> = { bash: BASH, zsh: ZSH, fish: FISH };

@@ -1,18 +1,18 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
-import { EXIT, Failure } from '../failure.ts';
+import { EXIT_CODES, Failure } from '../failure.ts';
 import { print, printRaw } from '../output/print.ts';
-import { type CompletionShell, SHELLS, scripts } from './completion-scripts.ts';
+import { type CompletionShell, completionScripts, SHELLS } from './completion-scripts.ts';
 
 /** `lab completion bash`, `zsh`, `fish`: prints the script. */
-export async function printScript(shell: CompletionShell): Promise<number> {
-  printRaw(scripts[shell]);
-  return EXIT.ok;
+export async function printCompletionScript(shell: CompletionShell): Promise<number> {
+  printRaw(completionScripts[shell]);
+  return EXIT_CODES.ok;
 }
 
-const BEGIN = '# lab completion: begin';
-const END = '# lab completion: end';
+const BEGIN_MARKER = '# lab completion: begin';
+const END_MARKER = '# lab completion: end';
 
 interface InstallPaths {
   readonly script: string;
@@ -20,7 +20,7 @@ interface InstallPaths {
   readonly loader?: string;
 }
 
-function placesOf(shell: CompletionShell): InstallPaths {
+function getInstallPaths(shell: CompletionShell): InstallPaths {
   const home = homedir();
   const data = join(process.env['XDG_DATA_HOME'] ?? join(home, '.local', 'share'), 'lvslab');
   if (shell === 'bash') return { script: join(data, 'lab.bash'), loader: join(home, '.bashrc') };
@@ -30,50 +30,51 @@ function placesOf(shell: CompletionShell): InstallPaths {
 }
 
 /** `lab completion install`: installs or removes shell completion and prints the affected files. Idempotent. */
-export async function install(options: {
+export async function installCompletion(options: {
   readonly shell?: CompletionShell;
   readonly uninstall?: boolean;
 }): Promise<number> {
-  const named = basename(process.env['SHELL'] ?? '');
-  const shell = options.shell ?? SHELLS.find((s) => s === named);
-  if (!shell) throw new Failure('unknown-shell', { shell: named, shells: SHELLS });
-  const { script, loader } = placesOf(shell);
-  const lines = options.uninstall ? remove(script, loader) : add(shell, script, loader);
+  const loginShell = basename(process.env['SHELL'] ?? '');
+  const shell = options.shell ?? SHELLS.find((s) => s === loginShell);
+  if (!shell) throw new Failure('unknown-shell', { shell: loginShell, shells: SHELLS });
+  const { script, loader: rcFile } = getInstallPaths(shell);
+  const lines = options.uninstall ? remove(script, rcFile) : add(shell, script, rcFile);
   print(lines.join('\n'));
-  return EXIT.ok;
+  return EXIT_CODES.ok;
 }
 
-function add(shell: CompletionShell, script: string, loader: string | undefined): readonly string[] {
+function add(shell: CompletionShell, script: string, rcFile: string | undefined): readonly string[] {
   mkdirSync(dirname(script), { recursive: true });
-  writeFileSync(script, scripts[shell]);
-  const before = loader === undefined ? '' : textOf(loader);
-  const has = before.includes(BEGIN);
-  if (loader !== undefined && !has) writeFileSync(loader, `${lined(before)}${BEGIN}\n. ${quoted(script)}\n${END}\n`);
+  writeFileSync(script, completionScripts[shell]);
+  const rcText = rcFile === undefined ? '' : readIfExists(rcFile);
+  const isInstalled = rcText.includes(BEGIN_MARKER);
+  if (rcFile !== undefined && !isInstalled)
+    writeFileSync(rcFile, `${withTrailingNewline(rcText)}${BEGIN_MARKER}\n. ${shellQuote(script)}\n${END_MARKER}\n`);
   return [
     `installed ${shell} completion in ${script}`,
-    ...(loader === undefined ? [] : [has ? `${loader} already loads it` : `updated ${loader} to load it`]),
+    ...(rcFile === undefined ? [] : [isInstalled ? `${rcFile} already loads it` : `updated ${rcFile} to load it`]),
     'start a new shell to use it; to remove it, run `lab completion install --uninstall`',
   ];
 }
 
-function remove(script: string, loader: string | undefined): readonly string[] {
-  const text = loader === undefined ? '' : textOf(loader);
-  const left = text.replace(new RegExp(`^${BEGIN}\n(?:.*\n)*?${END}\n?`, 'm'), '');
-  const had = existsSync(script) || left !== text;
+function remove(script: string, rcFile: string | undefined): readonly string[] {
+  const text = rcFile === undefined ? '' : readIfExists(rcFile);
+  const remaining = text.replace(new RegExp(`^${BEGIN_MARKER}\n(?:.*\n)*?${END_MARKER}\n?`, 'm'), '');
+  const wasInstalled = existsSync(script) || remaining !== text;
   rmSync(script, { force: true });
-  if (loader !== undefined && left !== text) writeFileSync(loader, left);
-  if (!had) return ['completion is not installed'];
-  return [`removed ${script}`, ...(left === text ? [] : [`removed the completion lines from ${loader}`])];
+  if (rcFile !== undefined && remaining !== text) writeFileSync(rcFile, remaining);
+  if (!wasInstalled) return ['completion is not installed'];
+  return [`removed ${script}`, ...(remaining === text ? [] : [`removed the completion lines from ${rcFile}`])];
 }
 
-function textOf(path: string): string {
+function readIfExists(path: string): string {
   return existsSync(path) ? readFileSync(path, 'utf8') : '';
 }
 
-function lined(text: string): string {
+function withTrailingNewline(text: string): string {
   return text === '' || text.endsWith('\n') ? text : `${text}\n`;
 }
 
-function quoted(path: string): string {
+function shellQuote(path: string): string {
   return `'${path.replaceAll("'", `'\\''`)}'`;
 }

@@ -1,32 +1,32 @@
 import { type CompletionShell, SHELLS } from './completion-scripts.ts';
-import { type CliCommand, choice, given, verb } from './verb.ts';
+import { booleanFlag, type CliCommand, choiceFlag, defineCommand } from './verb.ts';
 
-function printing(shell: CompletionShell, example: string): CliCommand {
-  return verb({
+function defineScriptCommand(shell: CompletionShell, example: string): CliCommand {
+  return defineCommand({
     name: shell,
     summary: `Print the completion script for ${shell}`,
     arguments: {},
     flags: {},
     examples: [example],
-    run: async () => (await import('./completion.ts')).printScript(shell),
+    run: async () => (await import('./completion.ts')).printCompletionScript(shell),
   });
 }
 
-const install = verb({
+const installCommand = defineCommand({
   name: 'install',
   summary: 'Install completion for your shell (edits .bashrc or .zshrc for bash and zsh)',
   arguments: {},
   flags: {
-    shell: choice('--shell <shell>', 'Shell to install completion for (default: $SHELL)', SHELLS),
-    uninstall: given('--uninstall', 'Remove the installed completion'),
+    shell: choiceFlag('--shell <shell>', 'Shell to install completion for (default: $SHELL)', SHELLS),
+    uninstall: booleanFlag('--uninstall', 'Remove the installed completion'),
   },
   examples: ['lab completion install', 'lab completion install --shell zsh', 'lab completion install --uninstall'],
-  run: async (_, options) => (await import('./completion.ts')).install(options),
+  run: async (_, options) => (await import('./completion.ts')).installCompletion(options),
 });
 
-export const completions: readonly CliCommand[] = [
-  printing('bash', 'lab completion bash > /etc/bash_completion.d/lab'),
-  printing('zsh', 'lab completion zsh > /usr/local/share/zsh/site-functions/_lab'),
-  printing('fish', 'lab completion fish > ~/.config/fish/completions/lab.fish'),
-  install,
+export const completionCommands: readonly CliCommand[] = [
+  defineScriptCommand('bash', 'lab completion bash > /etc/bash_completion.d/lab'),
+  defineScriptCommand('zsh', 'lab completion zsh > /usr/local/share/zsh/site-functions/_lab'),
+  defineScriptCommand('fish', 'lab completion fish > ~/.config/fish/completions/lab.fish'),
+  installCommand,
 ];

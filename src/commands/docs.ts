@@ -1,30 +1,30 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Failure } from '../failure.ts';
-import { HOME } from '../home.ts';
+import { PACKAGE_ROOT } from '../home.ts';
 import { resolveDeprecatedName } from '../output/deprecation-warnings.ts';
 import { openPage } from './browser.ts';
 
 /** The manual, as built by scripts/docs.mjs. */
-const SITE = join(HOME, 'site');
+const SITE_DIR = join(PACKAGE_ROOT, 'site');
 /** Page name prefixes, in lookup order. */
-const KINDS = ['', 'mode-', 'scheduler-', 'fault-', 'check-', 'lab-', 'document-'];
+const PAGE_PREFIXES = ['', 'mode-', 'scheduler-', 'fault-', 'check-', 'lab-', 'document-'];
 
 /** `lab docs`: opens the manual, optionally at the page for a mode, scheduler, fault, check, lab or document. */
-export async function docs(word: string | undefined): Promise<number> {
+export async function runDocs(word: string | undefined): Promise<number> {
   const topic = resolveDeprecatedName('checkId', word?.toLowerCase() ?? 'index');
-  const pages = pagesOf(SITE);
-  if (pages.length === 0) throw new Failure('no-manual', { folder: SITE });
+  const pages = listPages(SITE_DIR);
+  if (pages.length === 0) throw new Failure('no-manual', { folder: SITE_DIR });
   const name = topic.replaceAll(/[. ]/g, '-');
-  const page = KINDS.map((kind) => `${kind}${name}`).find((known) => pages.includes(known));
+  const page = PAGE_PREFIXES.map((prefix) => `${prefix}${name}`).find((candidate) => pages.includes(candidate));
   if (word !== undefined && page === undefined) {
-    const words = pages.map((known) => known.replace(/^(mode|scheduler|fault|check|lab|document)-/, ''));
-    throw new Failure('no-docs-page', { word, words });
+    const topics = pages.map((candidate) => candidate.replace(/^(mode|scheduler|fault|check|lab|document)-/, ''));
+    throw new Failure('no-docs-page', { word, words: topics });
   }
-  return openPage(join(SITE, `${page}.html`));
+  return openPage(join(SITE_DIR, `${page}.html`));
 }
 
-function pagesOf(folder: string): readonly string[] {
+function listPages(folder: string): readonly string[] {
   try {
     return readdirSync(folder).flatMap((file) => (file.endsWith('.html') ? file.slice(0, -'.html'.length) : []));
   } catch {

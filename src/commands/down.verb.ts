@@ -1,10 +1,10 @@
-import { given, several, verb } from './verb.ts';
+import { booleanFlag, defineCommand, variadicArgument } from './verb.ts';
 
-export const down = verb({
+export const downCommand = defineCommand({
   name: 'down',
   summary: 'Stop and remove labs and their resources',
-  arguments: { labs: several('[labs...]', 'Names of running labs', 'running lab') },
-  flags: { all: given('--all', 'Remove all labs on this engine') },
+  arguments: { labs: variadicArgument('[labs...]', 'Names of running labs', 'running lab') },
+  flags: { all: booleanFlag('--all', 'Remove all labs on this engine') },
   examples: ['lab down fnat-keepalived', 'lab down --all'],
-  run: async ({ labs }, options) => (await import('./down.ts')).down(labs, options),
+  run: async ({ labs }, options) => (await import('./down.ts')).runDown(labs, options),
 });

@@ -1,27 +1,27 @@
 import type { Readable, Writable } from 'node:stream';
-import { dockerEngine } from '../engine/docker.ts';
+import { createDockerEngine } from '../engine/docker.ts';
 import type { Engine, ExecStream } from '../engine/engine.ts';
-import { type SignalableExec, startSignalled } from '../engine/signalled.ts';
+import { type SignalableExec, startSignalableExec } from '../engine/signalled.ts';
 import { Failure } from '../failure.ts';
-import { endWithReader } from '../output/print.ts';
-import { upCommand } from '../plan/broken.ts';
-import { mustHaveNode, mustRun } from '../plan/observe.ts';
+import { exitOnClosedStdout } from '../output/print.ts';
+import { formatUpCommand } from '../plan/broken.ts';
+import { requireNodeContainer, requireRunningLab } from '../plan/observe.ts';
 
-const FORWARDED = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const;
+const FORWARDED_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const;
 
 /**
  * `lab exec`: runs a command in a node (in its guest kernel, if any), passing streams and signals through. Returns the
  * command's exit code.
  */
-export async function exec(name: string, node: string, command: readonly string[]): Promise<number> {
-  const engine = dockerEngine();
+export async function runExec(name: string, node: string, command: readonly string[]): Promise<number> {
+  const engine = createDockerEngine();
   try {
-    const running = await mustRun(engine, name);
-    const container = await mustHaveNode(running, node);
-    if (!container.running) throw new Failure('node-ended', { lab: name, node, up: upCommand(running) });
+    const running = await requireRunningLab(engine, name);
+    const container = await requireNodeContainer(running, node);
+    if (!container.running) throw new Failure('node-ended', { lab: name, node, up: formatUpCommand(running) });
     const tty = process.stdin.isTTY === true && process.stdout.isTTY === true;
     const argv = command[0] === '--' ? command.slice(1) : command;
-    return await runIn(engine, container.id, ['nodectl', 'exec', '--', ...argv], { tty });
+    return await execAttached(engine, container.id, ['nodectl', 'exec', '--', ...argv], { tty });
   } finally {
     engine.close();
   }
@@ -31,30 +31,30 @@ export async function exec(name: string, node: string, command: readonly string[
  * Runs a command in a container with this process's streams and signals; its output can be redirected. Returns its exit
  * code.
  */
-export async function runIn(
+export async function execAttached(
   engine: Engine,
   container: string,
   argv: readonly string[],
   options: { tty: boolean; to?: Writable; errorsTo?: Writable },
 ): Promise<number> {
-  endWithReader();
-  const run = await startSignalled(engine, container, argv, {
+  exitOnClosedStdout();
+  const child = await startSignalableExec(engine, container, argv, {
     tty: options.tty,
     term: process.env['TERM'] ?? 'xterm',
   });
-  const undo = options.tty ? attachTerminal(run) : forwardSignals(run);
+  const detach = options.tty ? attachTerminal(child) : forwardSignals(child);
   try {
-    process.stdin.pipe(run.stdin);
+    process.stdin.pipe(child.stdin);
     await Promise.all([
-      forward(run.stdout, options.to ?? process.stdout),
-      forward(run.stderr, options.errorsTo ?? process.stderr),
+      forward(child.stdout, options.to ?? process.stdout),
+      forward(child.stderr, options.errorsTo ?? process.stderr),
     ]);
-    return await run.exit;
+    return await child.exit;
   } finally {
-    undo();
-    process.stdin.unpipe(run.stdin);
+    detach();
+    process.stdin.unpipe(child.stdin);
     process.stdin.destroy();
-    run.stdin.destroy();
+    child.stdin.destroy();
   }
 }
 
@@ -66,9 +66,9 @@ async function forward(from: Readable, to: Writable): Promise<void> {
 }
 
 /** Switches the terminal to raw mode and forwards resizes. Returns a function that restores it. */
-function attachTerminal(run: ExecStream): () => void {
+function attachTerminal(child: ExecStream): () => void {
   const resize = () => {
-    run.resize(process.stdout.rows, process.stdout.columns).catch(() => undefined); // the command has just exited
+    child.resize(process.stdout.rows, process.stdout.columns).catch(() => undefined); // the command has just exited
   };
   process.stdin.setRawMode(true);
   process.stdout.on('resize', resize);
@@ -80,10 +80,10 @@ function attachTerminal(run: ExecStream): () => void {
 }
 
 /** Forwards this process's signals to a command. */
-function forwardSignals(run: SignalableExec): () => void {
-  const send = (signal: NodeJS.Signals) => void run.signal(signal);
-  for (const s of FORWARDED) process.on(s, send);
+function forwardSignals(child: SignalableExec): () => void {
+  const send = (signal: NodeJS.Signals) => void child.signal(signal);
+  for (const s of FORWARDED_SIGNALS) process.on(s, send);
   return () => {
-    for (const s of FORWARDED) process.off(s, send);
+    for (const s of FORWARDED_SIGNALS) process.off(s, send);
   };
 }

@@ -1,14 +1,14 @@
-import { one, several, verb } from './verb.ts';
+import { defineCommand, requiredArgument, variadicArgument } from './verb.ts';
 
-const node = {
-  lab: one('<lab>', 'Name of a running lab', 'running lab'),
-  node: one('<node>', 'Node name', 'node'),
+const nodeArguments = {
+  lab: requiredArgument('<lab>', 'Name of a running lab', 'running lab'),
+  node: requiredArgument('<node>', 'Node name', 'node'),
 };
 
-export const exec = verb({
+export const execCommand = defineCommand({
   name: 'exec',
   summary: 'Run a command in a node or its guest kernel (control characters in the output are not filtered)',
-  arguments: { ...node, command: several('<command...>', 'Command to run (after --)', 'command') },
+  arguments: { ...nodeArguments, command: variadicArgument('<command...>', 'Command to run (after --)', 'command') },
   flags: {},
   passThrough: true,
   examples: [
@@ -16,14 +16,14 @@ export const exec = verb({
     'lab exec fnat-keepalived client -- curl 192.168.100.254',
     'lab exec fnat-keepalived rs1 -- svc stop nginx',
   ],
-  run: async (args) => (await import('./exec.ts')).exec(args.lab, args.node, args.command),
+  run: async (args) => (await import('./exec.ts')).runExec(args.lab, args.node, args.command),
 });
 
-export const shell = verb({
+export const interactiveShellCommand = defineCommand({
   name: 'shell',
   summary: 'Open a shell in a node or its guest kernel (control characters in the output are not filtered)',
-  arguments: node,
+  arguments: nodeArguments,
   flags: {},
   examples: ['lab shell fnat-keepalived lb1'],
-  run: async (args) => (await import('./exec.ts')).exec(args.lab, args.node, ['bash', '-i']),
+  run: async (args) => (await import('./exec.ts')).runExec(args.lab, args.node, ['bash', '-i']),
 });

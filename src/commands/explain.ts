@@ -1,34 +1,37 @@
-import { EXIT, Failure } from '../failure.ts';
+import { EXIT_CODES, Failure } from '../failure.ts';
 import type { PacketWalkthrough } from '../graph/packet-path.ts';
-import { snatWalk, walksOf } from '../graph/walk.ts';
-import { walkText } from '../graph/walk-text.ts';
+import { buildServiceWalkthroughs, buildSnatWalkthrough } from '../graph/walk.ts';
+import { renderWalkthrough } from '../graph/walk-text.ts';
 import type { LabOptions } from '../library/load-lab.ts';
 import type { Lab } from '../model/lab.ts';
 import { print, printJson } from '../output/print.ts';
-import { findDefined } from './graph.ts';
+import { findLabDefinition } from './graph.ts';
 
 /** `lab explain`: describes the packet paths of a lab file, or of a running lab if no file has that name. */
-export async function explain(
+export async function runExplain(
   name: string,
-  wanted: string | undefined,
+  serviceName: string | undefined,
   options: LabOptions & { readonly json?: boolean },
 ): Promise<number> {
-  const walks = walksIn(await findDefined(name, options), wanted);
-  if (options.json) printJson(walks);
-  else print(walks.map(walkText).join('\n'));
-  return EXIT.ok;
+  const walkthroughs = selectWalkthroughs(await findLabDefinition(name, options), serviceName);
+  if (options.json) printJson(walkthroughs);
+  else print(walkthroughs.map(renderWalkthrough).join('\n'));
+  return EXIT_CODES.ok;
 }
 
-function walksIn(lab: Lab, wanted: string | undefined): readonly PacketWalkthrough[] {
-  const named = <T extends { readonly name: string }>(all: readonly T[]) =>
-    all.filter((one) => wanted === undefined || one.name === wanted);
-  const services = named(lab.services);
-  const rules = named(lab.snat);
+function selectWalkthroughs(lab: Lab, serviceName: string | undefined): readonly PacketWalkthrough[] {
+  const filterByName = <T extends { readonly name: string }>(all: readonly T[]) =>
+    all.filter((item) => serviceName === undefined || item.name === serviceName);
+  const services = filterByName(lab.services);
+  const rules = filterByName(lab.snat);
   if (services.length + rules.length === 0)
     throw new Failure('nothing-to-explain', {
       lab: lab.name,
-      wanted,
-      names: [...lab.services, ...lab.snat].map((one) => one.name),
+      wanted: serviceName,
+      names: [...lab.services, ...lab.snat].map((item) => item.name),
     });
-  return [...services.flatMap((s) => walksOf(lab, s)), ...rules.map((rule) => snatWalk(lab, rule))];
+  return [
+    ...services.flatMap((s) => buildServiceWalkthroughs(lab, s)),
+    ...rules.map((rule) => buildSnatWalkthrough(lab, rule)),
+  ];
 }

@@ -1,11 +1,11 @@
-import { common, maybe, one, verb } from './verb.ts';
+import { commonFlags, defineCommand, optionalArgument, requiredArgument } from './verb.ts';
 
-export const fault = verb({
+export const faultCommand = defineCommand({
   name: 'fault',
   summary: 'Inject a fault into a running lab (undo it with `lab heal`)',
   arguments: {
-    lab: maybe('[lab]', 'Name of a running lab (omit to list all fault kinds)', 'running lab'),
-    fault: maybe('[fault]', 'Fault to inject, such as kill:lb1 (omit to list active faults)', 'fault'),
+    lab: optionalArgument('[lab]', 'Name of a running lab (omit to list all fault kinds)', 'running lab'),
+    fault: optionalArgument('[fault]', 'Fault to inject, such as kill:lb1 (omit to list active faults)', 'fault'),
   },
   flags: {},
   examples: [
@@ -14,17 +14,17 @@ export const fault = verb({
     'lab fault fnat-keepalived cut:lb1@lan',
     'lab fault fnat-keepalived',
   ],
-  run: async (args) => (await import('./fault.ts')).fault(args.lab, args.fault),
+  run: async (args) => (await import('./fault.ts')).runFault(args.lab, args.fault),
 });
 
-export const heal = verb({
+export const healCommand = defineCommand({
   name: 'heal',
   summary: 'Heal active faults, restore killed nodes, and undo changes left by an aborted test',
   arguments: {
-    lab: one('<lab>', 'Name of a running lab', 'running lab'),
-    fault: maybe('[fault]', 'Fault to heal (default: all active faults)', 'fault'),
+    lab: requiredArgument('<lab>', 'Name of a running lab', 'running lab'),
+    fault: optionalArgument('[fault]', 'Fault to heal (default: all active faults)', 'fault'),
   },
-  flags: { timeout: common.timeout() },
+  flags: { timeout: commonFlags.timeout() },
   examples: ['lab heal fnat-keepalived', 'lab heal fnat-keepalived kill:lb1'],
-  run: async (args, { timeout }) => (await import('./fault.ts')).healFaults(args.lab, args.fault, timeout),
+  run: async (args, { timeout }) => (await import('./fault.ts')).runHeal(args.lab, args.fault, timeout),
 });

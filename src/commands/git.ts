@@ -57,8 +57,8 @@ export class GitRepository {
     this.#git(['reset', '--quiet', '--hard']);
   }
 
-  #bisect(...words: readonly string[]): string {
-    const { status, stdout, stderr } = this.#git(['bisect', ...words]);
+  #bisect(...args: readonly string[]): string {
+    const { status, stdout, stderr } = this.#git(['bisect', ...args]);
     // git exits with 2 when only skipped commits are left.
     if (status !== 0 && !stdout.includes(ONLY_SKIPPED))
       throw new Failure('not-bisected', { folder: this.folder, said: `${stderr}${stdout}`.trim() });
@@ -79,8 +79,8 @@ const ONLY_SKIPPED = "There are only 'skip'ped commits left to test";
  * Parses `git bisect` output. Returns undefined while the bisection continues; `firstBad` is undefined if only skipped
  * commits remain.
  */
-export function endOf(printed: string): { readonly first: string | undefined } | undefined {
-  const [, first] = /^([0-9a-f]{40}) is the first bad commit/m.exec(printed) ?? [];
+export function parseBisectOutcome(output: string): { readonly first: string | undefined } | undefined {
+  const [, first] = /^([0-9a-f]{40}) is the first bad commit/m.exec(output) ?? [];
   if (first !== undefined) return { first };
-  return printed.includes(ONLY_SKIPPED) ? { first: undefined } : undefined;
+  return output.includes(ONLY_SKIPPED) ? { first: undefined } : undefined;
 }

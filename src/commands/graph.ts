@@ -1,32 +1,35 @@
-import { dockerEngine } from '../engine/docker.ts';
+import { createDockerEngine } from '../engine/docker.ts';
 import { Failure } from '../failure.ts';
-import { graphOf } from '../graph/graph.ts';
-import { graphMermaid } from '../graph/mermaid.ts';
-import { graphSvg } from '../graph/svg.ts';
-import { graphText } from '../graph/text.ts';
+import { buildGraph } from '../graph/graph.ts';
+import { renderGraphMermaid } from '../graph/mermaid.ts';
+import { renderGraphSvg } from '../graph/svg.ts';
+import { renderGraphText } from '../graph/text.ts';
 import { type LabOptions, loadLab } from '../library/load-lab.ts';
 import type { Lab } from '../model/lab.ts';
 import { print } from '../output/print.ts';
-import { observe } from '../plan/observe.ts';
+import { inspectDeployment } from '../plan/observe.ts';
 
 /** `lab graph`: draws a lab from its file, or the running lab if no file has that name. */
-export async function graph(name: string, options: LabOptions & { svg?: boolean; mermaid?: boolean }): Promise<number> {
+export async function runGraph(
+  name: string,
+  options: LabOptions & { svg?: boolean; mermaid?: boolean },
+): Promise<number> {
   if (options.svg && options.mermaid) throw new Failure('two-pictures', {});
-  const picture = graphOf(await findDefined(name, options));
-  if (options.svg) print(graphSvg(picture));
-  else if (options.mermaid) print(graphMermaid(picture));
-  else print(graphText(picture));
+  const graph = buildGraph(await findLabDefinition(name, options));
+  if (options.svg) print(renderGraphSvg(graph));
+  else if (options.mermaid) print(renderGraphMermaid(graph));
+  else print(renderGraphText(graph));
   return 0;
 }
 
 /** Loads a lab from its file, falling back to a running lab of that name. */
-export async function findDefined(name: string, options: LabOptions): Promise<Lab> {
+export async function findLabDefinition(name: string, options: LabOptions): Promise<Lab> {
   try {
     return loadLab(name, options);
   } catch (error) {
     if (!(error instanceof Failure)) throw error;
-    const engine = dockerEngine();
-    const running = await observe(engine, name)
+    const engine = createDockerEngine();
+    const running = await inspectDeployment(engine, name)
       .catch(() => undefined)
       .finally(() => engine.close());
     if (running?.lab) return running.lab;

@@ -1,20 +1,20 @@
-import { common, given, one, verb } from './verb.ts';
+import { booleanFlag, commonFlags, defineCommand, requiredArgument } from './verb.ts';
 
-export const graph = verb({
+export const graphCommand = defineCommand({
   name: 'graph',
   summary: 'Draw the topology: segments, nodes, addresses, VIPs and packet paths',
   arguments: {
-    lab: one(
+    lab: requiredArgument(
       '<lab>',
       'Lab name (a folder in labs/), path to a lab file, or name of a running lab',
       'lab or running lab',
     ),
   },
   flags: {
-    svg: given('--svg', 'Output SVG'),
-    mermaid: given('--mermaid', 'Output a Mermaid flowchart'),
-    allowOutside: common.allowOutside(),
+    svg: booleanFlag('--svg', 'Output SVG'),
+    mermaid: booleanFlag('--mermaid', 'Output a Mermaid flowchart'),
+    allowOutside: commonFlags.allowOutside(),
   },
   examples: ['lab graph dr-two-arm', 'lab graph dr-two-arm --svg > dr-two-arm.svg', 'lab graph dr-two-arm --mermaid'],
-  run: async ({ lab }, options) => (await import('./graph.ts')).graph(lab, options),
+  run: async ({ lab }, options) => (await import('./graph.ts')).runGraph(lab, options),
 });

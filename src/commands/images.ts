@@ -1,59 +1,59 @@
-import { table } from '../columns.ts';
-import { counted } from '../counted.ts';
-import { availableImages, currentImages, projectImages } from '../drivers/index.ts';
+import { formatColumns } from '../columns.ts';
+import { pluralize } from '../counted.ts';
+import { listAvailableImages, listCurrentImages, listProjectImages } from '../drivers/index.ts';
 import type { Engine } from '../engine/engine.ts';
 import { loadImages, saveImages } from '../engine/image-file.ts';
-import { type ImageState, imageStates } from '../engine/image-state.ts';
-import { BASE_TAG, type Image, imageTag, isOwn } from '../engine/images.ts';
+import { getImageStates, type ImageState } from '../engine/image-state.ts';
+import { BASE_TAG, getImageTag, type Image, isCustomImage } from '../engine/images.ts';
 import { pruneImages, pruneStages } from '../engine/outdated-images.ts';
 import { ensureImages } from '../engine/ready-images.ts';
-import { megabytes, pullImage, pushImage, recordFile, registryNamed } from '../engine/registry.ts';
-import { EXIT, Failure } from '../failure.ts';
+import { formatMegabytes, getDigestFilePath, pullImage, pushImage, resolveRegistry } from '../engine/registry.ts';
+import { EXIT_CODES, Failure } from '../failure.ts';
 import { print, printJson } from '../output/print.ts';
 import { withSession } from './session.ts';
 
 /** Returns the project's images plus the configured custom ones. */
-function allImages(): readonly Image[] {
-  return [...projectImages(), ...availableImages().filter(isOwn)];
+function listAllImages(): readonly Image[] {
+  return [...listProjectImages(), ...listAvailableImages().filter(isCustomImage)];
 }
 
 /** Returns the tags that may be distributed: the base image and images without custom programs. */
-function sharedTags(): readonly string[] {
-  return [BASE_TAG, ...projectImages().map(imageTag)];
+function listShareableTags(): readonly string[] {
+  return [BASE_TAG, ...listProjectImages().map(getImageTag)];
 }
 
 /** Runs `work`, then prints its summary with the elapsed time. */
-async function timed(work: (engine: Engine, note: (text: string) => void) => Promise<string>): Promise<number> {
+async function runTimed(work: (engine: Engine, log: (text: string) => void) => Promise<string>): Promise<number> {
   await withSession({}, async ({ engine, emit }) => {
-    const note = (text: string) => emit({ type: 'note', text });
-    const began = performance.now();
-    const done = await work(engine, note);
-    note(`${done} (${((performance.now() - began) / 1000).toFixed(1)} s)`);
+    const log = (text: string) => emit({ type: 'note', text });
+    const startMs = performance.now();
+    const summary = await work(engine, log);
+    log(`${summary} (${((performance.now() - startMs) / 1000).toFixed(1)} s)`);
   });
-  return EXIT.ok;
+  return EXIT_CODES.ok;
 }
 
 /** @throws Failure if no registry is configured. */
-function needsRegistry(verb: string, given: string | undefined): string {
-  const registry = registryNamed(given);
-  if (registry === undefined) throw new Failure('no-registry', { verb });
+function requireRegistry(command: string, option: string | undefined): string {
+  const registry = resolveRegistry(option);
+  if (registry === undefined) throw new Failure('no-registry', { verb: command });
   return registry;
 }
 
 /** `lab images build`: pulls or builds missing images: the commonly used ones, or all with `--all`. */
-export function build(options: { all?: boolean; verbose?: boolean; registry?: string }): Promise<number> {
-  return timed(async (engine, note) => {
-    await ensureImages(engine, options.all ? allImages() : availableImages(), note, {
+export function runImagesBuild(options: { all?: boolean; verbose?: boolean; registry?: string }): Promise<number> {
+  return runTimed(async (engine, log) => {
+    await ensureImages(engine, options.all ? listAllImages() : listAvailableImages(), log, {
       registry: options.registry,
-      ...(options.verbose ? { detail: note } : {}),
+      ...(options.verbose ? { detail: log } : {}),
     });
-    for (const line of madeLater(await imageStates(engine, allImages()))) note(line);
+    for (const line of describeDeferredImages(await getImageStates(engine, listAllImages()))) log(line);
     return 'images are ready';
   });
 }
 
 /** Returns a line listing the images still missing after `lab images build`, if any. */
-export function madeLater(states: readonly ImageState[]): readonly string[] {
+export function describeDeferredImages(states: readonly ImageState[]): readonly string[] {
   const names = states.filter((image) => !image.present).map((image) => image.name);
   return names.length === 0
     ? []
@@ -61,92 +61,93 @@ export function madeLater(states: readonly ImageState[]): readonly string[] {
 }
 
 /** `lab images list`: lists the images and whether the engine has their current version. */
-export async function list(options: { json?: boolean }): Promise<number> {
-  const own = new Set(allImages().filter(isOwn).map(imageTag));
-  const states = await withSession({ quiet: true }, async ({ engine }) => imageStates(engine, allImages()));
-  const rows = states.map((s) => ({ ...s, custom: own.has(s.tag) }));
+export async function runImagesList(options: { json?: boolean }): Promise<number> {
+  const customTags = new Set(listAllImages().filter(isCustomImage).map(getImageTag));
+  const states = await withSession({ quiet: true }, async ({ engine }) => getImageStates(engine, listAllImages()));
+  const rows = states.map((s) => ({ ...s, custom: customTags.has(s.tag) }));
   if (options.json) printJson(rows);
   else
     print(
-      table([
+      formatColumns([
         ['IMAGE', 'TAG', 'STATE', 'SIZE', 'PROGRAMS'],
         ...rows.map((s) => [
           s.name,
           s.tag,
           s.present ? 'present' : 'missing',
-          s.present ? megabytes(s.bytes) : '',
+          s.present ? formatMegabytes(s.bytes) : '',
           s.custom ? 'custom (never pushed or saved)' : '',
         ]),
       ]),
     );
-  return EXIT.ok;
+  return EXIT_CODES.ok;
 }
 
 /** Returns the shareable tags that the engine has, and logs the skipped ones. */
-async function present(engine: Engine, note: (text: string) => void): Promise<readonly string[]> {
+async function findExportableTags(engine: Engine, log: (text: string) => void): Promise<readonly string[]> {
   const tags: string[] = [];
-  for (const tag of sharedTags())
+  for (const tag of listShareableTags())
     if (await engine.hasImage(tag)) tags.push(tag);
-    else note(`skipping ${tag}: not found on the engine; build it with \`lab images build --all\``);
-  for (const image of availableImages().filter(isOwn)) note(`skipping ${imageTag(image)}: it contains custom programs`);
+    else log(`skipping ${tag}: not found on the engine; build it with \`lab images build --all\``);
+  for (const image of listAvailableImages().filter(isCustomImage))
+    log(`skipping ${getImageTag(image)}: it contains custom programs`);
   if (tags.length === 0) throw new Failure('no-images', {});
   return tags;
 }
 
 /** `lab images push`: pushes the local images, except those with custom programs. */
-export function push(options: { registry?: string }): Promise<number> {
-  const registry = needsRegistry('push', options.registry);
-  return timed(async (engine, note) => {
-    const tags = await present(engine, note);
-    for (const tag of tags) await pushImage(engine, tag, registry, note);
-    return `${counted(tags.length, 'image')} pushed to ${registry}, recorded in ${recordFile()}`;
+export function runImagesPush(options: { registry?: string }): Promise<number> {
+  const registry = requireRegistry('push', options.registry);
+  return runTimed(async (engine, log) => {
+    const tags = await findExportableTags(engine, log);
+    for (const tag of tags) await pushImage(engine, tag, registry, log);
+    return `${pluralize(tags.length, 'image')} pushed to ${registry}, recorded in ${getDigestFilePath()}`;
   });
 }
 
 /** `lab images pull`: pulls all missing shareable images. Exits with 3 if a pull fails. */
-export function pull(options: { registry?: string }): Promise<number> {
-  const registry = needsRegistry('pull', options.registry);
-  return timed(async (engine, note) => {
+export function runImagesPull(options: { registry?: string }): Promise<number> {
+  const registry = requireRegistry('pull', options.registry);
+  return runTimed(async (engine, log) => {
     const reasons: string[] = [];
     let pulled = 0;
-    for (const tag of sharedTags()) {
+    for (const tag of listShareableTags()) {
       if (await engine.hasImage(tag)) continue;
-      const why = await pullImage(engine, tag, registry, note);
-      if (why === undefined) pulled++;
-      else reasons.push(`${tag}: ${why}`);
+      const reason = await pullImage(engine, tag, registry, log);
+      if (reason === undefined) pulled++;
+      else reasons.push(`${tag}: ${reason}`);
     }
     if (reasons.length > 0) throw new Failure('images-not-pulled', { registry, reasons });
-    return `${counted(pulled, 'image')} pulled, the rest were already present`;
+    return `${pluralize(pulled, 'image')} pulled, the rest were already present`;
   });
 }
 
 /** `lab images save FILE`: saves the local images, except those with custom programs. */
-export function save(file: string): Promise<number> {
-  return timed(async (engine, note) => {
-    const tags = await present(engine, note);
+export function runImagesSave(file: string): Promise<number> {
+  return runTimed(async (engine, log) => {
+    const tags = await findExportableTags(engine, log);
     await saveImages(engine, tags, file);
-    return `${counted(tags.length, 'image')} saved to ${file}: ${tags.join(', ')}`;
+    return `${pluralize(tags.length, 'image')} saved to ${file}: ${tags.join(', ')}`;
   });
 }
 
 /** `lab images load FILE`: loads an archive created by `lab images save`. */
-export function load(file: string): Promise<number> {
-  return timed(async (engine) => {
-    const tags = await loadImages(engine, sharedTags(), file);
-    return `${counted(tags.length, 'image')} loaded: ${tags.join(', ')}`;
+export function runImagesLoad(file: string): Promise<number> {
+  return runTimed(async (engine) => {
+    const tags = await loadImages(engine, listShareableTags(), file);
+    return `${pluralize(tags.length, 'image')} loaded: ${tags.join(', ')}`;
   });
 }
 
 /** `lab images prune`: removes unused images from other lvslab versions. */
-export function prune(): Promise<number> {
-  return timed(async (engine, note) => {
-    const tags = [BASE_TAG, ...currentImages().map(imageTag)];
+export function runImagesPrune(): Promise<number> {
+  return runTimed(async (engine, log) => {
+    const tags = [BASE_TAG, ...listCurrentImages().map(getImageTag)];
     const { removed, kept } = await pruneImages(engine, tags);
     const stageBytes = await pruneStages(engine);
-    for (const { tag, bytes } of removed) note(`${tag} removed, ${megabytes(bytes)}`);
-    for (const { tag, why } of kept) note(`${tag} not removed: ${why}`);
-    if (stageBytes > 0) note(`intermediate build stages removed, ${megabytes(stageBytes)}`);
+    for (const { tag, bytes } of removed) log(`${tag} removed, ${formatMegabytes(bytes)}`);
+    for (const { tag, why: reason } of kept) log(`${tag} not removed: ${reason}`);
+    if (stageBytes > 0) log(`intermediate build stages removed, ${formatMegabytes(stageBytes)}`);
     const bytes = removed.reduce((sum, image) => sum + image.bytes, stageBytes);
-    return `${counted(removed.length, 'image')} removed, ${megabytes(bytes)} including shared layers`;
+    return `${pluralize(removed.length, 'image')} removed, ${formatMegabytes(bytes)} including shared layers`;
   });
 }

@@ -1,10 +1,10 @@
-import { common, one, verb } from './verb.ts';
+import { commonFlags, defineCommand, requiredArgument } from './verb.ts';
 
-export const inspect = verb({
+export const inspectCommand = defineCommand({
   name: 'inspect',
   summary: 'Show node state, addresses, service tables, VRRP masters and active faults',
-  arguments: { lab: one('<lab>', 'Name of a running lab', 'running lab') },
-  flags: { json: common.json() },
+  arguments: { lab: requiredArgument('<lab>', 'Name of a running lab', 'running lab') },
+  flags: { json: commonFlags.json() },
   examples: ['lab inspect fnat-keepalived', 'lab inspect fnat-keepalived --json'],
-  run: async ({ lab }, options) => (await import('./inspect.ts')).inspect(lab, options),
+  run: async ({ lab }, options) => (await import('./inspect.ts')).runInspect(lab, options),
 });

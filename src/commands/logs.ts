@@ -1,8 +1,8 @@
 import { createInterface } from 'node:readline';
 import type { Engine } from '../engine/engine.ts';
 import { collectLabSecrets } from '../model/lab-secrets.ts';
-import { endWithReader, isTerminal, print, printRaw } from '../output/print.ts';
-import { mustHaveNode, mustRun } from '../plan/observe.ts';
+import { exitOnClosedStdout, isTerminal, print, printRaw } from '../output/print.ts';
+import { requireNodeContainer, requireRunningLab } from '../plan/observe.ts';
 import type { Redactor } from '../secrets.ts';
 import { withSession } from './session.ts';
 
@@ -14,25 +14,25 @@ export interface LogsOptions {
 }
 
 /** `lab logs`: prints the logs of one node or all nodes, including programs that run in a guest kernel. */
-export async function logs(name: string, node: string | undefined, options: LogsOptions): Promise<number> {
-  endWithReader();
+export async function runLogs(name: string, node: string | undefined, options: LogsOptions): Promise<number> {
+  exitOnClosedStdout();
   await withSession({ quiet: true }, async ({ engine, signal }) => {
-    const running = await mustRun(engine, name);
+    const running = await requireRunningLab(engine, name);
     const nodes = node === undefined ? running.lab.nodes.map((n) => n.name) : [node];
     const redactor = collectLabSecrets(running.lab);
     const width = Math.max(...nodes.map((n) => n.length));
     await Promise.all(
       nodes.map(async (n) => {
-        const container = await mustHaveNode(running, n);
+        const container = await requireNodeContainer(running, n);
         const prefix = node === undefined ? `${n.padEnd(width)} | ` : '';
-        await show(engine, container.id, prefix, options, signal, redactor);
+        await printContainerLogs(engine, container.id, prefix, options, signal, redactor);
       }),
     );
   });
   return 0;
 }
 
-async function show(
+async function printContainerLogs(
   engine: Engine,
   id: string,
   prefix: string,
@@ -46,8 +46,8 @@ async function show(
     signal,
     ...(options.tail === undefined ? {} : { tail: options.tail }),
   });
-  const tell = options.raw || !isTerminal('stdout') ? printRaw : print;
+  const write = options.raw || !isTerminal('stdout') ? printRaw : print;
   // Console lines end in CRLF.
   for await (const line of createInterface({ input: stream, crlfDelay: Number.POSITIVE_INFINITY }))
-    tell(`${prefix}${redactor.redact(line)}\n`);
+    write(`${prefix}${redactor.redact(line)}\n`);
 }

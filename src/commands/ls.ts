@@ -1,15 +1,15 @@
-import { table } from '../columns.ts';
+import { formatColumns } from '../columns.ts';
 import { print, printJson } from '../output/print.ts';
-import { observeAll, stateOf } from '../plan/observe.ts';
+import { describeDeploymentState, listDeployments } from '../plan/observe.ts';
 import { withSession } from './session.ts';
 
 /** `lab ls`: lists the labs in the engine. */
-export async function ls(options: { json?: boolean }): Promise<number> {
-  const labs = await withSession({ quiet: true }, async ({ engine }) => observeAll(engine));
+export async function runLs(options: { json?: boolean }): Promise<number> {
+  const labs = await withSession({ quiet: true }, async ({ engine }) => listDeployments(engine));
   const rows = labs.map((r) => ({
     name: r.name,
     lab: r.lab?.lab ?? '',
-    state: stateOf(r),
+    state: describeDeploymentState(r),
     nodes: r.lab?.nodes.map((n) => n.name) ?? [...r.nodes.keys()],
     since: new Date((r.fabric?.created ?? r.containers[0]?.created ?? 0) * 1000).toISOString(),
   }));
@@ -17,7 +17,7 @@ export async function ls(options: { json?: boolean }): Promise<number> {
   else if (rows.length === 0) print('no lab is running');
   else
     print(
-      table([
+      formatColumns([
         ['NAME', 'LAB', 'STATE', 'NODES', 'SINCE'],
         ...rows.map((r) => [r.name, r.lab, r.state, String(r.nodes.length), r.since]),
       ]),

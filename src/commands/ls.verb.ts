@@ -1,10 +1,10 @@
-import { common, verb } from './verb.ts';
+import { commonFlags, defineCommand } from './verb.ts';
 
-export const ls = verb({
+export const lsCommand = defineCommand({
   name: 'ls',
   summary: 'List running labs',
   arguments: {},
-  flags: { json: common.json() },
+  flags: { json: commonFlags.json() },
   examples: ['lab ls', 'lab ls --json'],
-  run: async (_, options) => (await import('./ls.ts')).ls(options),
+  run: async (_, options) => (await import('./ls.ts')).runLs(options),
 });

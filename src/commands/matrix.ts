@@ -1,5 +1,5 @@
 import { Failure } from '../failure.ts';
-import { VERSIONED } from '../kernels/index.ts';
+import { CUSTOMIZABLE_KERNEL } from '../kernels/index.ts';
 import type { LabOptions } from '../library/load-lab.ts';
 import { DRIVERS, KERNELS, STOCK_KERNELS } from '../model/words.ts';
 
@@ -9,21 +9,21 @@ interface AxisValues {
   allow(value: string): boolean;
 }
 
-const oneOf = (words: readonly string[]) => ({
-  are: `one of ${words.join(', ')}`,
-  allow: (v: string) => words.includes(v),
+const oneOf = (choices: readonly string[]) => ({
+  are: `one of ${choices.join(', ')}`,
+  allow: (v: string) => choices.includes(v),
 });
-const any = (are: string): AxisValues => ({ are, allow: () => true });
+const anyValue = (description: string): AxisValues => ({ are: description, allow: () => true });
 
 /** The options that `--matrix` can vary. */
 const AXES = {
   kernel: oneOf([...KERNELS, ...STOCK_KERNELS]),
   driver: oneOf(DRIVERS),
-  qemu: any('a version packaged by Debian, such as 6.1, or a folder containing a kernel'),
-  keepalived: any(
+  qemu: anyValue('a version packaged by Debian, such as 6.1, or a folder containing a kernel'),
+  keepalived: anyValue(
     '`image` for the bundled version, a version packaged by Debian, such as 2.2.7, or the path to a binary or its folder',
   ),
-  frr: any(
+  frr: anyValue(
     '`image` for the bundled version, a version packaged by Debian, such as 8.4.4, or a folder containing a build',
   ),
 } as const satisfies Readonly<Record<string, AxisValues>>;
@@ -31,7 +31,7 @@ const AXES = {
 type AxisName = keyof typeof AXES;
 
 /** Selects the version bundled in the image. */
-const OWN = 'image';
+const IMAGE_DEFAULT = 'image';
 
 /** One dimension of a test matrix. */
 export interface MatrixAxis {
@@ -49,43 +49,49 @@ export interface MatrixCell {
 }
 
 /** Parses `AXIS=VALUE,VALUE`. Returns an error message if the text is invalid. */
-export function parseAxis(written: string): MatrixAxis | string {
-  const [name = '', listed] = written.split(/=(.*)/s, 2);
+export function parseAxis(text: string): MatrixAxis | string {
+  const [name = '', valueList] = text.split(/=(.*)/s, 2);
   if (!(Object.keys(AXES) as string[]).includes(name))
     return `expected AXIS=VALUE,VALUE, such as qemu=5.10,6.1, where AXIS is one of ${Object.keys(AXES).join(', ')}`;
   const axis = name as AxisName;
-  const { are, allow }: AxisValues = AXES[axis];
-  const values = [...new Set((listed ?? '').split(','))];
-  return values.every((v) => v !== '' && allow(v)) ? { name: axis, values } : `each value of ${axis} must be ${are}`;
+  const { are: description, allow: accepts }: AxisValues = AXES[axis];
+  const values = [...new Set((valueList ?? '').split(','))];
+  return values.every((v) => v !== '' && accepts(v))
+    ? { name: axis, values }
+    : `each value of ${axis} must be ${description}`;
 }
 
 /**
  * Returns all combinations of axis values, with the last axis varying fastest. A kernel version, on either the `qemu`
  * or the `kernel` axis, implies `--kernel qemu` unless a kernel is set explicitly.
  */
-export function cellsOf(axes: readonly MatrixAxis[], given: Pick<LabOptions, 'kernel'>): readonly MatrixCell[] {
-  const all = axes.reduce<readonly (readonly (readonly [AxisName, string])[])[]>(
+export function expandMatrix(
+  axes: readonly MatrixAxis[],
+  baseOptions: Pick<LabOptions, 'kernel'>,
+): readonly MatrixCell[] {
+  const combinations = axes.reduce<readonly (readonly (readonly [AxisName, string])[])[]>(
     (cells, { name, values }) => cells.flatMap((cell) => values.map((value) => [...cell, [name, value] as const])),
     [[]],
   );
-  if (all.some((pairs) => pairs.some(isVersion) && pairs.some(([name]) => name === VERSIONED)))
+  if (combinations.some((pairs) => pairs.some(isKernelVersion) && pairs.some(([name]) => name === CUSTOMIZABLE_KERNEL)))
     throw new Failure('kernel-version-twice', {});
-  return all.map((pairs, i) => {
+  return combinations.map((pairs, i) => {
     const options = Object.fromEntries(
       pairs.map((pair): readonly [string, string] => {
         const [name, value] = pair;
-        return isVersion(pair) ? [VERSIONED, value] : [name, value === OWN ? '' : value];
+        return isKernelVersion(pair) ? [CUSTOMIZABLE_KERNEL, value] : [name, value === IMAGE_DEFAULT ? '' : value];
       }),
     );
-    const implied = options[VERSIONED] !== undefined && (options['kernel'] ?? given.kernel) === undefined;
+    const impliesQemu =
+      options[CUSTOMIZABLE_KERNEL] !== undefined && (options['kernel'] ?? baseOptions.kernel) === undefined;
     return {
       number: i + 1,
       words: pairs.map(([name, value]) => `${name}=${value}`).join(' '),
-      options: { ...options, ...(implied ? { kernel: VERSIONED } : {}) },
+      options: { ...options, ...(impliesQemu ? { kernel: CUSTOMIZABLE_KERNEL } : {}) },
     };
   });
 }
 
-function isVersion([name, value]: readonly [AxisName, string]): boolean {
+function isKernelVersion([name, value]: readonly [AxisName, string]): boolean {
   return name === 'kernel' && STOCK_KERNELS.includes(value);
 }

@@ -1,38 +1,38 @@
-import { table } from '../columns.ts';
-import { counted } from '../counted.ts';
-import { EXIT } from '../failure.ts';
-import { type LabOptions, useBuild } from '../library/load-lab.ts';
-import { type MeasurementSpec, mustBeMeasurable, stepOf } from '../library/measurement.ts';
+import { formatColumns } from '../columns.ts';
+import { pluralize } from '../counted.ts';
+import { EXIT_CODES } from '../failure.ts';
+import { applyBuildOverrides, type LabOptions } from '../library/load-lab.ts';
+import { buildMeasurementStep, type MeasurementSpec, validateMeasurement } from '../library/measurement.ts';
 import { formatMs } from '../net/duration.ts';
 import { print, printJson } from '../output/print.ts';
-import { type Distribution, histogram } from '../report/distribution.ts';
-import { type MetricDistribution, outagesIn } from '../scenario/measured.ts';
+import { buildHistogram, type Distribution } from '../report/distribution.ts';
+import { type MetricDistribution, summarizeOutages } from '../scenario/measured.ts';
 import { Probe } from '../scenario/probe.ts';
 import { testLab } from '../scenario/test-lab.ts';
-import { pageOrTrouble } from './report-page.ts';
+import { tryWriteHtmlReport } from './report-page.ts';
 import { withSession } from './session.ts';
-import { exitCode } from './test.ts';
+import { getTestExitCode } from './test.ts';
 import { findLab, type TestCommandOptions } from './test-how.ts';
 
 export interface MeasureOptions extends Omit<TestCommandOptions, 'driver'>, LabOptions, MeasurementSpec {}
 
-const BARS = 10;
+const HISTOGRAM_BINS = 10;
 const BAR_WIDTH = 40;
 
 /** `lab measure`: repeatedly injects and heals a fault, and reports the distribution of its impact on clients. */
-export async function measure(argument: string, options: MeasureOptions): Promise<number> {
-  mustBeMeasurable(options);
-  useBuild(options);
+export async function runMeasure(argument: string, options: MeasureOptions): Promise<number> {
+  validateMeasurement(options);
+  applyBuildOverrides(options);
   return withSession(options.json ? { quiet: true } : {}, async (session) => {
     const { engine, emit, signal } = session;
-    const { lab, runs } = await findLab(session, argument, options);
-    const step = stepOf(lab, options);
+    const { lab, runs: alreadyRunning } = await findLab(session, argument, options);
+    const step = buildMeasurementStep(lab, options);
     const { report, failure } = await testLab(
       engine,
       {
         lab: { ...lab, scenario: [step] },
         argument,
-        runs,
+        runs: alreadyRunning,
         report: options.report,
         bail: false,
         keep: options.keep ?? false,
@@ -41,10 +41,10 @@ export async function measure(argument: string, options: MeasureOptions): Promis
       emit,
       signal,
     );
-    const unpaged = pageOrTrouble(options.report, emit);
-    if (unpaged !== undefined) emit({ type: 'note', text: unpaged });
+    const pageError = tryWriteHtmlReport(options.report, emit);
+    if (pageError !== undefined) emit({ type: 'note', text: pageError });
     if (failure) throw failure;
-    const { measured, ...rest } = outagesIn(report.results);
+    const { measured, ...rest } = summarizeOutages(report.results);
     const summary = {
       lab: lab.name,
       fault: step.fault.text,
@@ -55,12 +55,12 @@ export async function measure(argument: string, options: MeasureOptions): Promis
       metrics: Object.fromEntries(measured.map((m) => [m.name, m.distribution])),
     };
     if (options.json) printJson(summary);
-    else print(measureText(summary, measured));
-    return exitCode([{ report }]) || (unpaged === undefined ? EXIT.ok : EXIT.environment);
+    else print(formatMeasurement(summary, measured));
+    return getTestExitCode([{ report }]) || (pageError === undefined ? EXIT_CODES.ok : EXIT_CODES.environment);
   });
 }
 
-function measureText(
+function formatMeasurement(
   summary: {
     lab: string;
     fault: string;
@@ -79,23 +79,23 @@ function measureText(
   const outage = measured.find((m) => m.name === 'outage');
   // Each client reports each run.
   const runs = (outage?.distribution.runs ?? 0) / summary.clients.length;
-  const who = summary.clients.length > 1 ? `${summary.clients.join(' and ')}, clients` : 'clients';
+  const observers = summary.clients.length > 1 ? `${summary.clients.join(' and ')}, clients` : 'clients';
   return [
-    `${summary.lab}, ${summary.fault}, ${counted(runs, 'run')}, as observed by ${who} of ${summary.service}`,
-    table([['', 'min', 'median', 'p95', 'max', 'budget'], ...rows]),
+    `${summary.lab}, ${summary.fault}, ${pluralize(runs, 'run')}, as observed by ${observers} of ${summary.service}`,
+    formatColumns([['', 'min', 'median', 'p95', 'max', 'budget'], ...rows]),
     `each ± ${formatMs(summary.uncertaintyMs)} (a connection every ${Probe.everyMs} ms, plus the longest delay of the probe itself)`,
-    ...(outage ? ['', 'outage', ...bars(outage.distribution)] : []),
+    ...(outage ? ['', 'outage', ...formatHistogram(outage.distribution)] : []),
   ].join('\n');
 }
 
-function bars(d: Distribution): string[] {
-  const all = histogram(d, BARS);
-  const most = Math.max(...all.map((b) => b.count));
-  return table(
-    all.map((b) => [
+function formatHistogram(d: Distribution): string[] {
+  const bins = buildHistogram(d, HISTOGRAM_BINS);
+  const maxCount = Math.max(...bins.map((b) => b.count));
+  return formatColumns(
+    bins.map((b) => [
       `${formatMs(b.from)} to ${formatMs(b.to)}`,
       String(b.count),
-      '█'.repeat(Math.round((b.count / most) * BAR_WIDTH)),
+      '█'.repeat(Math.round((b.count / maxCount) * BAR_WIDTH)),
     ]),
   ).split('\n');
 }

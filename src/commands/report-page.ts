@@ -5,7 +5,7 @@ import { writeHtml } from '../page/write.ts';
  * Writes report.html if there is a report folder. Returns an error message instead of throwing, so that it cannot mask
  * a test failure.
  */
-export function pageOrTrouble(folder: string | undefined, emit: EventSink): string | undefined {
+export function tryWriteHtmlReport(folder: string | undefined, emit: EventSink): string | undefined {
   if (folder === undefined) return undefined;
   try {
     emit({ type: 'note', text: `page: ${writeHtml(folder)}` });

@@ -1,14 +1,18 @@
-import { one, required, several, text, verb } from './verb.ts';
+import { defineCommand, requiredArgument, requiredFlag, stringFlag, variadicArgument } from './verb.ts';
 
-export const merge = verb({
+export const reportMergeCommand = defineCommand({
   name: 'merge',
   summary: 'Merge several reports, such as those of shards, into one',
   arguments: {
-    folders: several('<folders...>', 'Report folders, their parent folders, or files with `lab task` output', 'folder'),
+    folders: variadicArgument(
+      '<folders...>',
+      'Report folders, their parent folders, or files with `lab task` output',
+      'folder',
+    ),
   },
   flags: {
-    out: required('--out <dir>', 'Output folder (must be empty or not exist)', 'folder'),
-    summary: text(
+    out: requiredFlag('--out <dir>', 'Output folder (must be empty or not exist)', 'folder'),
+    summary: stringFlag(
       '--summary <file>',
       'Append a Markdown summary to this file (default: $GITHUB_STEP_SUMMARY, if set)',
       'file',
@@ -26,14 +30,14 @@ export const merge = verb({
     'lab report merge ./artifacts --out ./report',
     'lab report merge slurm-*.out --out ./report',
   ],
-  run: async ({ folders }, options) => (await import('./report.ts')).mergeReports(folders, options),
+  run: async ({ folders }, options) => (await import('./report.ts')).runReportMerge(folders, options),
 });
 
-export const open = verb({
+export const reportOpenCommand = defineCommand({
   name: 'open',
   summary: 'Open an HTML report in a browser (prints the URL if there is no terminal)',
-  arguments: { folder: one('<folder>', 'Report folder', 'folder') },
+  arguments: { folder: requiredArgument('<folder>', 'Report folder', 'folder') },
   flags: {},
   examples: ['lab report open ./report'],
-  run: async ({ folder }) => (await import('./report.ts')).openReport(folder),
+  run: async ({ folder }) => (await import('./report.ts')).runReportOpen(folder),
 });

@@ -1,10 +1,10 @@
-import { given, verb } from './verb.ts';
+import { booleanFlag, defineCommand } from './verb.ts';
 
-export const schema = verb({
+export const schemaCommand = defineCommand({
   name: 'schema',
   summary: 'Print the JSON Schema for lab files',
   arguments: {},
-  flags: { reference: given('--reference', 'Print a Markdown reference of all keys instead') },
+  flags: { reference: booleanFlag('--reference', 'Print a Markdown reference of all keys instead') },
   examples: ['lab schema > lab.schema.json', 'lab schema --reference'],
-  run: async (_, options) => (await import('./schema.ts')).schema(options),
+  run: async (_, options) => (await import('./schema.ts')).runSchema(options),
 });

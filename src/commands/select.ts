@@ -3,12 +3,12 @@ import { join, resolve } from 'node:path';
 import { Failure } from '../failure.ts';
 import { type LabOptions, loadLab } from '../library/load-lab.ts';
 import { warnDeprecatedInPattern } from '../output/deprecation-warnings.ts';
-import { DURATIONS, readDurations } from '../report/durations.ts';
-import { byLab } from '../report/history.ts';
-import { type LastRun, lastRuns, runsIn } from '../report/last-runs.ts';
+import { DURATIONS_FILE, readDurations } from '../report/durations.ts';
+import { groupReportsByLab } from '../report/history.ts';
+import { type LastRun, readLastRuns, toLastRuns } from '../report/last-runs.ts';
 import { readReports } from '../report/read.ts';
 import type { ShardManifest } from '../report/shard-file.ts';
-import { divide, type Shard } from '../report/shards.ts';
+import { type Shard, splitIntoShards } from '../report/shards.ts';
 import { grepLab } from '../scenario/grep.ts';
 
 /** A lab to test: its command-line argument and overrides. */
@@ -31,15 +31,15 @@ export interface TestSelection {
 }
 
 /** Returns the labs selected by `--last-failed` or `--failed-in`, or undefined if neither is set. */
-export function failedEarlier({ lastFailed, failedIn }: TestSelection): readonly LastRun[] | undefined {
+export function findPreviousFailures({ lastFailed, failedIn }: TestSelection): readonly LastRun[] | undefined {
   if (!lastFailed && failedIn === undefined) return undefined;
-  const runs = failedIn === undefined ? lastRuns(resolve()) : runsIn(byLab(readReports(failedIn)));
+  const runs = failedIn === undefined ? readLastRuns(resolve()) : toLastRuns(groupReportsByLab(readReports(failedIn)));
   return runs.filter((run) => !run.passed);
 }
 
 /** Applies the filters and sharding. Does not need an engine. */
-export function select(
-  wanted: readonly TestTarget[],
+export function selectTestTargets(
+  targets: readonly TestTarget[],
   selection: TestSelection,
   failed: readonly LastRun[] | undefined,
 ): { readonly wanted: readonly TestTarget[]; readonly divided?: ShardManifest } {
@@ -47,30 +47,30 @@ export function select(
   if (grep) warnDeprecatedInPattern(grep);
   if (selection.durations !== undefined && !shard && selection.on === undefined)
     throw new Failure('durations-without-shard', {});
-  if (!grep && !shard && !failed) return { wanted };
-  const named = wanted.map((w) => ({ w, ...known(w) }));
-  const left = named
+  if (!grep && !shard && !failed) return { wanted: targets };
+  const candidates = targets.map((w) => ({ w, ...resolveTarget(w) }));
+  const matching = candidates
     .filter(({ name }) => !failed || failed.some((run) => run.lab === name))
     .filter(({ lab }) => !grep || !lab || grepLab(lab, grep));
-  if (grep && left.length === 0 && named.length > 0)
-    throw new Failure('nothing-matches', { pattern: grep.source, labs: named.length });
-  if (!shard) return { wanted: left.map(({ w }) => w) };
-  const all = left.map(({ name }) => name).sort();
-  const labs = divide(all, shard.of, durations(selection.durations))[shard.index - 1] ?? [];
+  if (grep && matching.length === 0 && candidates.length > 0)
+    throw new Failure('nothing-matches', { pattern: grep.source, labs: candidates.length });
+  if (!shard) return { wanted: matching.map(({ w: target }) => target) };
+  const allNames = matching.map(({ name }) => name).sort();
+  const labs = splitIntoShards(allNames, shard.of, loadLabDurations(selection.durations))[shard.index - 1] ?? [];
   return {
-    wanted: left.filter(({ name }) => labs.includes(name)).map(({ w }) => w),
-    divided: { shard, labs, all },
+    wanted: matching.filter(({ name }) => labs.includes(name)).map(({ w: target }) => target),
+    divided: { shard, labs, all: allNames },
   };
 }
 
 /** Returns a target's instance name, and its lab if the file can be loaded. A running lab may have no file. */
-function known(wanted: TestTarget): { readonly name: string; readonly lab?: ReturnType<typeof loadLab> } {
+function resolveTarget(target: TestTarget): { readonly name: string; readonly lab?: ReturnType<typeof loadLab> } {
   try {
-    const lab = loadLab(wanted.argument, wanted);
+    const lab = loadLab(target.argument, target);
     return { name: lab.name, lab };
   } catch (error) {
     if (!(error instanceof Failure)) throw error;
-    return { name: wanted.name ?? wanted.argument };
+    return { name: target.name ?? target.argument };
   }
 }
 
@@ -78,8 +78,8 @@ function known(wanted: TestTarget): { readonly name: string; readonly lab?: Retu
  * Returns the recorded duration of each lab in milliseconds. Local run history is ignored, so that all machines shard
  * alike.
  */
-export function durations(path: string | undefined): ReadonlyMap<string, number> {
+export function loadLabDurations(path: string | undefined): ReadonlyMap<string, number> {
   if (path !== undefined) return readDurations(path);
-  const usual = join('labs', DURATIONS);
-  return statSync(usual, { throwIfNoEntry: false }) ? readDurations(usual) : new Map();
+  const defaultPath = join('labs', DURATIONS_FILE);
+  return statSync(defaultPath, { throwIfNoEntry: false }) ? readDurations(defaultPath) : new Map();
 }

@@ -1,6 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { drivers } from '../drivers/index.ts';
-import { dockerEngine } from '../engine/docker.ts';
+import { createDockerEngine } from '../engine/docker.ts';
 import type { Engine } from '../engine/engine.ts';
 import type { EventSink } from '../events.ts';
 import { Failure } from '../failure.ts';
@@ -25,7 +25,7 @@ export async function withSession<T>(
   options: { quiet?: boolean; to?: OutputChannel; verbose?: boolean | undefined },
   work: (session: CommandSession) => Promise<T>,
 ): Promise<T> {
-  const engine = dockerEngine();
+  const engine = createDockerEngine();
   const display: Display = options.quiet ? silentDisplay : openDisplay(options.to ?? 'stderr', options);
   const controller = new AbortController();
   setMaxListeners(0, controller.signal); // every concurrent operation adds a listener

@@ -1,10 +1,10 @@
-import { maybe, verb } from './verb.ts';
+import { defineCommand, optionalArgument } from './verb.ts';
 
-export const task = verb({
+export const taskCommand = defineCommand({
   name: 'task',
   summary: 'Run one task of a `lab test --on` job (called by a scheduler)',
   arguments: {
-    work: maybe(
+    work: optionalArgument(
       '[work]',
       'run (default): test a lab; preflight: tell what this machine lacks; cleanup: remove what the job left',
     ),
@@ -19,5 +19,5 @@ export const task = verb({
     'Exit codes: 0 the task reached a verdict (even a failing one); 2 or 3 no verdict; 130 interrupted.',
   ],
   examples: ['lab task', 'lab task preflight', 'lab task cleanup'],
-  run: async ({ work }) => (await import('./task.ts')).task(work),
+  run: async ({ work }) => (await import('./task.ts')).runTaskCommand(work),
 });

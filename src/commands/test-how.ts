@@ -1,14 +1,14 @@
 import { Failure } from '../failure.ts';
-import { isPath } from '../lab/read.ts';
+import { isLabPath } from '../lab/read.ts';
 import { type LabOptions, loadLab } from '../library/load-lab.ts';
 import type { Lab } from '../model/lab.ts';
 import type { DriverChoice } from '../model/words.ts';
-import { upCommand } from '../plan/broken.ts';
-import { takeTurn } from '../plan/hold.ts';
+import { formatUpCommand } from '../plan/broken.ts';
+import { acquireLabLock } from '../plan/hold.ts';
 import { grepLab } from '../scenario/grep.ts';
-import { hasFailed, type RepeatOptions, type StopCondition } from '../scenario/repeat.ts';
+import { hasRunFailed, type RepeatOptions, type StopCondition } from '../scenario/repeat.ts';
 import type { MatrixAxis } from './matrix.ts';
-import type { ENGINES, RemoteTarget } from './on.places.ts';
+import type { RemoteTarget, TASK_ENGINES } from './on.places.ts';
 import type { TestSelection, TestTarget } from './select.ts';
 import type { CommandSession } from './session.ts';
 
@@ -34,7 +34,7 @@ export interface TestCommandOptions extends Omit<LabOptions, 'driver'>, TestSele
   /** Where to run the labs. Defaults to the local engine. */
   readonly on?: RemoteTarget;
   /** The engine that Kubernetes tasks use. */
-  readonly engine?: (typeof ENGINES)[number];
+  readonly engine?: (typeof TASK_ENGINES)[number];
   /** Print the Kubernetes objects without applying them. */
   readonly dryRun?: boolean;
   /** ID of a Swarm or Kubernetes job to attach to. */
@@ -49,7 +49,7 @@ export interface TestCommandOptions extends Omit<LabOptions, 'driver'>, TestSele
   readonly failFast?: boolean;
 }
 
-export function repeatsOf({ repeat, untilFailure, retries }: TestCommandOptions): RepeatOptions {
+export function getRepeatPolicy({ repeat, untilFailure, retries }: TestCommandOptions): RepeatOptions {
   return {
     times: repeat ?? (untilFailure ? Number.POSITIVE_INFINITY : 1),
     untilFailure: untilFailure ?? false,
@@ -58,30 +58,30 @@ export function repeatsOf({ repeat, untilFailure, retries }: TestCommandOptions)
 }
 
 /** Implements `--fail-fast`. */
-export function stopOf({ failFast }: TestCommandOptions): StopCondition {
+export function createStopCondition({ failFast }: TestCommandOptions): StopCondition {
   let failed = false;
   return {
-    ended: (tested) => {
-      failed ||= hasFailed(tested);
+    ended: (result) => {
+      failed ||= hasRunFailed(result);
     },
     enough: () => failed && (failFast ?? false),
   };
 }
 
 /** Finds a target's lab and filters its steps by `--grep`. */
-export async function chosen(
+export async function resolveLabToTest(
   session: CommandSession,
-  wanted: TestTarget,
+  target: TestTarget,
   { grep }: TestCommandOptions,
 ): Promise<{ lab: Lab; runs: boolean }> {
-  const found = await findLab(session, wanted.argument, { ...wanted, printWarnings: true });
+  const found = await findLab(session, target.argument, { ...target, printWarnings: true });
   const lab = grep ? grepLab(found.lab, grep) : found.lab;
   if (!lab) throw new Failure('nothing-matches', { pattern: grep?.source ?? '', labs: 1 });
   return { ...found, lab };
 }
 
 /** Options that only take effect when a lab starts. */
-const STARTING = [
+const STARTUP_FLAGS = [
   ['kernel', '--kernel'],
   ['driver', '--driver'],
   ['dpvsPorts', '--dpvs-ports'],
@@ -97,20 +97,25 @@ export async function findLab(
   argument: string,
   options: LabOptions & { readonly timeout: number; readonly printWarnings?: boolean },
 ): Promise<{ lab: Lab; runs: boolean }> {
-  const name = options.name ?? (isPath(argument) ? loadLab(argument, options).name : argument);
-  const { running, unfinished, hold } = await takeTurn(engine, name, { emit, signal, within: options.timeout });
-  hold?.release();
+  const name = options.name ?? (isLabPath(argument) ? loadLab(argument, options).name : argument);
+  const {
+    running,
+    unfinished,
+    hold: lock,
+  } = await acquireLabLock(engine, name, { emit, signal, within: options.timeout });
+  lock?.release();
   if (!running.lab || !running.fabric?.running) return { lab: loadLab(argument, options, options), runs: false };
-  const ended = running.lab.nodes
+  const stoppedNodes = running.lab.nodes
     .filter((n) => !running.nodes.get(n.name)?.running || unfinished.includes(n.name))
     .map((n) => n.name);
   if (unfinished === 'all') return { lab: loadLab(argument, options, options), runs: false };
-  if (ended.length > 0) throw new Failure('nodes-not-running', { lab: name, nodes: ended, up: upCommand(running) });
-  const late = STARTING.filter(([key]) => options[key] !== undefined).map(([, flag]) => flag);
-  if (late.length > 0)
+  if (stoppedNodes.length > 0)
+    throw new Failure('nodes-not-running', { lab: name, nodes: stoppedNodes, up: formatUpCommand(running) });
+  const ignoredFlags = STARTUP_FLAGS.filter(([key]) => options[key] !== undefined).map(([, flag]) => flag);
+  if (ignoredFlags.length > 0)
     emit({
       type: 'note',
-      text: `${name} is already running, ignoring ${late.join(' and ')}; run \`lab down ${name}\` first, or start a copy with --name`,
+      text: `${name} is already running, ignoring ${ignoredFlags.join(' and ')}; run \`lab down ${name}\` first, or start a copy with --name`,
     });
   return { lab: running.lab, runs: true };
 }

@@ -1,50 +1,52 @@
 import { join } from 'node:path';
-import { counted } from '../counted.ts';
+import { pluralize } from '../counted.ts';
 import { ensureImages } from '../engine/ready-images.ts';
 import { type Event, type EventSink, sumCounts } from '../events.ts';
 import { Failure } from '../failure.ts';
-import { loadLab, useBuild } from '../library/load-lab.ts';
+import { applyBuildOverrides, loadLab } from '../library/load-lab.ts';
 import type { Lab } from '../model/lab.ts';
-import { allText, matrixText } from '../output/lines.ts';
+import { formatLabsSummary, formatMatrixSummary } from '../output/lines.ts';
 import { print, printJson } from '../output/print.ts';
-import { ownPath } from '../own-file.ts';
-import { imagesOf, UnsupportedLabError } from '../plan/choose-kernels.ts';
-import { capacityOf, inParallel, takenBy } from '../plan/pool.ts';
-import { junit } from '../report/report.ts';
+import { prepareOutputPath } from '../own-file.ts';
+import { getLabImages, UnsupportedLabError } from '../plan/choose-kernels.ts';
+import { estimateResourceDemand, measureCapacity, runWithinCapacity } from '../plan/pool.ts';
+import { formatJunit } from '../report/report.ts';
 import type { ShardManifest } from '../report/shard-file.ts';
 import { writeSummaryFile } from '../report/write-summary.ts';
 import { type StopCondition, testRepeatedly } from '../scenario/repeat.ts';
 import type { TestOutcome } from '../scenario/test-lab.ts';
-import { cellsOf, type MatrixAxis } from './matrix.ts';
+import { expandMatrix, type MatrixAxis } from './matrix.ts';
 import type { TestTarget } from './select.ts';
 import type { CommandSession } from './session.ts';
-import { chosen, repeatsOf, stopOf, type TestCommandOptions } from './test-how.ts';
+import { createStopCondition, getRepeatPolicy, resolveLabToTest, type TestCommandOptions } from './test-how.ts';
 
 /** Tests several labs in parallel, as CPUs and memory allow. Prints only failures and each lab's summary. */
-export async function many(
+export async function testMultipleLabs(
   session: CommandSession,
-  named: readonly TestTarget[],
+  targets: readonly TestTarget[],
   options: TestCommandOptions,
-  divided: ShardManifest | undefined,
+  sharding: ShardManifest | undefined,
 ): Promise<readonly TestOutcome[]> {
-  const began = performance.now();
-  const how: BatchContext = {
+  const startMs = performance.now();
+  const context: BatchContext = {
     options,
-    shard: divided ? `shard ${divided.shard.index} of ${divided.shard.of}: ` : '',
-    stop: stopOf(options),
+    shard: sharding ? `shard ${sharding.shard.index} of ${sharding.shard.of}: ` : '',
+    stop: createStopCondition(options),
   };
-  const { tested, missed } = options.matrix
-    ? await inCells(session, named, options.matrix, how)
-    : await testAll(session, named, how);
-  const reports = tested.map((t) => t.report);
-  if (options.report !== undefined) writeSummaryFile(options.report, 'junit.xml', junit(reports));
+  const { tested: results, missed: untested } = options.matrix
+    ? await testMatrix(session, targets, options.matrix, context)
+    : await testAll(session, targets, context);
+  const reports = results.map((t) => t.report);
+  if (options.report !== undefined) writeSummaryFile(options.report, 'junit.xml', formatJunit(reports));
   if (options.json) printJson(reports);
   else {
-    if (missed.length > 0) print(`not tested: ${missed.join(', ')}`);
-    const [counts, ms] = [sumCounts(reports.map((r) => r.counts)), performance.now() - began];
-    print(options.matrix ? matrixText(reports, counts, ms) : allText(reports, counts, ms));
+    if (untested.length > 0) print(`not tested: ${untested.join(', ')}`);
+    const [counts, elapsedMs] = [sumCounts(reports.map((r) => r.counts)), performance.now() - startMs];
+    print(
+      options.matrix ? formatMatrixSummary(reports, counts, elapsedMs) : formatLabsSummary(reports, counts, elapsedMs),
+    );
   }
-  return tested;
+  return results;
 }
 
 /** Settings shared by all labs in a batch. */
@@ -65,32 +67,32 @@ interface BatchResult {
  * Tests the labs with each matrix cell. Cells run sequentially because custom builds are selected through process-wide
  * environment variables. Instance names end in the cell number.
  */
-async function inCells(
+async function testMatrix(
   session: CommandSession,
-  named: readonly TestTarget[],
+  targets: readonly TestTarget[],
   matrix: readonly MatrixAxis[],
-  how: BatchContext,
+  context: BatchContext,
 ): Promise<BatchResult> {
-  const cells = cellsOf(matrix, how.options);
-  const kernel = process.env['LAB_QEMU'];
-  const all: BatchResult[] = [];
-  for (const { number, words, options } of cells) {
-    const copies = named.map((wanted) => {
-      const { name: _, ...copy } = { ...wanted, ...options };
-      return { ...copy, cell: words, name: `${loadLab(wanted.argument, wanted).name}-${number}` };
+  const cells = expandMatrix(matrix, context.options);
+  const originalQemu = process.env['LAB_QEMU'];
+  const batches: BatchResult[] = [];
+  for (const { number, words: label, options } of cells) {
+    const copies = targets.map((target) => {
+      const { name: _, ...copy } = { ...target, ...options };
+      return { ...copy, cell: label, name: `${loadLab(target.argument, target).name}-${number}` };
     });
-    if (session.signal.aborted || how.stop.enough()) {
-      all.push({ tested: [], missed: copies.map(({ name }) => name) });
+    if (session.signal.aborted || context.stop.enough()) {
+      batches.push({ tested: [], missed: copies.map(({ name }) => name) });
       continue;
     }
-    session.emit({ type: 'note', text: `${number} of ${cells.length}: ${words}` });
+    session.emit({ type: 'note', text: `${number} of ${cells.length}: ${label}` });
     // Reset it, because not every cell sets a kernel version.
-    if (kernel === undefined) delete process.env['LAB_QEMU'];
-    else process.env['LAB_QEMU'] = kernel;
-    useBuild(options);
-    all.push(await testAll(session, copies, how));
+    if (originalQemu === undefined) delete process.env['LAB_QEMU'];
+    else process.env['LAB_QEMU'] = originalQemu;
+    applyBuildOverrides(options);
+    batches.push(await testAll(session, copies, context));
   }
-  return { tested: all.flatMap((a) => a.tested), missed: all.flatMap((a) => a.missed) };
+  return { tested: batches.flatMap((a) => a.tested), missed: batches.flatMap((a) => a.missed) };
 }
 
 /** A lab with its overrides applied, and the error if it cannot run with its matrix cell. */
@@ -101,17 +103,17 @@ interface ResolvedTarget {
 }
 
 /** Resolves a target. If the lab is invalid only with this matrix cell, returns the error instead of throwing it. */
-async function chosenFor(
+async function resolveMatrixTarget(
   session: CommandSession,
-  wanted: TestTarget,
+  target: TestTarget,
   options: TestCommandOptions,
 ): Promise<ResolvedTarget> {
   try {
-    return await chosen(session, wanted, options);
+    return await resolveLabToTest(session, target, options);
   } catch (error) {
-    if (wanted.cell === undefined || !(error instanceof Failure) || error.reason !== 'invalid-lab-file') throw error;
-    const { kernel: _, driver: __, ...plain } = wanted;
-    return { ...(await chosen(session, plain, options)), cannot: error };
+    if (target.cell === undefined || !(error instanceof Failure) || error.reason !== 'invalid-lab-file') throw error;
+    const { kernel: _, driver: __, ...baseTarget } = target;
+    return { ...(await resolveLabToTest(session, baseTarget, options)), cannot: error };
   }
 }
 
@@ -119,12 +121,12 @@ async function chosenFor(
  * Pulls or builds a lab's node images (not kernel images). Returns the error if a build fails for a matrix cell. A
  * missing custom program is reported later, when the lab starts.
  */
-async function whyNoImages(
+async function prepareImages(
   { engine, emit }: CommandSession,
   { lab, cell }: { readonly lab: Lab; readonly cell?: string },
 ): Promise<Failure | undefined> {
   try {
-    await ensureImages(engine, imagesOf(lab), (text) => emit({ type: 'note', text }));
+    await ensureImages(engine, getLabImages(lab), (text) => emit({ type: 'note', text }));
   } catch (error) {
     if (error instanceof UnsupportedLabError) return undefined;
     if (cell === undefined || !(error instanceof Failure) || error.reason !== 'image-not-built') throw error;
@@ -135,27 +137,27 @@ async function whyNoImages(
 
 async function testAll(
   session: CommandSession,
-  named: readonly TestTarget[],
-  { options, shard, stop }: BatchContext,
+  targets: readonly TestTarget[],
+  { options, shard: shardPrefix, stop }: BatchContext,
 ): Promise<BatchResult> {
   const { engine, emit, signal } = session;
   const runs = await Promise.all(
-    named.map(async (wanted) => ({
-      argument: wanted.argument,
-      ...(wanted.cell === undefined ? {} : { cell: wanted.cell }),
-      ...(await chosenFor(session, wanted, options)),
+    targets.map(async (target) => ({
+      argument: target.argument,
+      ...(target.cell === undefined ? {} : { cell: target.cell }),
+      ...(await resolveMatrixTarget(session, target, options)),
     })),
   );
-  const twins = runs.filter((r, i) => runs.findIndex((o) => o.lab.name === r.lab.name) !== i);
-  if (twins[0]) throw new Failure('lab-named-twice', { lab: twins[0].lab.name });
-  for (const run of runs) run.cannot ??= await whyNoImages(session, run);
-  const capacity = await capacityOf(engine, options.jobs);
-  emit({ type: 'note', text: `${shard}${counted(runs.length, 'lab')}, ${capacity.words}` });
-  const tested = await inParallel(
+  const duplicates = runs.filter((r, i) => runs.findIndex((o) => o.lab.name === r.lab.name) !== i);
+  if (duplicates[0]) throw new Failure('lab-named-twice', { lab: duplicates[0].lab.name });
+  for (const run of runs) run.cannot ??= await prepareImages(session, run);
+  const capacity = await measureCapacity(engine, options.jobs);
+  emit({ type: 'note', text: `${shardPrefix}${pluralize(runs.length, 'lab')}, ${capacity.words}` });
+  const resultsByLab = await runWithinCapacity(
     [...runs].sort(
       (a, b) => b.lab.scenario.length + b.lab.services.length - a.lab.scenario.length - a.lab.services.length,
     ),
-    (run) => takenBy(run.lab),
+    (run) => estimateResourceDemand(run.lab),
     capacity,
     (run, alone) =>
       testRepeatedly(
@@ -163,35 +165,35 @@ async function testAll(
         {
           ...run,
           alone,
-          report: options.report === undefined ? undefined : ownPath(join(options.report, run.lab.name)),
+          report: options.report === undefined ? undefined : prepareOutputPath(join(options.report, run.lab.name)),
           keep: options.keep ?? false,
           bail: options.bail ?? false,
           bootDeadline: options.timeout,
         },
-        repeatsOf(options),
-        brief(emit),
+        getRepeatPolicy(options),
+        createBriefEmitter(emit),
         { signal, ...stop },
       ),
     signal,
   );
-  const all = tested.flat();
-  const missed = runs.map(({ lab }) => lab.name).filter((name) => !all.some((t) => t.report.lab === name));
-  return { tested: all, missed };
+  const allResults = resultsByLab.flat();
+  const missed = runs.map(({ lab }) => lab.name).filter((name) => !allResults.some((t) => t.report.lab === name));
+  return { tested: allResults, missed };
 }
 
 /** Filters a lab's events for multi-lab output. Failures are buffered and emitted after the lab's summary. */
-export function brief(emit: EventSink): EventSink {
-  const wrong: Event[] = [];
+export function createBriefEmitter(emit: EventSink): EventSink {
+  const buffered: Event[] = [];
   let step: Event | undefined;
   return (event) => {
     if (event.type === 'retry' || event.type === 'cleanup-failed' || event.type === 'run') emit(event);
     if (event.type === 'step') step = event;
     if (event.type === 'check' && (event.result.verdict === 'failed' || event.result.verdict === 'inconclusive')) {
-      if (step && wrong.at(-1) !== step) wrong.push(step);
-      wrong.push(event);
+      if (step && buffered.at(-1) !== step) buffered.push(step);
+      buffered.push(event);
     }
     if (event.type !== 'summary') return;
     emit(event);
-    for (const held of wrong.splice(0)) emit(held);
+    for (const bufferedEvent of buffered.splice(0)) emit(bufferedEvent);
   };
 }

@@ -1,154 +1,161 @@
 import { writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { STANDARD_DRIVER } from '../drivers/index.ts';
-import { EXIT, Failure } from '../failure.ts';
-import { labNames } from '../lab/names.ts';
-import { loadLab, useBuild } from '../library/load-lab.ts';
+import { DEFAULT_DRIVER } from '../drivers/index.ts';
+import { EXIT_CODES, Failure } from '../failure.ts';
+import { listLabNames } from '../lab/names.ts';
+import { applyBuildOverrides, loadLab } from '../library/load-lab.ts';
 import { DRIVERS } from '../model/words.ts';
-import { historyText } from '../output/lines.ts';
+import { formatRunHistory } from '../output/lines.ts';
 import { print, printJson } from '../output/print.ts';
-import { ownPath } from '../own-file.ts';
-import { exitOf } from '../report/exit.ts';
-import { byLab } from '../report/history.ts';
-import { remember, runsIn } from '../report/last-runs.ts';
-import { junit } from '../report/report.ts';
-import { noteShard, type ShardManifest } from '../report/shard-file.ts';
+import { prepareOutputPath } from '../own-file.ts';
+import { getReportsExitCode } from '../report/exit.ts';
+import { groupReportsByLab } from '../report/history.ts';
+import { saveLastRuns, toLastRuns } from '../report/last-runs.ts';
+import { formatJunit } from '../report/report.ts';
+import { type ShardManifest, writeShardManifest } from '../report/shard-file.ts';
 import { writeSummaryFile } from '../report/write-summary.ts';
-import { repeats, testRepeatedly } from '../scenario/repeat.ts';
+import { isRepeated, testRepeatedly } from '../scenario/repeat.ts';
 import type { TestOutcome } from '../scenario/test-lab.ts';
-import { annotator, summarise } from './ci.ts';
-import { FITS, flagText } from './on.places.ts';
-import { pageOrTrouble } from './report-page.ts';
-import { failedEarlier, select, type TestTarget } from './select.ts';
+import { appendSummary, createAnnotator } from './ci.ts';
+import { MODES_BY_FLAG, toFlagName } from './on.places.ts';
+import { tryWriteHtmlReport } from './report-page.ts';
+import { findPreviousFailures, selectTestTargets, type TestTarget } from './select.ts';
 import { type CommandSession, INTERRUPTED, withSession } from './session.ts';
-import { chosen, repeatsOf, stopOf, type TestCommandOptions } from './test-how.ts';
-import { many } from './test-many.ts';
+import { createStopCondition, getRepeatPolicy, resolveLabToTest, type TestCommandOptions } from './test-how.ts';
+import { testMultipleLabs } from './test-many.ts';
 
 /**
  * `lab test`: starts labs that are not running, runs their scenarios, writes reports, and removes the labs it started.
  * A running lab is tested as deployed, even if its file has changed since.
  */
-export async function test(given: readonly string[], options: TestCommandOptions): Promise<number> {
-  mustFit(options);
+export async function runTest(args: readonly string[], options: TestCommandOptions): Promise<number> {
+  validateFlagsForMode(options);
   if (options.attach !== undefined) {
-    if (given.length > 0 || options.all || options.on === 'array') throw new Failure('attach-alone', {});
-    return (await import('./on.ts')).attach(options.attach, options);
+    if (args.length > 0 || options.all || options.on === 'array') throw new Failure('attach-alone', {});
+    return (await import('./on.ts')).attachToJob(options.attach, options);
   }
-  const failed = failedEarlier(options);
-  let named = given;
-  if (options.all) named = labNames();
-  else if (given.length === 0) named = failed?.map((run) => run.argument) ?? [];
-  if (named.length === 0 && !failed) throw new Failure('no-lab-named', { command: 'test' });
-  if (options.all && given.length > 0) throw new Failure('all-and-named', {});
-  if ((named.length > 1 || options.matrix) && options.name !== undefined) throw new Failure('name-for-several', {});
+  const failed = findPreviousFailures(options);
+  let labArguments = args;
+  if (options.all) labArguments = listLabNames();
+  else if (args.length === 0) labArguments = failed?.map((run) => run.argument) ?? [];
+  if (labArguments.length === 0 && !failed) throw new Failure('no-lab-named', { command: 'test' });
+  if (options.all && args.length > 0) throw new Failure('all-and-named', {});
+  if ((labArguments.length > 1 || options.matrix) && options.name !== undefined)
+    throw new Failure('name-for-several', {});
   const { driver, ...rest } = options;
-  const asked = named.flatMap((argument) =>
+  const requested = labArguments.flatMap((argument) =>
     driver === 'both'
-      ? withEveryDriver(argument, rest)
+      ? expandDrivers(argument, rest)
       : [{ ...rest, argument, ...(driver === undefined ? {} : { driver }) }],
   );
-  const { wanted, divided } = select(asked, options, failed);
-  if (options.on && wanted.length > 0) return (await import('./on.ts')).testOn(options.on, wanted, options);
-  if (divided && options.report !== undefined) noteShard(options.report, divided);
-  if (wanted.length === 0) return nothing(options, divided);
-  const [only] = wanted;
-  useBuild(options);
-  const github = annotator(options);
-  const alone = only && named.length === 1 && driver !== 'both' && !divided && !options.matrix;
-  const shown = options.json ? { quiet: true } : ({ to: 'stdout', verbose: options.verbose } as const);
-  return withSession(shown, async (session) => {
-    const tested = alone ? await one(session, only, options) : await many(session, wanted, options, divided);
-    const reports = tested.map((t) => t.report);
+  const { wanted: targets, divided: sharding } = selectTestTargets(requested, options, failed);
+  if (options.on && targets.length > 0) return (await import('./on.ts')).testRemotely(options.on, targets, options);
+  if (sharding && options.report !== undefined) writeShardManifest(options.report, sharding);
+  if (targets.length === 0) return reportNothingToTest(options, sharding);
+  const [firstTarget] = targets;
+  applyBuildOverrides(options);
+  const github = createAnnotator(options);
+  const isSingleLab = firstTarget && labArguments.length === 1 && driver !== 'both' && !sharding && !options.matrix;
+  const displayOptions = options.json ? { quiet: true } : ({ to: 'stdout', verbose: options.verbose } as const);
+  return withSession(displayOptions, async (session) => {
+    const results = isSingleLab
+      ? await testSingleLab(session, firstTarget, options)
+      : await testMultipleLabs(session, targets, options, sharding);
+    const reports = results.map((t) => t.report);
     // Matrix instances cannot be rerun by name, so they are not recorded.
-    const trouble = options.matrix ? undefined : remember(resolve(), runsIn(byLab(reports)));
-    if (trouble !== undefined)
-      session.emit({ type: 'note', text: `cannot record this run for --last-failed: ${trouble}` });
-    const unpaged = reports.length > 0 ? pageOrTrouble(options.report, session.emit) : undefined;
+    const historyError = options.matrix ? undefined : saveLastRuns(resolve(), toLastRuns(groupReportsByLab(reports)));
+    if (historyError !== undefined)
+      session.emit({ type: 'note', text: `cannot record this run for --last-failed: ${historyError}` });
+    const pageError = reports.length > 0 ? tryWriteHtmlReport(options.report, session.emit) : undefined;
     github?.annotate(reports);
-    const unwritten = [unpaged, summarise(reports, options.summary)].flatMap((text) => text ?? []);
-    for (const text of unwritten) session.emit({ type: 'note', text });
-    const [first] = tested;
-    if (alone && !repeats(repeatsOf(options)) && first?.failure) throw first.failure;
+    const writeErrors = [pageError, appendSummary(reports, options.summary)].flatMap((text) => text ?? []);
+    for (const text of writeErrors) session.emit({ type: 'note', text });
+    const [first] = results;
+    if (isSingleLab && !isRepeated(getRepeatPolicy(options)) && first?.failure) throw first.failure;
     if (session.signal.aborted) throw INTERRUPTED;
-    return exitCode(tested) || (unwritten.length === 0 ? EXIT.ok : EXIT.environment);
+    return getTestExitCode(results) || (writeErrors.length === 0 ? EXIT_CODES.ok : EXIT_CODES.environment);
   });
 }
 
 /** @throws Failure if a flag would have no effect in this mode. */
-function mustFit(options: TestCommandOptions): void {
-  let place = '';
-  if (options.attach !== undefined) place = '--attach';
-  else if (options.on) place = `--on ${options.on}`;
-  for (const flag of Object.keys(FITS) as (keyof typeof FITS)[]) {
-    const fits: readonly string[] = FITS[flag];
-    if (options[flag] !== undefined && !fits.includes(place))
-      throw new Failure('flag-does-not-fit', { flag: flagText(flag), place, fits: fits.filter((f) => f !== '') });
+function validateFlagsForMode(options: TestCommandOptions): void {
+  let mode = '';
+  if (options.attach !== undefined) mode = '--attach';
+  else if (options.on) mode = `--on ${options.on}`;
+  for (const flag of Object.keys(MODES_BY_FLAG) as (keyof typeof MODES_BY_FLAG)[]) {
+    const validModes: readonly string[] = MODES_BY_FLAG[flag];
+    if (options[flag] !== undefined && !validModes.includes(mode))
+      throw new Failure('flag-does-not-fit', {
+        flag: toFlagName(flag),
+        place: mode,
+        fits: validModes.filter((f) => f !== ''),
+      });
   }
 }
 
-function nothing({ json, report }: TestCommandOptions, divided: ShardManifest | undefined): number {
-  if (report !== undefined && divided) writeFileSync(ownPath(join(report, 'junit.xml')), junit([]));
+function reportNothingToTest({ json, report }: TestCommandOptions, sharding: ShardManifest | undefined): number {
+  if (report !== undefined && sharding) writeFileSync(prepareOutputPath(join(report, 'junit.xml')), formatJunit([]));
   if (json) printJson([]);
-  else if (divided) {
-    const { shard, all } = divided;
+  else if (sharding) {
+    const { shard, all } = sharding;
     print(`shard ${shard.index} of ${shard.of} has no labs (${all.length} in total)`);
   } else print('nothing to test: every lab passed when it was last tested');
-  return EXIT.ok;
+  return EXIT_CODES.ok;
 }
 
 /**
  * Returns one target per driver that supports the lab. Targets for non-default drivers get the driver as a name suffix.
  * @throws The first validation error if no driver supports it.
  */
-function withEveryDriver(argument: string, options: Omit<TestCommandOptions, 'driver'>): readonly TestTarget[] {
-  const found: TestTarget[] = [];
-  let wrong: unknown;
+function expandDrivers(argument: string, options: Omit<TestCommandOptions, 'driver'>): readonly TestTarget[] {
+  const targets: TestTarget[] = [];
+  let firstError: unknown;
   for (const driver of DRIVERS) {
     try {
       const { name } = loadLab(argument, { ...options, driver });
-      const own = driver === STANDARD_DRIVER ? name : `${name}-${driver}`;
-      found.push({ ...options, argument, driver, name: own });
+      const instanceName = driver === DEFAULT_DRIVER ? name : `${name}-${driver}`;
+      targets.push({ ...options, argument, driver, name: instanceName });
     } catch (error) {
-      wrong ??= error;
+      firstError ??= error;
     }
   }
-  if (found.length === 0) throw wrong;
-  return found;
+  if (targets.length === 0) throw firstError;
+  return targets;
 }
 
 /** Tests one lab with full output. */
-async function one(
+async function testSingleLab(
   session: CommandSession,
-  wanted: TestTarget,
+  target: TestTarget,
   options: TestCommandOptions,
 ): Promise<readonly TestOutcome[]> {
   const { engine, emit, signal } = session;
-  const tested = await testRepeatedly(
+  const results = await testRepeatedly(
     engine,
     {
-      ...(await chosen(session, wanted, options)),
-      argument: wanted.argument,
+      ...(await resolveLabToTest(session, target, options)),
+      argument: target.argument,
       report: options.report,
       keep: options.keep ?? false,
       bail: options.bail ?? false,
       bootDeadline: options.timeout,
     },
-    repeatsOf(options),
+    getRepeatPolicy(options),
     emit,
-    { signal, ...stopOf(options) },
+    { signal, ...createStopCondition(options) },
   );
-  const reports = tested.map((t) => t.report);
+  const reports = results.map((t) => t.report);
   const [first] = reports;
-  const several = repeats(repeatsOf(options));
-  if (several && options.report !== undefined) writeSummaryFile(options.report, 'junit.xml', junit(reports));
+  const several = isRepeated(getRepeatPolicy(options));
+  if (several && options.report !== undefined) writeSummaryFile(options.report, 'junit.xml', formatJunit(reports));
   if (options.json) printJson(several ? reports : first);
-  else if (several) print(historyText(reports));
-  else if (!tested[0]?.failure && first?.results.length === 0) print('nothing was tested: the scenario is empty');
-  return tested;
+  else if (several) print(formatRunHistory(reports));
+  else if (!results[0]?.failure && first?.results.length === 0) print('nothing was tested: the scenario is empty');
+  return results;
 }
 
 /** Returns 1 if a check failed, 3 if a test was inconclusive or could not run, and 0 otherwise. */
-export function exitCode(tested: readonly TestOutcome[]): number {
-  const code = exitOf(tested.map((t) => t.report));
-  return code === EXIT.ok && tested.some((t) => t.failure !== undefined) ? EXIT.environment : code;
+export function getTestExitCode(results: readonly TestOutcome[]): number {
+  const code = getReportsExitCode(results.map((t) => t.report));
+  return code === EXIT_CODES.ok && results.some((t) => t.failure !== undefined) ? EXIT_CODES.environment : code;
 }

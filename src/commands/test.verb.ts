@@ -1,79 +1,98 @@
 import { DRIVER_CHOICES } from '../model/words.ts';
 import { parseAxis } from './matrix.ts';
-import { ENGINES, PLACES } from './on.places.ts';
-import { choice, common, count, given, part, pattern, positive, repeated, several, text, verb } from './verb.ts';
+import { REMOTE_TARGETS, TASK_ENGINES } from './on.places.ts';
+import {
+  booleanFlag,
+  choiceFlag,
+  commonFlags,
+  countFlag,
+  defineCommand,
+  positiveIntegerFlag,
+  regexFlag,
+  repeatableFlag,
+  shardFlag,
+  stringFlag,
+  variadicArgument,
+} from './verb.ts';
 
-export const test = verb({
+export const testCommand = defineCommand({
   name: 'test',
   summary: 'Run the checks and scenarios of one or more labs',
   arguments: {
-    labs: several(
+    labs: variadicArgument(
       '[labs...]',
       'Lab names (folders in labs/), paths to lab files, or names of running labs',
       'lab or running lab',
     ),
   },
   flags: {
-    all: given('--all', 'Test all labs in labs/'),
-    jobs: positive('-j, --jobs <n>', 'Number of labs to test in parallel (default: based on CPUs and memory)'),
-    ...common.lab(),
-    driver: choice(
+    all: booleanFlag('--all', 'Test all labs in labs/'),
+    jobs: positiveIntegerFlag(
+      '-j, --jobs <n>',
+      'Number of labs to test in parallel (default: based on CPUs and memory)',
+    ),
+    ...commonFlags.lab(),
+    driver: choiceFlag(
       '--driver <driver>',
       'Load balancer for directors without `driver:`; `both` tests each lab with every driver that supports it',
       DRIVER_CHOICES,
     ),
-    allowOutside: common.allowOutside(),
-    json: common.json(),
-    verbose: given('--verbose', 'Show details of passed checks on a terminal'),
-    timeout: common.timeout(),
-    report: text('--report <dir>', 'Save results, captures, logs, tables and report.html to this folder', 'folder'),
-    summary: text(
+    allowOutside: commonFlags.allowOutside(),
+    json: commonFlags.json(),
+    verbose: booleanFlag('--verbose', 'Show details of passed checks on a terminal'),
+    timeout: commonFlags.timeout(),
+    report: stringFlag(
+      '--report <dir>',
+      'Save results, captures, logs, tables and report.html to this folder',
+      'folder',
+    ),
+    summary: stringFlag(
       '--summary <file>',
       'Append a Markdown summary to this file (default: $GITHUB_STEP_SUMMARY, if set)',
       'file',
     ),
-    keep: given('--keep', 'Leave the lab running afterwards'),
-    bail: given('--bail', 'Stop testing a lab after the first step with a failed check'),
-    retries: count(
+    keep: booleanFlag('--keep', 'Leave the lab running afterwards'),
+    bail: booleanFlag('--bail', 'Stop testing a lab after the first step with a failed check'),
+    retries: countFlag(
       '--retries <n>',
       'Retry a lab up to n times if nothing failed but a stalled node made a check inconclusive',
     ),
-    grep: pattern(
+    grep: regexFlag(
       '--grep <pattern>',
       'Run only steps where this regular expression matches "LAB STEP" or, for one of their checks, "LAB STEP ID SUBJECT"; labs with no match are omitted',
     ),
-    shard: part('--shard <i/n>', 'Test only shard i of n (labs are split the same way on every machine)'),
-    durations: text(
+    shard: shardFlag('--shard <i/n>', 'Test only shard i of n (labs are split the same way on every machine)'),
+    durations: stringFlag(
       '--durations <path>',
       'Balance shards using a report folder or durations.json (default: labs/durations.json, if present)',
       'file',
     ),
-    matrix: repeated(
+    matrix: repeatableFlag(
       '--matrix <axis=values>',
       'Test each lab with every combination of values (axes: kernel, driver, qemu, keepalived, frr)',
       parseAxis,
     ),
-    on: choice(
+    on: choiceFlag(
       '--on <where>',
       'Distribute labs across machines: on Docker Swarm, on the current `kubectl` cluster, or by printing an array job for another scheduler',
-      PLACES,
+      REMOTE_TARGETS,
     ),
-    engine: choice(
+    engine: choiceFlag(
       '--engine <engine>',
       "With --on kubernetes: use a privileged engine in each pod (sidecar, the default) or the node's engine (socket)",
-      ENGINES,
+      TASK_ENGINES,
     ),
-    dryRun: given('--dry-run', 'With --on kubernetes: print the Indexed Job without applying it'),
-    attach: text('--attach <job>', 'Attach to an existing job (add --on kubernetes for a Kubernetes job)'),
-    captures: text(
+    dryRun: booleanFlag('--dry-run', 'With --on kubernetes: print the Indexed Job without applying it'),
+    attach: stringFlag('--attach <job>', 'Attach to an existing job (add --on kubernetes for a Kubernetes job)'),
+    captures: stringFlag(
       '--captures <where>',
       'With --on swarm or kubernetes: save full captures to a volume (Swarm), a volume claim (Kubernetes) or s3://BUCKET/PREFIX',
     ),
-    repeat: positive('--repeat <n>', 'Test each lab n times; labs with mixed results are marked flaky'),
-    untilFailure: given('--until-failure', 'Repeat each lab until it fails (limit with --repeat)'),
-    failFast: given('--fail-fast', 'Start no more labs or runs after a failure'),
-    lastFailed: given('--last-failed', 'Test only labs that did not pass their last run from this folder'),
-    failedIn: text('--failed-in <dir>', 'Test only labs that did not pass in this report folder', 'folder'),
+    repeat: positiveIntegerFlag('--repeat <n>', 'Test each lab n times; labs with mixed results are marked flaky'),
+    untilFailure: booleanFlag('--until-failure', 'Repeat each lab until it fails (limit with --repeat)'),
+    failFast: booleanFlag('--fail-fast', 'Start no more labs or runs after a failure'),
+    lastFailed: booleanFlag('--last-failed', 'Test only labs that did not pass their last run from this folder'),
+    failedIn: stringFlag('--failed-in <dir>', 'Test only labs that did not pass in this report folder', 'folder'),
   },
   notes: [
     'Exit codes: 0 all checks passed, or nothing to test; 1 a check failed in any run;',
@@ -94,5 +113,5 @@ export const test = verb({
     'lab test --all --on array > job.json',
     'lab test --all --on kubernetes --report ./report',
   ],
-  run: async ({ labs }, options) => (await import('./test.ts')).test(labs, options),
+  run: async ({ labs }, options) => (await import('./test.ts')).runTest(labs, options),
 });

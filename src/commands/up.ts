@@ -1,8 +1,8 @@
-import { firstAnswers } from '../checks/answer.ts';
+import { waitForFirstResponses } from '../checks/answer.ts';
 import { startLab } from '../faults/start.ts';
 import { type LabOptions, loadLab } from '../library/load-lab.ts';
 import { print } from '../output/print.ts';
-import { isTaken, planUp, takeDown, takenDown } from '../plan/lifecycle.ts';
+import { createTakenDownFailure, isBeingTakenDown, planUp, takeDown } from '../plan/lifecycle.ts';
 import { formatPlan } from '../plan/reconcile.ts';
 import { withSession } from './session.ts';
 
@@ -15,7 +15,7 @@ export interface UpCommandOptions extends LabOptions {
 }
 
 /** `lab up`: starts a lab, or the missing parts of it. */
-export async function up(argument: string, options: UpCommandOptions): Promise<number> {
+export async function runUp(argument: string, options: UpCommandOptions): Promise<number> {
   const lab = loadLab(argument, options, { printWarnings: true });
   await withSession({}, async ({ engine, emit, signal }) => {
     const upOptions = { emit, signal, recreate: options.recreate ?? false, bootDeadline: options.timeout };
@@ -27,13 +27,13 @@ export async function up(argument: string, options: UpCommandOptions): Promise<n
     const { outcome, running } = await startLab(engine, lab, upOptions);
     if (outcome === 'unchanged' || !options.wait) return;
     try {
-      await firstAnswers(engine, running, emit, signal);
+      await waitForFirstResponses(engine, running, emit, signal);
     } catch (error) {
       const fabric = running.fabric.id;
       if (signal.aborted && outcome === 'created') await takeDown(engine, lab.name, emit, fabric);
       const nodes = [...running.nodes.values()].map((c) => c.id);
-      if (!signal.aborted && (await isTaken(engine, lab.name, fabric, nodes, error)))
-        throw takenDown(lab.name, 'brought up');
+      if (!signal.aborted && (await isBeingTakenDown(engine, lab.name, fabric, nodes, error)))
+        throw createTakenDownFailure(lab.name, 'brought up');
       throw error;
     }
   });

@@ -1,21 +1,21 @@
-import { common, given, one, unless, verb } from './verb.ts';
+import { booleanFlag, commonFlags, defineCommand, negatedFlag, requiredArgument } from './verb.ts';
 
-export const up = verb({
+export const upCommand = defineCommand({
   name: 'up',
   summary: 'Start a lab, or any parts of it that are not running',
-  arguments: { lab: one('<lab>', 'Lab name (a folder in labs/) or path to a lab file', 'lab') },
+  arguments: { lab: requiredArgument('<lab>', 'Lab name (a folder in labs/) or path to a lab file', 'lab') },
   flags: {
-    ...common.lab(),
-    allowOutside: common.allowOutside(),
-    recreate: given('--recreate', 'Remove and recreate the lab, even if it is running'),
-    wait: unless('--no-wait', 'Return when the nodes are ready, without waiting for services to respond'),
-    dryRun: given('--dry-run', 'Print the plan without changing anything'),
-    timeout: common.timeout(),
+    ...commonFlags.lab(),
+    allowOutside: commonFlags.allowOutside(),
+    recreate: booleanFlag('--recreate', 'Remove and recreate the lab, even if it is running'),
+    wait: negatedFlag('--no-wait', 'Return when the nodes are ready, without waiting for services to respond'),
+    dryRun: booleanFlag('--dry-run', 'Print the plan without changing anything'),
+    timeout: commonFlags.timeout(),
   },
   examples: [
     'lab up fnat-keepalived',
     'lab up ./my/lab.yaml --name second',
     'lab up fnat-keepalived --kernel host --recreate',
   ],
-  run: async ({ lab }, options) => (await import('./up.ts')).up(lab, options),
+  run: async ({ lab }, options) => (await import('./up.ts')).runUp(lab, options),
 });

@@ -1,14 +1,14 @@
-import { adviceOn, findDeprecations } from '../advice/advise.ts';
-import { counted } from '../counted.ts';
-import { EXIT } from '../failure.ts';
+import { findDeprecations, lintLab } from '../advice/advise.ts';
+import { pluralize } from '../counted.ts';
+import { EXIT_CODES } from '../failure.ts';
 import { formatDiagnostic } from '../lab/diagnostic.ts';
 import { findLabFile, readLabFile } from '../lab/read.ts';
-import { adviceText } from '../output/advice.ts';
+import { formatLintWarnings } from '../output/advice.ts';
 import { warnDeprecatedInFile } from '../output/deprecation-warnings.ts';
-import { complain, print, printJson } from '../output/print.ts';
+import { print, printError, printJson } from '../output/print.ts';
 
 /** `lab validate`: reports all errors in lab files, and lint warnings for valid ones. Does not need an engine. */
-export async function validate(
+export async function runValidate(
   names: readonly string[],
   options: { json?: boolean; allowOutside?: boolean },
 ): Promise<number> {
@@ -21,16 +21,21 @@ export async function validate(
       file,
       ok: result.ok,
       errors: result.ok ? [] : result.error,
-      warnings: result.ok ? adviceOn(result.value) : [],
-      summary: lab ? `${counted(lab.nodes.length, 'node')}, ${counted(lab.services.length, 'service')}` : '',
+      warnings: result.ok ? lintLab(result.value) : [],
+      summary: lab ? `${pluralize(lab.nodes.length, 'node')}, ${pluralize(lab.services.length, 'service')}` : '',
     };
   });
   if (options.json) printJson(results);
   else {
-    for (const r of results) {
-      if (r.ok) print([`${r.file}: valid (${r.summary})`, adviceText(r.warnings)].filter((t) => t !== '').join('\n'));
-      else complain(r.errors.map(formatDiagnostic).join('\n'));
+    for (const result of results) {
+      if (result.ok)
+        print(
+          [`${result.file}: valid (${result.summary})`, formatLintWarnings(result.warnings)]
+            .filter((t) => t !== '')
+            .join('\n'),
+        );
+      else printError(result.errors.map(formatDiagnostic).join('\n'));
     }
   }
-  return results.every((r) => r.ok) ? EXIT.ok : EXIT.usage;
+  return results.every((r) => r.ok) ? EXIT_CODES.ok : EXIT_CODES.usage;
 }

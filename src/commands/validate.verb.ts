@@ -1,10 +1,10 @@
-import { common, several, verb } from './verb.ts';
+import { commonFlags, defineCommand, variadicArgument } from './verb.ts';
 
-export const validate = verb({
+export const validateCommand = defineCommand({
   name: 'validate',
   summary: 'Check lab files for errors and lint warnings',
-  arguments: { labs: several('<labs...>', 'Lab names (folders in labs/) or paths to lab files', 'lab') },
-  flags: { allowOutside: common.allowOutside(), json: common.json() },
+  arguments: { labs: variadicArgument('<labs...>', 'Lab names (folders in labs/) or paths to lab files', 'lab') },
+  flags: { allowOutside: commonFlags.allowOutside(), json: commonFlags.json() },
   examples: ['lab validate fnat-keepalived', 'lab validate ./my/lab.yaml --json'],
-  run: async ({ labs }, options) => (await import('./validate.ts')).validate(labs, options),
+  run: async ({ labs }, options) => (await import('./validate.ts')).runValidate(labs, options),
 });

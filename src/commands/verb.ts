@@ -1,5 +1,5 @@
 import { InvalidArgumentError, Option } from 'commander';
-import { DRIVERS, KERNEL_CHOICES, PORTS } from '../model/words.ts';
+import { DRIVERS, KERNEL_CHOICES, PORT_BACKENDS } from '../model/words.ts';
 import { parseDuration } from '../net/duration.ts';
 import { parseShard, type Shard } from '../report/shards.ts';
 
@@ -39,57 +39,65 @@ export class Flag<T> {
   }
 
   /** Returns the flag with a default value, shown in the help as `label`. */
-  standard(value: Exclude<T, undefined>, words?: string): Flag<Exclude<T, undefined>> {
-    return new Flag(this.option.default(value, words), this);
+  standard(value: Exclude<T, undefined>, label?: string): Flag<Exclude<T, undefined>> {
+    return new Flag(this.option.default(value, label), this);
   }
 }
 
 /** A switch, such as `--json`. */
-export function given(form: string, help: string): Flag<boolean | undefined> {
-  return new Flag(new Option(form, help));
+export function booleanFlag(syntax: string, help: string): Flag<boolean | undefined> {
+  return new Flag(new Option(syntax, help));
 }
 
 /** `--no-wait`: true unless it is present. */
-export function unless(form: string, help: string): Flag<boolean> {
-  return new Flag(new Option(form, help));
+export function negatedFlag(syntax: string, help: string): Flag<boolean> {
+  return new Flag(new Option(syntax, help));
 }
 
 /** A flag with one value, such as `--report <dir>`. */
-export function text(form: string, help: string, completes?: CompletionSource): Flag<string | undefined> {
-  return new Flag(new Option(form, help), { completes });
+export function stringFlag(syntax: string, help: string, completes?: CompletionSource): Flag<string | undefined> {
+  return new Flag(new Option(syntax, help), { completes });
 }
 
 /** A flag with several values, such as `--clients <client...>`. */
-export function texts(form: string, help: string, completes?: CompletionSource): Flag<readonly string[] | undefined> {
-  return new Flag(new Option(form, help), { completes });
+export function stringListFlag(
+  syntax: string,
+  help: string,
+  completes?: CompletionSource,
+): Flag<readonly string[] | undefined> {
+  return new Flag(new Option(syntax, help), { completes });
 }
 
-export function required(form: string, help: string, completes?: CompletionSource): Flag<string> {
-  return new Flag(new Option(form, help), { required: true, completes });
+export function requiredFlag(syntax: string, help: string, completes?: CompletionSource): Flag<string> {
+  return new Flag(new Option(syntax, help), { required: true, completes });
 }
 
-export function choice<const T extends string>(form: string, help: string, words: readonly T[]): Flag<T | undefined> {
-  return new Flag(new Option(form, help).choices(words));
+export function choiceFlag<const T extends string>(
+  syntax: string,
+  help: string,
+  choices: readonly T[],
+): Flag<T | undefined> {
+  return new Flag(new Option(syntax, help).choices(choices));
 }
 
 /** An integer from 0 to `max`. */
-export function count(form: string, help: string, most = Number.POSITIVE_INFINITY): Flag<number | undefined> {
+export function countFlag(syntax: string, help: string, max = Number.POSITIVE_INFINITY): Flag<number | undefined> {
   return new Flag(
-    new Option(form, help).argParser((written: string) => {
-      const n = Number(written);
-      if (!Number.isInteger(n) || n < 0 || n > most)
+    new Option(syntax, help).argParser((input: string) => {
+      const n = Number(input);
+      if (!Number.isInteger(n) || n < 0 || n > max)
         throw new InvalidArgumentError(
-          Number.isFinite(most) ? `expected an integer from 0 to ${most}` : 'expected a non-negative integer',
+          Number.isFinite(max) ? `expected an integer from 0 to ${max}` : 'expected a non-negative integer',
         );
       return n;
     }),
   );
 }
 
-export function positive(form: string, help: string): Flag<number | undefined> {
+export function positiveIntegerFlag(syntax: string, help: string): Flag<number | undefined> {
   return new Flag(
-    new Option(form, help).argParser((written: string) => {
-      const n = Number(written);
+    new Option(syntax, help).argParser((input: string) => {
+      const n = Number(input);
       if (!Number.isInteger(n) || n < 1) throw new InvalidArgumentError('expected a positive integer');
       return n;
     }),
@@ -97,11 +105,11 @@ export function positive(form: string, help: string): Flag<number | undefined> {
 }
 
 /** A case-insensitive regular expression. */
-export function pattern(form: string, help: string): Flag<RegExp | undefined> {
+export function regexFlag(syntax: string, help: string): Flag<RegExp | undefined> {
   return new Flag(
-    new Option(form, help).argParser((written: string) => {
+    new Option(syntax, help).argParser((input: string) => {
       try {
-        return new RegExp(written, 'i');
+        return new RegExp(input, 'i');
       } catch (error) {
         throw new InvalidArgumentError(`expected a regular expression: ${(error as Error).message}`);
       }
@@ -110,10 +118,10 @@ export function pattern(form: string, help: string): Flag<RegExp | undefined> {
 }
 
 /** A shard, such as `2/8`. */
-export function part(form: string, help: string): Flag<Shard | undefined> {
+export function shardFlag(syntax: string, help: string): Flag<Shard | undefined> {
   return new Flag(
-    new Option(form, help).argParser((written: string) => {
-      const shard = parseShard(written);
+    new Option(syntax, help).argParser((input: string) => {
+      const shard = parseShard(input);
       if (!shard) throw new InvalidArgumentError('expected INDEX/TOTAL with INDEX from 1 to TOTAL, such as 1/4');
       return shard;
     }),
@@ -121,25 +129,25 @@ export function part(form: string, help: string): Flag<Shard | undefined> {
 }
 
 /** A flag that can be given several times. `parse` returns an error message for an invalid value. */
-export function repeated<T>(
-  form: string,
+export function repeatableFlag<T>(
+  syntax: string,
   help: string,
-  read: (written: string) => T | string,
+  parse: (input: string) => T | string,
 ): Flag<readonly T[] | undefined> {
   return new Flag(
-    new Option(form, help).argParser((written: string, before: readonly T[] | undefined) => {
-      const value = read(written);
+    new Option(syntax, help).argParser((input: string, previous: readonly T[] | undefined) => {
+      const value = parse(input);
       if (typeof value === 'string') throw new InvalidArgumentError(value);
-      return [...(before ?? []), value];
+      return [...(previous ?? []), value];
     }),
   );
 }
 
 /** A duration, parsed to milliseconds. */
-function duration(form: string, help: string): Flag<number | undefined> {
+function durationFlag(syntax: string, help: string): Flag<number | undefined> {
   return new Flag(
-    new Option(form, help).argParser((written: string) => {
-      const ms = parseDuration(written);
+    new Option(syntax, help).argParser((input: string) => {
+      const ms = parseDuration(input);
       if (ms === undefined || ms <= 0) throw new InvalidArgumentError('expected a duration such as 500ms, 3s or 2m');
       return ms;
     }),
@@ -147,42 +155,42 @@ function duration(form: string, help: string): Flag<number | undefined> {
 }
 
 /** Flags shared by several commands. These are factories so that each command gets its own instances. */
-export const common = {
-  json: () => given('--json', 'Output JSON'),
-  allowOutside: () => given('--allow-outside', 'Allow files outside the lab folder (only for labs you trust)'),
+export const commonFlags = {
+  json: () => booleanFlag('--json', 'Output JSON'),
+  allowOutside: () => booleanFlag('--allow-outside', 'Allow files outside the lab folder (only for labs you trust)'),
   dpvs: () =>
-    text(
+    stringFlag(
       '--dpvs <dir|image>',
       'Custom DPVS build: its bin folder or a local image (default: $LAB_DPVS, or /opt/dpvs/bin)',
       'folder',
     ),
   timeout: () =>
-    duration('--timeout <time>', 'Time to wait for nodes to start (at least 5m for QEMU nodes)').standard(
+    durationFlag('--timeout <time>', 'Time to wait for nodes to start (at least 5m for QEMU nodes)').standard(
       60_000,
       '60s',
     ),
   /** Flags that override or supplement the lab file. */
   lab: () => ({
-    name: text('--name <name>', 'Run a copy of the lab under this name'),
-    kernel: choice('--kernel <kernel>', 'Kernel for nodes that need their own', KERNEL_CHOICES),
-    driver: choice('--driver <driver>', 'Load balancer for directors without `driver:`', DRIVERS),
-    dpvs: common.dpvs(),
-    dpvsPorts: choice(
+    name: stringFlag('--name <name>', 'Run a copy of the lab under this name'),
+    kernel: choiceFlag('--kernel <kernel>', 'Kernel for nodes that need their own', KERNEL_CHOICES),
+    driver: choiceFlag('--driver <driver>', 'Load balancer for directors without `driver:`', DRIVERS),
+    dpvs: commonFlags.dpvs(),
+    dpvsPorts: choiceFlag(
       '--dpvs-ports <ports>',
       'Port type for DPVS directors without `ports:`: packet sockets (af_packet, the default) or virtio NICs in a virtual machine',
-      PORTS,
+      PORT_BACKENDS,
     ),
-    keepalived: text(
+    keepalived: stringFlag(
       '--keepalived <path|version>',
       'Custom keepalived for kernel LVS directors: a binary, a folder with the binary and its libraries, or a version packaged by Debian, such as 2.2.7 (default: $LAB_KEEPALIVED)',
       'file',
     ),
-    qemu: text(
+    qemu: stringFlag(
       '--qemu <version|dir>',
       'QEMU guest kernel: 5.10, 6.1 or 6.12 from Debian, or a folder with bzImage and lib/modules; implies --kernel qemu unless --kernel is set (default: $LAB_QEMU, or 6.12)',
       'folder',
     ),
-    frr: text(
+    frr: stringFlag(
       '--frr <dir|version>',
       'Custom FRR for OSPF and BGP nodes: a build or install folder, or a version packaged by Debian, such as 10.3 (default: $LAB_FRR)',
       'folder',
@@ -197,26 +205,34 @@ export class Argument<T> {
   readonly completes: CompletionSource;
   declare readonly gives: T;
 
-  constructor(form: string, help: string, completes: CompletionSource = 'nothing') {
-    this.form = form;
+  constructor(syntax: string, help: string, completes: CompletionSource = 'nothing') {
+    this.form = syntax;
     this.help = help;
     this.completes = completes;
   }
 }
 
 /** For example `<lab>`. */
-export function one(form: string, help: string, completes?: CompletionSource): Argument<string> {
-  return new Argument(form, help, completes);
+export function requiredArgument(syntax: string, help: string, completes?: CompletionSource): Argument<string> {
+  return new Argument(syntax, help, completes);
 }
 
 /** For example `[node]`. */
-export function maybe(form: string, help: string, completes?: CompletionSource): Argument<string | undefined> {
-  return new Argument(form, help, completes);
+export function optionalArgument(
+  syntax: string,
+  help: string,
+  completes?: CompletionSource,
+): Argument<string | undefined> {
+  return new Argument(syntax, help, completes);
 }
 
 /** For example `<labs...>`. */
-export function several(form: string, help: string, completes?: CompletionSource): Argument<readonly string[]> {
-  return new Argument(form, help, completes);
+export function variadicArgument(
+  syntax: string,
+  help: string,
+  completes?: CompletionSource,
+): Argument<readonly string[]> {
+  return new Argument(syntax, help, completes);
 }
 
 type Flags = Readonly<Record<string, Flag<unknown>>>;
@@ -246,7 +262,7 @@ export interface CliCommand {
 }
 
 /** Defines a command whose `run` receives typed argument and flag values. */
-export function verb<A extends Arguments, F extends Flags>(declared: {
+export function defineCommand<A extends Arguments, F extends Flags>(definition: {
   readonly name: string;
   readonly summary: string;
   readonly arguments: A;
@@ -257,5 +273,5 @@ export function verb<A extends Arguments, F extends Flags>(declared: {
   run(args: ParsedValues<A>, options: ParsedValues<F>): Promise<number>;
 }): CliCommand {
   // A test verifies that Commander's values match the declared names and types.
-  return { passThrough: false, notes: [], ...declared } as unknown as CliCommand;
+  return { passThrough: false, notes: [], ...definition } as unknown as CliCommand;
 }

@@ -1,29 +1,29 @@
-import { bisect } from './bisect.verb.ts';
-import { capture } from './capture.verb.ts';
-import { compareVerb } from './compare.verb.ts';
-import { completions } from './completion.verb.ts';
+import { bisectCommand } from './bisect.verb.ts';
+import { captureCommand } from './capture.verb.ts';
+import { compareCommand } from './compare.verb.ts';
+import { completionCommands } from './completion.verb.ts';
 import * as config from './config.verb.ts';
-import { docs } from './docs.verb.ts';
-import { doctor } from './doctor.verb.ts';
-import { down } from './down.verb.ts';
-import { exec, shell } from './exec.verb.ts';
-import { explain } from './explain.verb.ts';
-import { fault, heal } from './fault.verb.ts';
-import { graph } from './graph.verb.ts';
+import { docsCommand } from './docs.verb.ts';
+import { doctorCommand } from './doctor.verb.ts';
+import { downCommand } from './down.verb.ts';
+import { execCommand, interactiveShellCommand } from './exec.verb.ts';
+import { explainCommand } from './explain.verb.ts';
+import { faultCommand, healCommand } from './fault.verb.ts';
+import { graphCommand } from './graph.verb.ts';
 import * as images from './images.verb.ts';
-import { importVerb } from './import.verb.ts';
-import { init } from './init.verb.ts';
-import { inspect } from './inspect.verb.ts';
-import { logs } from './logs.verb.ts';
-import { ls } from './ls.verb.ts';
-import { measure } from './measure.verb.ts';
+import { importCommand } from './import.verb.ts';
+import { initCommand } from './init.verb.ts';
+import { inspectCommand } from './inspect.verb.ts';
+import { logsCommand } from './logs.verb.ts';
+import { lsCommand } from './ls.verb.ts';
+import { measureCommand } from './measure.verb.ts';
 import * as report from './report.verb.ts';
-import { schema } from './schema.verb.ts';
-import { task } from './task.verb.ts';
-import { test } from './test.verb.ts';
-import { ui, watch } from './ui.verb.ts';
-import { up } from './up.verb.ts';
-import { validate } from './validate.verb.ts';
+import { schemaCommand } from './schema.verb.ts';
+import { taskCommand } from './task.verb.ts';
+import { testCommand } from './test.verb.ts';
+import { uiCommand, watchCommand } from './ui.verb.ts';
+import { upCommand } from './up.verb.ts';
+import { validateCommand } from './validate.verb.ts';
 import type { CliCommand } from './verb.ts';
 
 /** Commands with a common prefix, such as `lab images`. */
@@ -34,42 +34,50 @@ export interface CommandGroup {
 }
 
 /** All commands, in the order shown by `--help`. */
-export const verbs: readonly (CliCommand | CommandGroup)[] = [
-  up,
-  down,
-  ls,
-  inspect,
-  exec,
-  shell,
-  capture,
-  watch,
-  ui,
-  graph,
-  explain,
-  logs,
-  test,
-  task,
-  fault,
-  heal,
-  measure,
-  compareVerb,
-  bisect,
-  { name: 'report', summary: 'Manage test reports', verbs: [report.merge, report.open] },
-  validate,
-  init,
-  importVerb,
-  schema,
-  docs,
-  doctor,
+export const cliCommands: readonly (CliCommand | CommandGroup)[] = [
+  upCommand,
+  downCommand,
+  lsCommand,
+  inspectCommand,
+  execCommand,
+  interactiveShellCommand,
+  captureCommand,
+  watchCommand,
+  uiCommand,
+  graphCommand,
+  explainCommand,
+  logsCommand,
+  testCommand,
+  taskCommand,
+  faultCommand,
+  healCommand,
+  measureCommand,
+  compareCommand,
+  bisectCommand,
+  { name: 'report', summary: 'Manage test reports', verbs: [report.reportMergeCommand, report.reportOpenCommand] },
+  validateCommand,
+  initCommand,
+  importCommand,
+  schemaCommand,
+  docsCommand,
+  doctorCommand,
   {
     name: 'config',
     summary: 'Manage settings',
-    verbs: [config.list, config.get, config.set, config.unset],
+    verbs: [config.configListCommand, config.configGetCommand, config.configSetCommand, config.configUnsetCommand],
   },
-  { name: 'completion', summary: 'Set up shell completion for bash, zsh or fish', verbs: completions },
+  { name: 'completion', summary: 'Set up shell completion for bash, zsh or fish', verbs: completionCommands },
   {
     name: 'images',
     summary: 'Manage node images',
-    verbs: [images.list, images.build, images.push, images.pull, images.save, images.load, images.prune],
+    verbs: [
+      images.imagesListCommand,
+      images.imagesBuildCommand,
+      images.imagesPushCommand,
+      images.imagesPullCommand,
+      images.imagesSaveCommand,
+      images.imagesLoadCommand,
+      images.imagesPruneCommand,
+    ],
   },
 ];

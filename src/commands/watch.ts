@@ -1,57 +1,57 @@
-import { table } from '../columns.ts';
-import { counted } from '../counted.ts';
-import { EXIT } from '../failure.ts';
+import { formatColumns } from '../columns.ts';
+import { pluralize } from '../counted.ts';
+import { EXIT_CODES } from '../failure.ts';
 import type { Graph } from '../graph/graph.ts';
-import { drawingText } from '../graph/text.ts';
-import { masterWords } from '../live/changes.ts';
+import { renderTopologyDiagram } from '../graph/text.ts';
+import { describeInstanceMasters } from '../live/changes.ts';
 import type { LiveState, LogEntry, PageMessage } from '../live/data.ts';
-import { signsOf } from '../live/signs.ts';
-import { stripText } from '../live/strip-text.ts';
+import { buildNodeBadges } from '../live/signs.ts';
+import { renderTimelineText } from '../live/strip-text.ts';
 import { LabWatcher } from '../live/watch.ts';
 import { formatClock } from '../net/duration.ts';
-import { isTerminal, print, redraw, takeScreen } from '../output/print.ts';
+import { enterAlternateScreen, isTerminal, print, redraw } from '../output/print.ts';
 import type { Style } from '../output/style.ts';
 import type { Timeline } from '../page/data.ts';
-import { mustRun } from '../plan/observe.ts';
+import { requireRunningLab } from '../plan/observe.ts';
 import { withSession } from './session.ts';
 
-const EVENTS = 8;
+const MAX_VISIBLE_EVENTS = 8;
 
 /** `lab watch`: shows a live view of a lab until interrupted. Without a terminal, prints one line per event. */
-export async function watch(name: string, { probe }: { readonly probe: boolean }): Promise<number> {
+export async function runWatch(name: string, { probe }: { readonly probe: boolean }): Promise<number> {
   return withSession({ quiet: true }, async ({ engine, signal }) => {
-    await mustRun(engine, name);
-    const screen = isTerminal('stdout');
+    await requireRunningLab(engine, name);
+    const isFullScreen = isTerminal('stdout');
     const log: LogEntry[] = [];
     let graph: Graph | undefined;
     let state: LiveState | undefined;
     let timeline: Timeline | undefined;
-    const tell = (message: PageMessage) => {
+    const onMessage = (message: PageMessage) => {
       if (message.type === 'facts') graph = message.facts.graph;
       if (message.type === 'state') state = message.state;
       if (message.type === 'strip') timeline = message.timeline;
       if (message.type === 'log') {
         log.push(...message.entries);
-        if (!screen) for (const entry of message.entries) print(entryText(entry));
+        if (!isFullScreen) for (const entry of message.entries) print(formatLogEntry(entry));
       }
-      if (screen && !signal.aborted && state && message.type !== 'facts')
-        redraw(screenText(state, graph, timeline, log.slice(-EVENTS)), paint);
+      if (isFullScreen && !signal.aborted && state && message.type !== 'facts')
+        redraw(renderWatchScreen(state, graph, timeline, log.slice(-MAX_VISIBLE_EVENTS)), colorize);
     };
-    const giveBack = screen ? takeScreen() : undefined;
-    const watching = new LabWatcher(engine, name, { probe, tell });
-    await new Promise<void>((ended) => signal.addEventListener('abort', () => ended(), { once: true }));
-    giveBack?.();
-    await watching.stop();
-    return EXIT.ok;
+    const restoreScreen = isFullScreen ? enterAlternateScreen() : undefined;
+    const watcher = new LabWatcher(engine, name, { probe, tell: onMessage });
+    await new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }));
+    restoreScreen?.();
+    await watcher.stop();
+    return EXIT_CODES.ok;
   });
 }
 
-function entryText({ at, text }: LogEntry): string {
-  return `${formatClock(at)} ${text}`;
+function formatLogEntry({ at: timeMs, text }: LogEntry): string {
+  return `${formatClock(timeMs)} ${text}`;
 }
 
 /** Colours the timeline symbols and problem lines. */
-function paint(line: string, { red, green, yellow }: Style): string {
+function colorize(line: string, { red, green, yellow }: Style): string {
   return line
     .replace(/×+/g, red)
     .replace(/▂+/g, green)
@@ -60,41 +60,50 @@ function paint(line: string, { red, green, yellow }: Style): string {
 }
 
 /** Renders a text version of the `lab ui` page, most important information first. */
-export function screenText(
+export function renderWatchScreen(
   state: LiveState,
   graph: Graph | undefined,
   timeline: Timeline | undefined,
   log: readonly LogEntry[],
 ): string {
-  const { name, up, trouble, nodes, masters, active, tables, probe } = state;
+  const {
+    name,
+    up: status,
+    trouble: problem,
+    nodes,
+    masters,
+    active: activeChanges,
+    tables,
+    probe: probeStatus,
+  } = state;
   const down = nodes.filter((n) => n.state !== 'running');
   return [
-    `${name}  ${up}, ${nodes.length - down.length} of ${counted(nodes.length, 'node')} running`,
-    ...(trouble === undefined ? [] : [`problem: ${trouble}`]),
+    `${name}  ${status}, ${nodes.length - down.length} of ${pluralize(nodes.length, 'node')} running`,
+    ...(problem === undefined ? [] : [`problem: ${problem}`]),
     ...down.map((n) => `problem: ${n.name} is ${n.state}`),
-    `active faults: ${active.join(', ') || 'none'}`,
-    ...masters.map((m) => masterWords(m.instance, m.nodes)),
+    `active faults: ${activeChanges.join(', ') || 'none'}`,
+    ...masters.map((m) => describeInstanceMasters(m.instance, m.nodes)),
     '',
-    ...(timeline ? stripText(timeline) : []),
-    `probe: ${probe}`,
+    ...(timeline ? renderTimelineText(timeline) : []),
+    `probe: ${probeStatus}`,
     '',
-    ...log.map(entryText),
-    ...(graph && up === 'running' ? ['', topologyText(state, graph)] : []),
-    ...tables.map((t) => `\n${tableText(t)}`),
+    ...log.map(formatLogEntry),
+    ...(graph && status === 'running' ? ['', renderTopology(state, graph)] : []),
+    ...tables.map((t) => `\n${renderServiceTable(t)}`),
   ].join('\n');
 }
 
 /** Draws the topology with each node's current status instead of its kind and addresses. */
-function topologyText(state: LiveState, { columns, rows }: Graph): string {
-  const signs = signsOf(state);
-  return drawingText({
-    columns: columns.map((c) => ({ ...c, kind: signs[c.name]?.text ?? c.kind })),
+function renderTopology(state: LiveState, { columns, rows }: Graph): string {
+  const badges = buildNodeBadges(state);
+  return renderTopologyDiagram({
+    columns: columns.map((c) => ({ ...c, kind: badges[c.name]?.text ?? c.kind })),
     rows: rows.map((r) => ({ ...r, ends: r.ends.map((end) => end && []) })),
   });
 }
 
-function tableText({ node, services }: LiveState['tables'][number]): string {
-  return table(
+function renderServiceTable({ node, services }: LiveState['tables'][number]): string {
+  return formatColumns(
     services.flatMap((s) => [
       [`${node}: ${s.name}`, s.scheduler, '', 'active', 'inactive', 'per second'],
       ...s.reals.map((r) => [

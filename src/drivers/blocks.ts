@@ -2,12 +2,12 @@
 export type ConfigBlock = readonly [head: string, body: readonly (string | ConfigBlock)[]];
 
 /** Renders lines and blocks in the syntax shared by keepalived.conf and dpvs.conf. */
-export function writeBlocks(lines: readonly (string | ConfigBlock)[], indent = ''): string {
+export function renderConfigBlocks(lines: readonly (string | ConfigBlock)[], indent = ''): string {
   return lines
     .map((line) =>
       typeof line === 'string'
         ? `${indent}${line}\n`
-        : `${indent}${line[0]} {\n${writeBlocks(line[1], `${indent}    `)}${indent}}\n`,
+        : `${indent}${line[0]} {\n${renderConfigBlocks(line[1], `${indent}    `)}${indent}}\n`,
     )
     .join('');
 }

@@ -89,16 +89,16 @@ export interface BalancerAdmin {
   /** The command that prints the table in the format of `ipvsadm --save`, a line for each service and real server. */
   readonly save: readonly string[];
   /** Returns the command that sets the weight of a real server in the table. */
-  setWeight(service: Service, real: RealServer, weight: number): readonly string[];
+  setWeight(service: Service, realServer: RealServer, weight: number): readonly string[];
   /** Returns the command that removes a real server from the table. */
-  removeServer(service: Service, real: RealServer): readonly string[];
+  removeServer(service: Service, realServer: RealServer): readonly string[];
   /** Returns the command that adds a real server with the given weight, or updates it if it is still present. */
-  restoreServer(service: Service, real: RealServer, weight: number): readonly string[];
+  restoreServer(service: Service, realServer: RealServer, weight: number): readonly string[];
   /**
    * Returns the command that restores a real server's weight; if the server has been removed meanwhile, the health
    * checker adds it again.
    */
-  restoreWeight(service: Service, real: RealServer, weight: number): readonly string[];
+  restoreWeight(service: Service, realServer: RealServer, weight: number): readonly string[];
   /**
    * Returns all connection entries: local ones, those synchronised from another director, and persistence templates.
    */
@@ -237,7 +237,7 @@ export interface Driver {
   /** Whether the director decrements the inner TTL when it encapsulates a packet. */
   readonly tunnelIsHop: boolean;
   /** Returns how long a connection or template may outlive its timeout. */
-  forgetsLate(timeout: number): number;
+  forgetsLate(timeoutMs: number): number;
   /**
    * Returns the option that Full-NAT uses to pass the client address to real servers. Undefined if there is none or the
    * mode preserves the address.

@@ -13,7 +13,7 @@ import type {
  * Parses a non-negative integer. Output from a node is not trusted to come from a genuine ipvsadm.
  * @throws ObservationError if the text is not an integer.
  */
-function whole(text: string | undefined): number {
+function parseInteger(text: string | undefined): number {
   const number = /^\d+$/.test(text ?? '') ? Number(text) : Number.NaN;
   if (!Number.isSafeInteger(number))
     throw new ObservationError(`ipvsadm printed "${(text ?? '').slice(0, 60)}" where an integer was expected`);
@@ -22,10 +22,10 @@ function whole(text: string | undefined): number {
 
 /** Splits `1.2.3.4:80` or `[::1]:80`; also accepts a firewall mark, which has no port. */
 export function splitEndpoint(text: string): { address: string; port: number } {
-  if (/^\d+$/.test(text)) return { address: String(whole(text)), port: 0 };
+  if (/^\d+$/.test(text)) return { address: String(parseInteger(text)), port: 0 };
   const match = /^\[?([^\]]+?)\]?:(\d+)$/.exec(text);
   if (!match?.[1]) throw new ObservationError(`ipvsadm printed "${text.slice(0, 60)}" where ADDRESS:PORT was expected`);
-  return { address: match[1], port: whole(match[2]) };
+  return { address: match[1], port: parseInteger(match[2]) };
 }
 
 interface Row {
@@ -34,10 +34,10 @@ interface Row {
 }
 
 /** Reads the rows of any ipvsadm list: a service's line starts with its protocol, a real server's with an arrow. */
-function rows(output: string): Row[] {
+function parseRows(output: string): Row[] {
   return output.split('\n').flatMap((line): Row[] => {
-    const words = line.trim().split(/\s+/);
-    const [first = '', ...rest] = words;
+    const tokens = line.trim().split(/\s+/);
+    const [first = '', ...rest] = tokens;
     if (['TCP', 'UDP', 'SCTP', 'FWM', 'MATCH'].includes(first))
       return [{ service: { protocol: first.toLowerCase(), words: rest }, real: undefined }];
     if (first === '->' && /:\d+$/.test(rest[0] ?? '')) return [{ service: undefined, real: rest }];
@@ -49,28 +49,28 @@ function rows(output: string): Row[] {
  * Parses `ipvsadm -Ln`, from either ipvsadm(8) or DPVS.
  * @throws ObservationError if an endpoint or number is malformed.
  */
-export function parseTable(output: string): ServiceTable {
+export function parseIpvsadmTable(output: string): ServiceTable {
   const services: (TableService & { reals: TableRealServer[] })[] = [];
-  for (const { service, real } of rows(output)) {
+  for (const { service, real: realServer } of parseRows(output)) {
     if (service) {
-      const [where = '', scheduler = '', ...words] = service.words.filter((w) => w !== 'IPv6');
+      const [endpointText = '', scheduler = '', ...tokens] = service.words.filter((w) => w !== 'IPv6');
       services.push({
         protocol: service.protocol,
         // DPVS match services (SNAT) have an expression instead of an address and port.
-        ...(service.protocol === 'match' ? { address: where, port: 0 } : splitEndpoint(where)),
+        ...(service.protocol === 'match' ? { address: endpointText, port: 0 } : splitEndpoint(endpointText)),
         ...(service.protocol === 'fwm' ? { family: service.words.includes('IPv6') ? 6 : 4 } : {}),
         scheduler,
-        ...parseFlags(words),
+        ...parseFlags(tokens),
         reals: [],
       });
-    } else if (real) {
-      const [where = '', forward = '', weight, active, inactive] = real;
+    } else if (realServer) {
+      const [endpointText = '', forward = '', weight, active, inactive] = realServer;
       services.at(-1)?.reals.push({
-        ...splitEndpoint(where),
+        ...splitEndpoint(endpointText),
         forward,
-        weight: whole(weight),
-        activeConnections: whole(active),
-        inactiveConnections: whole(inactive),
+        weight: parseInteger(weight),
+        activeConnections: parseInteger(active),
+        inactiveConnections: parseInteger(inactive),
       });
     }
   }
@@ -78,22 +78,22 @@ export function parseTable(output: string): ServiceTable {
 }
 
 /** Parses the persistence settings and flags that follow the scheduler. */
-function parseFlags(words: readonly string[]): Pick<TableService, 'persistence' | 'mask' | 'flags'> {
-  const known: { persistence?: number; mask?: number } = {};
+function parseFlags(tokens: readonly string[]): Pick<TableService, 'persistence' | 'mask' | 'flags'> {
+  const persistenceFields: { persistence?: number; mask?: number } = {};
   const flags: string[] = [];
-  for (let i = 0; i < words.length; i++) {
-    const word = words[i] ?? '';
-    if (word === 'persistent') known.persistence = whole(words[++i]);
-    else if (word === 'mask') known.mask = leadingBits(words[++i] ?? '');
-    else flags.push(word);
+  for (let i = 0; i < tokens.length; i++) {
+    const token = tokens[i] ?? '';
+    if (token === 'persistent') persistenceFields.persistence = parseInteger(tokens[++i]);
+    else if (token === 'mask') persistenceFields.mask = toPrefixLength(tokens[++i] ?? '');
+    else flags.push(token);
   }
-  return { ...known, flags };
+  return { ...persistenceFields, flags };
 }
 
 /** Converts a netmask to a prefix length. For IPv6, ipvsadm already prints the length. */
-function leadingBits(mask: string): number {
+function toPrefixLength(mask: string): number {
   const netmask = parseAddress(mask);
-  return netmask ? netmask.value.toString(2).replaceAll('0', '').length : whole(mask);
+  return netmask ? netmask.value.toString(2).replaceAll('0', '').length : parseInteger(mask);
 }
 
 /** Reads `ipvsadm -L --timeout`; returns undefined if the output has no timeouts. */
@@ -105,28 +105,30 @@ export function parseTimeouts(output: string): TableTimeouts | undefined {
 /**
  * Parses each real server row of a listing such as `--thresholds` or `--tun-info`, grouped by service in table order.
  */
-export function parseReals<T>(output: string, read: (words: readonly string[]) => T): readonly T[][] {
+export function parseRealServerRows<T>(output: string, parseRow: (tokens: readonly string[]) => T): readonly T[][] {
   const services: T[][] = [];
-  for (const { service, real } of rows(output)) {
+  for (const { service, real: realServer } of parseRows(output)) {
     if (service) services.push([]);
-    if (real) services.at(-1)?.push(read(real.slice(1)));
+    if (realServer) services.at(-1)?.push(parseRow(realServer.slice(1)));
   }
   return services;
 }
 
 /** Reads a real server's limits from a row of `ipvsadm -Ln --thresholds`. */
-export function readLimits([upper, lower]: readonly string[]): Pick<TableRealServer, 'upper' | 'lower'> {
-  return { upper: whole(upper), lower: whole(lower) };
+export function parseThresholdColumns([upper, lower]: readonly string[]): Pick<TableRealServer, 'upper' | 'lower'> {
+  return { upper: parseInteger(upper), lower: parseInteger(lower) };
 }
 
 /** Reads a real server's tunnel from a row of `ipvsadm -Ln --tun-info`. */
-export function readTunnel([, tunnel = '']: readonly string[]): Pick<TableRealServer, 'tunnel'> {
+export function parseTunnelColumn([, tunnel = '']: readonly string[]): Pick<TableRealServer, 'tunnel'> {
   return { tunnel };
 }
 
 /** Reads a real server's counters from a row of `ipvsadm -Ln --stats --exact`, or `--rate`. */
-export function readCounters(words: readonly string[]): TrafficCounters {
-  const [connections = 0, inPackets = 0, outPackets = 0, inBytes = 0, outBytes = 0] = words.slice(0, 5).map(whole);
+export function parseCounterColumns(tokens: readonly string[]): TrafficCounters {
+  const [connections = 0, inPackets = 0, outPackets = 0, inBytes = 0, outBytes = 0] = tokens
+    .slice(0, 5)
+    .map(parseInteger);
   return { connections, inPackets, outPackets, inBytes, outBytes };
 }
 
@@ -137,13 +139,22 @@ type RealServerDetails = readonly (readonly Partial<TableRealServer>[])[];
  * Merges additional listings into the table. A listing is ignored where it does not line up, which means that the table
  * changed between commands.
  */
-export function joinTable({ services, ...rest }: ServiceTable, lists: readonly RealServerDetails[]): ServiceTable {
+export function mergeTableDetails(
+  { services, ...rest }: ServiceTable,
+  lists: readonly RealServerDetails[],
+): ServiceTable {
   return {
     ...rest,
-    services: services.map((service, s) => ({
+    services: services.map((service, serviceIndex) => ({
       ...service,
-      reals: service.reals.map((real, r) =>
-        Object.assign({}, real, ...lists.map((list) => (list[s]?.length === service.reals.length ? list[s]?.[r] : {}))),
+      reals: service.reals.map((realServer, serverIndex) =>
+        Object.assign(
+          {},
+          realServer,
+          ...lists.map((list) =>
+            list[serviceIndex]?.length === service.reals.length ? list[serviceIndex]?.[serverIndex] : {},
+          ),
+        ),
       ),
     })),
   };
@@ -152,10 +163,10 @@ export function joinTable({ services, ...rest }: ServiceTable, lists: readonly R
 /**
  * Reads `ipvsadm -Lnc`: protocol, remaining time, state, client, VIP and real server of each connection and template.
  */
-export function parseConnections(output: string): readonly TableConnection[] {
+export function parseIpvsConnections(output: string): readonly TableConnection[] {
   return output.split('\n').flatMap((line): TableConnection[] => {
-    const [, left = '', , source = '', virtual = ''] = line.trim().split(/\s+/);
-    if (!/^\d+:\d+$/.test(left)) return []; // Header line
+    const [, expiresIn = '', , source = '', virtual = ''] = line.trim().split(/\s+/);
+    if (!/^\d+:\d+$/.test(expiresIn)) return []; // Header line
     const [client, { address, port }] = [splitEndpoint(source), splitEndpoint(virtual)];
     return [{ client: client.address, clientPort: client.port, address, port }];
   });

@@ -1,5 +1,5 @@
 import type { Lab } from '../model/lab.ts';
-import { instancesOf } from '../model/lookup.ts';
+import { getNodeVrrpInstances } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { RealServer, Service } from '../model/service.ts';
 import type { VrrpInstance } from '../model/vrrp.ts';
@@ -14,58 +14,64 @@ export interface KeepalivedScript {
   readonly command: string;
 }
 
-function script(name: string, command: string): KeepalivedScript {
+function createScript(name: string, command: string): KeepalivedScript {
   return { path: `/lab/scripts/${name}.sh`, command };
 }
 
 /** Returns the script of a command that an instance tracks. */
-export function trackScript(instance: VrrpInstance, index: number, command: string): KeepalivedScript {
-  return script(`track.${instance.name}.${index + 1}`, command);
+export function buildTrackScript(instance: VrrpInstance, index: number, command: string): KeepalivedScript {
+  return createScript(`track.${instance.name}.${index + 1}`, command);
 }
 
 /** Returns the script that runs when a service's quorum is reached or lost. */
-export function quorumScript(service: Service, when: 'up' | 'down', command: string): KeepalivedScript {
-  return script(`quorum.${service.name}.${when}`, command);
+export function buildQuorumScript(service: Service, transition: 'up' | 'down', command: string): KeepalivedScript {
+  return createScript(`quorum.${service.name}.${transition}`, command);
 }
 
 /** Builds a real server's health check script, substituting `{address}` and `{port}`. */
-export function checkScript(service: Service, real: RealServer, command: string): KeepalivedScript {
-  const aimed = command.replaceAll('{address}', real.address).replaceAll('{port}', String(real.port));
-  return script(`check.${service.name}.${real.node}`, aimed);
+export function buildHealthCheckScript(service: Service, realServer: RealServer, command: string): KeepalivedScript {
+  const expanded = command.replaceAll('{address}', realServer.address).replaceAll('{port}', String(realServer.port));
+  return createScript(`check.${service.name}.${realServer.node}`, expanded);
 }
 
 /** Builds an SNAT rule's health check or quorum script, substituting `{address}` and `{protocol}`. */
-export function snatScript(
+export function buildSnatScript(
   { rule, protocol }: SnatServer,
   purpose: 'check' | 'up' | 'down',
   command: string,
 ): KeepalivedScript {
-  const aimed = command.replaceAll('{address}', rule.to).replaceAll('{protocol}', protocol);
-  return script(`snat.${rule.name}.${protocol}.${purpose}`, aimed);
+  const expanded = command.replaceAll('{address}', rule.to).replaceAll('{protocol}', protocol);
+  return createScript(`snat.${rule.name}.${protocol}.${purpose}`, expanded);
 }
 
 /** Returns every script referenced by a director's generated keepalived.conf. */
-export function scriptsOf(lab: Lab, node: LabNode, { services, snat }: KeepalivedScope): readonly KeepalivedScript[] {
-  const tracked = instancesOf(lab, node).flatMap((v) =>
-    v.track.flatMap((t, i) => ('script' in t ? [trackScript(v, i, t.script)] : [])),
+export function listKeepalivedScripts(
+  lab: Lab,
+  node: LabNode,
+  { services, snat }: KeepalivedScope,
+): readonly KeepalivedScript[] {
+  const trackScripts = getNodeVrrpInstances(lab, node).flatMap((v) =>
+    v.track.flatMap((t, i) => ('script' in t ? [buildTrackScript(v, i, t.script)] : [])),
   );
-  const balanced = services.flatMap((s) => {
+  const serviceScripts = services.flatMap((s) => {
     const { probe } = s.health ?? {};
     return [
-      ...(['up', 'down'] as const).flatMap((when) => {
-        const command = s.quorum?.[when];
-        return command === undefined ? [] : [quorumScript(s, when, command)];
+      ...(['up', 'down'] as const).flatMap((transition) => {
+        const command = s.quorum?.[transition];
+        return command === undefined ? [] : [buildQuorumScript(s, transition, command)];
       }),
-      ...(probe?.kind === 'misc' ? s.reals.map((real) => checkScript(s, real, probe.script)) : []),
+      ...(probe?.kind === 'misc'
+        ? s.reals.map((realServer) => buildHealthCheckScript(s, realServer, probe.script))
+        : []),
     ];
   });
-  const translated = snat.flatMap((server) => {
+  const snatScripts = snat.flatMap((server) => {
     const { health, quorum } = server.rule;
     return [
-      ...(health?.probe.kind === 'misc' ? [snatScript(server, 'check', health.probe.script)] : []),
-      ...(quorum?.up === undefined ? [] : [snatScript(server, 'up', quorum.up)]),
-      ...(quorum?.down === undefined ? [] : [snatScript(server, 'down', quorum.down)]),
+      ...(health?.probe.kind === 'misc' ? [buildSnatScript(server, 'check', health.probe.script)] : []),
+      ...(quorum?.up === undefined ? [] : [buildSnatScript(server, 'up', quorum.up)]),
+      ...(quorum?.down === undefined ? [] : [buildSnatScript(server, 'down', quorum.down)]),
     ];
   });
-  return [...tracked, ...balanced, ...translated];
+  return [...trackScripts, ...serviceScripts, ...snatScripts];
 }

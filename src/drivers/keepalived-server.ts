@@ -1,43 +1,48 @@
 import type { HealthCheck, HealthMonitoring } from '../model/health.ts';
 import type { Lab } from '../model/lab.ts';
-import { checkedPort, familyOf } from '../model/lookup.ts';
+import { getAddressFamily, getHealthCheckPort } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { Persistence, RealServer, Service } from '../model/service.ts';
 import { SNAT_WEIGHT } from '../model/snat.ts';
-import { maskText } from '../net/cidr.ts';
+import { formatNetmask } from '../net/cidr.ts';
 import { unreachable } from '../result.ts';
 import type { ConfigBlock } from './blocks.ts';
-import { listedPort } from './entry.ts';
+import { getListedPort } from './entry.ts';
 import type { KeepalivedDialect } from './keepalived-dialect.ts';
 import type { SnatServer } from './keepalived-kept.ts';
-import { checkScript, type KeepalivedScript, quorumScript, snatScript } from './keepalived-scripts.ts';
+import {
+  buildHealthCheckScript,
+  buildQuorumScript,
+  buildSnatScript,
+  type KeepalivedScript,
+} from './keepalived-scripts.ts';
 
 /** Converts milliseconds to seconds for keepalived.conf, with decimals only if needed. */
-export function seconds(ms: number): string {
+export function formatKeepalivedSeconds(ms: number): string {
   return String(ms / 1000);
 }
 
 /** Formats a script's path for keepalived.conf. */
-export function quoted({ path }: KeepalivedScript): string {
+export function quoteScriptPath({ path }: KeepalivedScript): string {
   return `"${path}"`;
 }
 
 /** Builds the alpha, omega and quorum lines common to every kind of `virtual_server`. */
-function supervisionLines(
+function buildQuorumLines(
   { quorum, alpha, omega }: HealthMonitoring,
-  hook: (when: 'up' | 'down', command: string) => KeepalivedScript,
+  buildScript: (transition: 'up' | 'down', command: string) => KeepalivedScript,
 ): readonly string[] {
   return [
     ...(alpha ? ['alpha'] : []),
     ...(omega ? ['omega'] : []),
     ...(quorum ? [`quorum ${quorum.weight}`] : []),
-    ...(quorum?.up === undefined ? [] : [`quorum_up ${quoted(hook('up', quorum.up))}`]),
-    ...(quorum?.down === undefined ? [] : [`quorum_down ${quoted(hook('down', quorum.down))}`]),
+    ...(quorum?.up === undefined ? [] : [`quorum_up ${quoteScriptPath(buildScript('up', quorum.up))}`]),
+    ...(quorum?.down === undefined ? [] : [`quorum_down ${quoteScriptPath(buildScript('down', quorum.down))}`]),
   ];
 }
 
 /** Builds a service's `virtual_server` block and the blocks that it refers to. */
-export function serverBlocks(
+export function buildVirtualServerBlocks(
   lab: Lab,
   node: LabNode,
   service: Service,
@@ -48,23 +53,23 @@ export function serverBlocks(
   const block: ConfigBlock = [
     `virtual_server ${head}`,
     [
-      ...(health ? [`delay_loop ${seconds(health.every)}`] : []),
+      ...(health ? [`delay_loop ${formatKeepalivedSeconds(health.every)}`] : []),
       ...dialect.balancing(lab, node, service),
       // A firewall mark can match any protocol.
       ...(service.entry?.kind === 'mark' ? [] : [`protocol ${service.protocol.toUpperCase()}`]),
-      ...(service.persistence ? persistenceLines(service.persistence, familyOf(service.vip)) : []),
-      ...supervisionLines(service, (when, command) => quorumScript(service, when, command)),
+      ...(service.persistence ? buildPersistenceLines(service.persistence, getAddressFamily(service.vip)) : []),
+      ...buildQuorumLines(service, (transition, command) => buildQuorumScript(service, transition, command)),
       ...(service.suspends === 'checks' ? ['ha_suspend'] : []),
       ...(sorry ? [`sorry_server ${sorry.address} ${service.entry ? 0 : sorry.port}`] : []),
       ...service.reals.map(
-        (real): ConfigBlock => [
-          `real_server ${real.address} ${listedPort(real)}`,
+        (realServer): ConfigBlock => [
+          `real_server ${realServer.address} ${getListedPort(realServer)}`,
           [
-            `weight ${real.weight}`,
-            ...(real.limit ? [`uthreshold ${real.limit.upper}`] : []),
-            ...(real.limit?.lower === undefined ? [] : [`lthreshold ${real.limit.lower}`]),
-            ...(real.mode === undefined ? [] : dialect.forwarding({ ...service, mode: real.mode })),
-            ...(health ? checkLines(service, health, real) : []),
+            `weight ${realServer.weight}`,
+            ...(realServer.limit ? [`uthreshold ${realServer.limit.upper}`] : []),
+            ...(realServer.limit?.lower === undefined ? [] : [`lthreshold ${realServer.limit.lower}`]),
+            ...(realServer.mode === undefined ? [] : dialect.forwarding({ ...service, mode: realServer.mode })),
+            ...(health ? buildCheckerLines(service, health, realServer) : []),
           ],
         ],
       ),
@@ -74,22 +79,22 @@ export function serverBlocks(
 }
 
 /** Builds the `virtual_server` block for an SNAT rule (DPVS tutorial, SNAT mode). */
-export function snatBlock(server: SnatServer): ConfigBlock {
+export function buildSnatBlock(server: SnatServer): ConfigBlock {
   const { rule, protocol, lines } = server;
   const { health } = rule;
   return [
     `virtual_server match ${rule.name}-${protocol}`,
     [
-      ...(health ? [`delay_loop ${seconds(health.every)}`] : []),
+      ...(health ? [`delay_loop ${formatKeepalivedSeconds(health.every)}`] : []),
       ...lines,
-      ...supervisionLines(rule, (when, command) => snatScript(server, when, command)),
+      ...buildQuorumLines(rule, (transition, command) => buildSnatScript(server, transition, command)),
       [
         `real_server ${rule.to} 0`,
         [
           `weight ${SNAT_WEIGHT}`,
-          ...(health ? inhibitLines(health) : []),
+          ...(health ? buildInhibitLines(health) : []),
           ...(health?.probe.kind === 'misc'
-            ? [miscBlock(health, snatScript(server, 'check', health.probe.script))]
+            ? [buildMiscCheckBlock(health, buildSnatScript(server, 'check', health.probe.script))]
             : []),
         ],
       ],
@@ -98,25 +103,25 @@ export function snatBlock(server: SnatServer): ConfigBlock {
 }
 
 /** Returns the lines of a real server's checker (keepalived.conf(5), CHECKERS). */
-function checkLines(service: Service, health: HealthCheck, real: RealServer): (string | ConfigBlock)[] {
+function buildCheckerLines(service: Service, health: HealthCheck, realServer: RealServer): (string | ConfigBlock)[] {
   const { probe } = health;
-  const common = retryLines(health);
-  const connect = [
-    `connect_timeout ${seconds(health.timeout)}`,
-    `connect_port ${checkedPort(health, real)}`,
+  const common = buildRetryLines(health);
+  const connectOptions = [
+    `connect_timeout ${formatKeepalivedSeconds(health.timeout)}`,
+    `connect_port ${getHealthCheckPort(health, realServer)}`,
     ...common,
   ];
-  const pinged = [`connect_timeout ${seconds(health.timeout)}`, ...common];
-  const checker = (): ConfigBlock => {
+  const pingOptions = [`connect_timeout ${formatKeepalivedSeconds(health.timeout)}`, ...common];
+  const buildChecker = (): ConfigBlock => {
     switch (probe.kind) {
       case 'tcp':
-        return ['TCP_CHECK', connect];
+        return ['TCP_CHECK', connectOptions];
       case 'udp':
-        return ['UDP_CHECK', connect];
+        return ['UDP_CHECK', connectOptions];
       case 'dns':
-        return ['DNS_CHECK', [...connect, `type ${probe.type}`, `name ${probe.name}`]];
+        return ['DNS_CHECK', [...connectOptions, `type ${probe.type}`, `name ${probe.name}`]];
       case 'ping':
-        return ['PING_CHECK', pinged];
+        return ['PING_CHECK', pingOptions];
       case 'http':
       case 'ssl':
         return [
@@ -135,44 +140,52 @@ function checkLines(service: Service, health: HealthCheck, real: RealServer): (s
             ),
             // Send the virtual host as the TLS server name (RFC 6066 §3).
             ...(probe.kind === 'ssl' && probe.pages.some((page) => page.host !== undefined) ? ['enable_sni'] : []),
-            ...connect,
+            ...connectOptions,
           ],
         ];
       case 'misc':
-        return miscBlock(health, checkScript(service, real, probe.script), probe.dynamic ? ['misc_dynamic'] : []);
+        return buildMiscCheckBlock(
+          health,
+          buildHealthCheckScript(service, realServer, probe.script),
+          probe.dynamic ? ['misc_dynamic'] : [],
+        );
       case 'custom':
         // The real check is in a peer's custom configuration. Use the simplest check that the servers pass.
         return service.protocol === 'sctp'
-          ? ['PING_CHECK', pinged]
-          : [service.protocol === 'udp' ? 'UDP_CHECK' : 'TCP_CHECK', connect];
+          ? ['PING_CHECK', pingOptions]
+          : [service.protocol === 'udp' ? 'UDP_CHECK' : 'TCP_CHECK', connectOptions];
       default:
         return unreachable(probe);
     }
   };
-  return [...inhibitLines(health), checker()];
+  return [...buildInhibitLines(health), buildChecker()];
 }
 
-function retryLines({ retry, pause, warmup }: HealthCheck): readonly string[] {
+function buildRetryLines({ retry, pause: retryDelayMs, warmup: warmupMs }: HealthCheck): readonly string[] {
   return [
     `retry ${retry}`,
-    `delay_before_retry ${seconds(pause)}`,
-    ...(warmup === undefined ? [] : [`warmup ${seconds(warmup)}`]),
+    `delay_before_retry ${formatKeepalivedSeconds(retryDelayMs)}`,
+    ...(warmupMs === undefined ? [] : [`warmup ${formatKeepalivedSeconds(warmupMs)}`]),
   ];
 }
 
-function inhibitLines({ inhibit }: HealthCheck): readonly string[] {
+function buildInhibitLines({ inhibit }: HealthCheck): readonly string[] {
   return inhibit ? ['inhibit_on_failure'] : [];
 }
 
-function miscBlock(health: HealthCheck, check: KeepalivedScript, more: readonly string[] = []): ConfigBlock {
-  const path = [`misc_path ${quoted(check)}`, `misc_timeout ${seconds(health.timeout)}`];
-  return ['MISC_CHECK', [...path, ...retryLines(health), ...more]];
+function buildMiscCheckBlock(
+  health: HealthCheck,
+  check: KeepalivedScript,
+  extraLines: readonly string[] = [],
+): ConfigBlock {
+  const path = [`misc_path ${quoteScriptPath(check)}`, `misc_timeout ${formatKeepalivedSeconds(health.timeout)}`];
+  return ['MISC_CHECK', [...path, ...buildRetryLines(health), ...extraLines]];
 }
 
-function persistenceLines({ time, mask }: Persistence, family: 4 | 6): string[] {
-  const whole = family === 4 ? 32 : 128;
+function buildPersistenceLines({ time: timeoutMs, mask }: Persistence, family: 4 | 6): string[] {
+  const addressBits = family === 4 ? 32 : 128;
   return [
-    `persistence_timeout ${Math.ceil(time / 1000)}`,
-    ...(mask < whole ? [`persistence_granularity ${maskText(mask, family)}`] : []),
+    `persistence_timeout ${Math.ceil(timeoutMs / 1000)}`,
+    ...(mask < addressBits ? [`persistence_granularity ${formatNetmask(mask, family)}`] : []),
   ];
 }

@@ -20,12 +20,12 @@ const TUNNELLING: ForwardingMethod = { keepalived: 'TUN', column: 'Tunnel', opti
 const FULL_NAT: ForwardingMethod = { keepalived: 'FNAT', column: 'FullNat', option: '-b', long: '--fullnat' };
 
 /** Returns the method that implements a forwarding path. */
-export function methodFor({ source, target, outer }: ForwardingPath): ForwardingMethod {
+export function getForwardingMethod({ source, target, outer }: ForwardingPath): ForwardingMethod {
   if (target === 'real') return source === 'lip' ? FULL_NAT : MASQUERADING;
   return outer === 'none' ? GATEWAYING : TUNNELLING;
 }
 
 /** Looks up a mode by any tool's name for its forwarding method. */
-export function modeNamed(name: string): Mode | undefined {
-  return MODES.find((mode) => Object.values(methodFor(modes[mode].wire)).includes(name));
+export function findModeByMethodName(name: string): Mode | undefined {
+  return MODES.find((mode) => Object.values(getForwardingMethod(modes[mode].wire)).includes(name));
 }

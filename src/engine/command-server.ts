@@ -21,32 +21,34 @@ interface RunningCommand {
 /** Types of frames, see images/node/src/nodectl/frames.h. */
 const FRAME = { run: 0x52, stdin: 0x49, stdout: 0x4f, stderr: 0x45, exit: 0x58, hello: 0x48 } as const;
 /** A frame header holds the type and the payload length. The payload starts with the command ID. */
-const HEAD = 5;
-const NUMBER = 4;
-const MOST = 65_536;
+const HEADER_BYTES = 5;
+const COMMAND_ID_BYTES = 4;
+const MAX_PAYLOAD_BYTES = 65_536;
 /** The server exits after being idle for this long. */
-const IDLE_MS = 20_000;
+const IDLE_TIMEOUT_MS = 20_000;
 /** How long to wait for the hello frame. If the node has replaced `nodectl`, it may never arrive. */
-const HELLO_MS = 15_000;
+const HELLO_TIMEOUT_MS = 15_000;
 /** The exit code of a command whose server was killed before it could report. */
-const KILLED = 137;
+const EXIT_KILLED = 137;
 
-function frame(type: number, number: number, payload: Buffer): Buffer {
-  const head = Buffer.alloc(HEAD + NUMBER);
-  head.writeUInt8(type, 0);
-  head.writeUInt32BE(NUMBER + payload.length, 1);
-  head.writeUInt32BE(number, HEAD);
-  return Buffer.concat([head, payload]);
+function encodeFrame(type: number, commandId: number, payload: Buffer): Buffer {
+  const header = Buffer.alloc(HEADER_BYTES + COMMAND_ID_BYTES);
+  header.writeUInt8(type, 0);
+  header.writeUInt32BE(COMMAND_ID_BYTES + payload.length, 1);
+  header.writeUInt32BE(commandId, HEADER_BYTES);
+  return Buffer.concat([header, payload]);
 }
 
 /** Encodes a run request: no terminal (type and size are 0), working directory /, and no TERM. */
-function request(command: readonly string[]): Buffer {
-  return Buffer.concat([Buffer.alloc(6), Buffer.from(['/', '', ...command].map((word) => `${word}\0`).join(''))]);
+function encodeRequest(command: readonly string[]): Buffer {
+  return Buffer.concat([Buffer.alloc(6), Buffer.from(['/', '', ...command].map((arg) => `${arg}\0`).join(''))]);
 }
 
 /** Returns whether the arguments fit in one frame, which is required to run them on a command server. */
-export function fits(command: readonly string[]): boolean {
-  return NUMBER + request(command).length <= MOST && !command.some((word) => word.includes('\0'));
+export function fitsInFrame(command: readonly string[]): boolean {
+  return (
+    COMMAND_ID_BYTES + encodeRequest(command).length <= MAX_PAYLOAD_BYTES && !command.some((arg) => arg.includes('\0'))
+  );
 }
 
 /**
@@ -67,40 +69,44 @@ export class CommandServer {
     stream.stdin.on('error', () => undefined); // handled when the stream exits
     this.#rest();
     this.ready = new Promise((resolve) => {
-      const late = setTimeout(() => {
+      const helloTimer = setTimeout(() => {
         this.#close();
         resolve(false);
-      }, HELLO_MS).unref();
-      let from = Buffer.alloc(0);
+      }, HELLO_TIMEOUT_MS).unref();
+      let buffer = Buffer.alloc(0);
       const read = (chunk: Buffer) => {
-        from = Buffer.concat([from, chunk]);
-        while (from.length >= HEAD + NUMBER) {
-          const length = from.readUInt32BE(1);
-          if (length < NUMBER || length > MOST) {
+        buffer = Buffer.concat([buffer, chunk]);
+        while (buffer.length >= HEADER_BYTES + COMMAND_ID_BYTES) {
+          const length = buffer.readUInt32BE(1);
+          if (length < COMMAND_ID_BYTES || length > MAX_PAYLOAD_BYTES) {
             // Invalid frame length: the rest of the stream cannot be trusted.
             stream.stdout.off('data', read).resume();
             stream.stdin.destroy();
-            over(Promise.resolve(KILLED));
+            finish(Promise.resolve(EXIT_KILLED));
             return;
           }
-          if (from.length < HEAD + length) return;
-          if (from[0] === FRAME.hello) {
-            clearTimeout(late);
+          if (buffer.length < HEADER_BYTES + length) return;
+          if (buffer[0] === FRAME.hello) {
+            clearTimeout(helloTimer);
             resolve(true);
           }
-          this.#take(from[0], from.readUInt32BE(HEAD), from.subarray(HEAD + NUMBER, HEAD + length));
-          from = from.subarray(HEAD + length);
+          this.#take(
+            buffer[0],
+            buffer.readUInt32BE(HEADER_BYTES),
+            buffer.subarray(HEADER_BYTES + COMMAND_ID_BYTES, HEADER_BYTES + length),
+          );
+          buffer = buffer.subarray(HEADER_BYTES + length);
         }
       };
-      const over = (code: Promise<number>) => {
-        clearTimeout(late);
+      const finish = (code: Promise<number>) => {
+        clearTimeout(helloTimer);
         resolve(false);
         this.#over(code);
       };
       stream.stdout.on('data', read);
       stream.stderr.resume();
-      const ended = () => over(stream.exit);
-      stream.exit.then(ended, ended);
+      const onExit = () => finish(stream.exit);
+      stream.exit.then(onExit, onExit);
     });
   }
 
@@ -114,32 +120,32 @@ export class CommandServer {
     return [...this.#running.values()].map((r) => r.words);
   }
 
-  run(words: readonly string[]): CommandHandle {
-    const number = ++this.#last;
+  run(argv: readonly string[]): CommandHandle {
+    const commandId = ++this.#last;
     const stdout = new PassThrough();
     const stderr = new PassThrough();
     const exit = new Promise<number>((resolve) => {
-      this.#running.set(number, { words, stdout, stderr, end: resolve });
+      this.#running.set(commandId, { words: argv, stdout, stderr, end: resolve });
     });
     exit.catch(() => undefined); // reported to the code that awaits it
     clearTimeout(this.#idle);
-    this.#stream.stdin.write(frame(FRAME.run, number, request(words)));
+    this.#stream.stdin.write(encodeFrame(FRAME.run, commandId, encodeRequest(argv)));
     const release = () => {
-      if (this.#running.has(number)) this.#stream.stdin.write(frame(FRAME.stdin, number, Buffer.alloc(0)));
+      if (this.#running.has(commandId)) this.#stream.stdin.write(encodeFrame(FRAME.stdin, commandId, Buffer.alloc(0)));
     };
     return { stdout, stderr, exit, release };
   }
 
-  #take(type: number | undefined, number: number, payload: Buffer): void {
-    const running = this.#running.get(number);
+  #take(type: number | undefined, commandId: number, payload: Buffer): void {
+    const running = this.#running.get(commandId);
     if (!running) return;
     if (type === FRAME.stdout) running.stdout.write(payload);
     else if (type === FRAME.stderr) running.stderr.write(payload);
-    else if (type === FRAME.exit) this.#end(number, running, payload[0] ?? KILLED);
+    else if (type === FRAME.exit) this.#end(commandId, running, payload[0] ?? EXIT_KILLED);
   }
 
-  #end(number: number, running: RunningCommand, code: number | Promise<number>): void {
-    this.#running.delete(number);
+  #end(commandId: number, running: RunningCommand, code: number | Promise<number>): void {
+    this.#running.delete(commandId);
     running.stdout.end();
     running.stderr.end();
     running.end(code);
@@ -148,7 +154,7 @@ export class CommandServer {
 
   /** Closes the server unless another command arrives in time. */
   #rest(): void {
-    this.#idle = setTimeout(() => this.#close(), IDLE_MS).unref();
+    this.#idle = setTimeout(() => this.#close(), IDLE_TIMEOUT_MS).unref();
   }
 
   /** Stops accepting commands and terminates the running ones. */
@@ -161,8 +167,8 @@ export class CommandServer {
   #over(exit: Promise<number>): void {
     this.#closed = true;
     clearTimeout(this.#idle);
-    const code = exit.then((given) => given || KILLED);
+    const code = exit.then((exitCode) => exitCode || EXIT_KILLED);
     code.catch(() => undefined); // reported to the callers that await a command
-    for (const [number, running] of this.#running) this.#end(number, running, code);
+    for (const [commandId, running] of this.#running) this.#end(commandId, running, code);
   }
 }

@@ -1,25 +1,25 @@
 import type { ContainerSpec } from './engine.ts';
 
 /** All of /proc/sys except /proc/sys/net, which belongs to the container's own network. */
-const SYSCTLS = ['abi', 'debug', 'dev', 'fs', 'kernel', 'user', 'vm'].map((d) => `/proc/sys/${d}`);
+const NON_NET_SYSCTL_PATHS = ['abi', 'debug', 'dev', 'fs', 'kernel', 'user', 'vm'].map((d) => `/proc/sys/${d}`);
 
 /** The paths that Docker keeps read-only in every container, except /proc/sys/net. */
-const READ_ONLY_PATHS = ['/proc/bus', '/proc/fs', '/proc/irq', '/proc/sysrq-trigger', ...SYSCTLS];
+const READ_ONLY_PATHS = ['/proc/bus', '/proc/fs', '/proc/irq', '/proc/sysrq-trigger', ...NON_NET_SYSCTL_PATHS];
 
 /** podman ignores `ReadonlyPaths`, so unmask /proc/sys and mask everything except net instead. */
-const PODMAN_PATHS = ['unmask=/proc/sys', `mask=${SYSCTLS.join(':')}`];
+const PODMAN_PATHS = ['unmask=/proc/sys', `mask=${NON_NET_SYSCTL_PATHS.join(':')}`];
 
 /**
  * Returns the security options that let a container write to its own /proc/sys/net. The default AppArmor profiles
  * (docker-default, containers-default) deny writes to all of /proc/sys except kernel.shm*, however it is mounted.
  * Everything else they deny is read-only, masked, or requires SYS_ADMIN, which no lab container has.
  */
-function sysctlsBy({ podman, apparmor }: Pick<EngineTraits, 'podman' | 'apparmor'>): readonly string[] {
+function getSysctlSecurityOptions({ podman, apparmor }: Pick<EngineTraits, 'podman' | 'apparmor'>): readonly string[] {
   return [...(podman ? PODMAN_PATHS : []), ...(apparmor ? ['apparmor=unconfined'] : [])];
 }
 
 /** Process limit per container, well above what any node needs. Guest kernel processes count towards it. */
-const MOST_PROCESSES = 1024;
+const MAX_PROCESSES = 1024;
 
 /** Differences between engines that implement the Docker API. */
 export interface EngineTraits {
@@ -35,12 +35,15 @@ export interface EngineTraits {
 /**
  * Builds a least-privilege container creation request, to confine a compromised container to its own network and files.
  */
-export function createOptions(spec: ContainerSpec, { podman, remaps, apparmor, runtime }: EngineTraits) {
+export function buildCreateOptions(
+  spec: ContainerSpec,
+  { podman, remaps: remapsUsers, apparmor, runtime }: EngineTraits,
+) {
   const { needs } = spec;
   // The fabric configures other containers' networks, so it stays in the host user namespace. There it does not own its
   // files or its shared folder, hence DAC_OVERRIDE.
-  const fabric = remaps && spec.shares !== undefined;
-  const memory = needs.memoryMb * 1024 * 1024;
+  const useHostUserns = remapsUsers && spec.shares !== undefined;
+  const memoryBytes = needs.memoryMb * 1024 * 1024;
   return {
     ...(spec.name === '' ? {} : { name: spec.name }),
     Image: spec.image,
@@ -54,12 +57,15 @@ export function createOptions(spec: ContainerSpec, { podman, remaps, apparmor, r
       ...(runtime === undefined ? {} : { Runtime: runtime }),
       NetworkMode: spec.network === undefined ? 'none' : `container:${spec.network}`,
       CapDrop: ['ALL'],
-      CapAdd: [...needs.capabilities, ...(fabric ? ['DAC_OVERRIDE'] : [])],
-      ...(fabric ? { UsernsMode: 'host' } : {}),
-      SecurityOpt: ['no-new-privileges', ...(needs.writableNetSysctls ? sysctlsBy({ podman, apparmor }) : [])],
-      PidsLimit: MOST_PROCESSES,
-      Memory: memory,
-      MemorySwap: memory,
+      CapAdd: [...needs.capabilities, ...(useHostUserns ? ['DAC_OVERRIDE'] : [])],
+      ...(useHostUserns ? { UsernsMode: 'host' } : {}),
+      SecurityOpt: [
+        'no-new-privileges',
+        ...(needs.writableNetSysctls ? getSysctlSecurityOptions({ podman, apparmor }) : []),
+      ],
+      PidsLimit: MAX_PROCESSES,
+      Memory: memoryBytes,
+      MemorySwap: memoryBytes,
       ...(spec.looksInto === undefined ? {} : { VolumesFrom: [`${spec.looksInto}:ro`] }),
       Devices: needs.devices.map((d) => ({ PathOnHost: d, PathInContainer: d, CgroupPermissions: 'rwm' })),
       Tmpfs: { ...needs.tmpfs },

@@ -3,8 +3,8 @@ import { stripVTControlCharacters } from 'node:util';
 import type Docker from 'dockerode';
 import { Failure } from '../failure.ts';
 import type { ImageSpec, ImageStore, StoredImage, TransferProgressCallback } from './image-store.ts';
-import { FULL, isStatus } from './refusal.ts';
-import { credentialsFor } from './registry-login.ts';
+import { DISK_FULL_PATTERN, hasHttpStatus } from './refusal.ts';
+import { getRegistryCredentials } from './registry-login.ts';
 
 /** One event in the progress stream of a pull, push or build. */
 interface Progress {
@@ -30,12 +30,12 @@ export class DockerStore implements ImageStore {
   }
 
   async list(
-    which: { readonly reference: string } | { readonly unnamedWith: string },
+    query: { readonly reference: string } | { readonly unnamedWith: string },
   ): Promise<readonly StoredImage[]> {
     const filters =
-      'reference' in which ? { reference: [which.reference] } : { dangling: ['true'], label: [which.unnamedWith] };
-    const all = await this.#call(() => this.#docker.listImages({ filters }));
-    return all.map((i) => ({
+      'reference' in query ? { reference: [query.reference] } : { dangling: ['true'], label: [query.unnamedWith] };
+    const images = await this.#call(() => this.#docker.listImages({ filters }));
+    return images.map((i) => ({
       id: i.Id,
       tags: (i.RepoTags ?? []).filter((tag) => tag !== '<none>:<none>'),
       bytes: i.Size,
@@ -45,12 +45,12 @@ export class DockerStore implements ImageStore {
   }
 
   async used(): Promise<ReadonlySet<string>> {
-    const all = await this.#call(() => this.#docker.listContainers({ all: true }));
-    return new Set(all.map((c) => c.ImageID));
+    const containers = await this.#call(() => this.#docker.listContainers({ all: true }));
+    return new Set(containers.map((c) => c.ImageID));
   }
 
   async tag(reference: string, tag: string): Promise<void> {
-    await this.#call(() => this.#docker.getImage(reference).tag(named(tag)));
+    await this.#call(() => this.#docker.getImage(reference).tag(parseImageTag(tag)));
   }
 
   async remove(reference: string): Promise<boolean> {
@@ -58,8 +58,8 @@ export class DockerStore implements ImageStore {
       await this.#call(() => this.#docker.getImage(reference).remove());
       return true;
     } catch (error) {
-      if (isStatus(error, 404)) return true;
-      if (isStatus(error, 409)) return false;
+      if (hasHttpStatus(error, 404)) return true;
+      if (hasHttpStatus(error, 409)) return false;
       throw error;
     }
   }
@@ -67,27 +67,29 @@ export class DockerStore implements ImageStore {
   async held(reference: string): Promise<string | undefined> {
     try {
       const { Descriptor } = await this.#call(() =>
-        this.#docker.getImage(reference).distribution({ ...credentialsFor(reference) }),
+        this.#docker.getImage(reference).distribution({ ...getRegistryCredentials(reference) }),
       );
       return Descriptor.digest;
     } catch (error) {
-      if (isStatus(error, 404) || /manifest unknown|not found/i.test((error as Error).message)) return undefined;
+      if (hasHttpStatus(error, 404) || /manifest unknown|not found/i.test((error as Error).message)) return undefined;
       throw error;
     }
   }
 
   async pull(reference: string, onBytes?: TransferProgressCallback): Promise<void> {
-    const stream = await this.#call(() => this.#docker.pull(reference, { ...credentialsFor(reference) }));
-    await this.#follow(stream, bytesOf('Downloading', onBytes));
+    const stream = await this.#call(() => this.#docker.pull(reference, { ...getRegistryCredentials(reference) }));
+    await this.#follow(stream, createProgressTracker('Downloading', onBytes));
   }
 
   async push(reference: string, onBytes?: TransferProgressCallback): Promise<string> {
-    const { tag } = named(reference);
-    const stream = await this.#call(() => this.#docker.getImage(reference).push({ tag, ...credentialsFor(reference) }));
-    const bytes = bytesOf('Pushing', onBytes);
+    const { tag } = parseImageTag(reference);
+    const stream = await this.#call(() =>
+      this.#docker.getImage(reference).push({ tag, ...getRegistryCredentials(reference) }),
+    );
+    const trackProgress = createProgressTracker('Pushing', onBytes);
     let digest: string | undefined;
     await this.#follow(stream, (event) => {
-      bytes(event);
+      trackProgress(event);
       digest = event.aux?.Digest ?? digest;
     });
     if (digest === undefined) throw new Error(`the container engine did not report the digest of ${reference}`);
@@ -105,7 +107,7 @@ export class DockerStore implements ImageStore {
   }
 
   async importImage(tar: Readable, tag: string): Promise<void> {
-    const { repo, tag: version } = named(tag);
+    const { repo, tag: version } = parseImageTag(tag);
     const stream = await this.#call(() =>
       this.#docker.importImage(tar as unknown as NodeJS.ReadableStream, { fromSrc: '-', repo, tag: version }),
     );
@@ -114,7 +116,7 @@ export class DockerStore implements ImageStore {
 
   async build(
     context: Readable,
-    { tag, labels, arguments: given }: ImageSpec,
+    { tag, labels, arguments: buildArgs }: ImageSpec,
     onLine: (line: string) => void,
   ): Promise<void> {
     const proxies = Object.fromEntries(
@@ -130,7 +132,7 @@ export class DockerStore implements ImageStore {
         networkmode: 'host',
         rm: true,
         forcerm: true,
-        buildargs: { ...proxies, ...given },
+        buildargs: { ...proxies, ...buildArgs },
       }),
     );
     await this.#follow(stream, ({ stream: text }) => {
@@ -142,9 +144,11 @@ export class DockerStore implements ImageStore {
 
   /** Consumes a progress stream and throws any error it reports. */
   async #follow(stream: NodeJS.ReadableStream, onEvent: (event: Progress) => void = () => undefined): Promise<void> {
-    await new Promise<void>((resolve, refuse) => {
+    await new Promise<void>((resolve, rejectPromise) => {
       const reject = (error: Error) =>
-        refuse(FULL.test(error.message) ? new Failure('disk-full', { said: error.message.trim() }) : error);
+        rejectPromise(
+          DISK_FULL_PATTERN.test(error.message) ? new Failure('disk-full', { said: error.message.trim() }) : error,
+        );
       this.#docker.modem.followProgress(
         stream,
         (error: Error | null) => (error ? reject(error) : resolve()),
@@ -158,7 +162,7 @@ export class DockerStore implements ImageStore {
 }
 
 /** Splits an image reference into repository and tag. A registry port is part of the repository. */
-function named(tag: string): { readonly repo: string; readonly tag: string } {
+function parseImageTag(tag: string): { readonly repo: string; readonly tag: string } {
   const colon = tag.lastIndexOf(':');
   return colon > tag.lastIndexOf('/')
     ? { repo: tag.slice(0, colon), tag: tag.slice(colon + 1) }
@@ -166,10 +170,13 @@ function named(tag: string): { readonly repo: string; readonly tag: string } {
 }
 
 /** Returns a progress handler that sums the transferred bytes over all layers. */
-function bytesOf(word: string, onBytes: TransferProgressCallback | undefined): (event: Progress) => void {
+function createProgressTracker(
+  transferStatus: string,
+  onBytes: TransferProgressCallback | undefined,
+): (event: Progress) => void {
   const layers = new Map<string, { done: number; total: number }>();
   return ({ id, status, progressDetail }) => {
-    if (status !== word || id === undefined || !progressDetail?.total) return;
+    if (status !== transferStatus || id === undefined || !progressDetail?.total) return;
     const { current = 0, total } = progressDetail;
     layers.set(id, { done: Math.min(current, total), total });
     const all = [...layers.values()];

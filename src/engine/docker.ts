@@ -8,8 +8,8 @@ import { Failure } from '../failure.ts';
 import type { ContainerOwner } from '../failure-words.ts';
 import type { ContainerRequirements, ImageDetails } from '../model/container.ts';
 import { LABEL } from '../model/docker-labels.ts';
-import { readSaid } from '../said.ts';
-import { createOptions, type EngineTraits } from './create-options.ts';
+import { parseJsonWithSchema } from '../said.ts';
+import { buildCreateOptions, type EngineTraits } from './create-options.ts';
 import { DockerStore } from './docker-store.ts';
 import type {
   Container,
@@ -23,13 +23,13 @@ import type {
   StreamOptions,
 } from './engine.ts';
 import { ExecRunner } from './execs.ts';
-import { eachLine } from './line-reader.ts';
-import { isStatus, refusal } from './refusal.ts';
-import { quickRuntime } from './runtime.ts';
+import { forEachLine } from './line-reader.ts';
+import { hasHttpStatus, toEngineError } from './refusal.ts';
+import { findFasterRuntime } from './runtime.ts';
 import { SshTunnel } from './ssh-tunnel.ts';
-import { frames } from './streams.ts';
+import { splitLogFrames } from './streams.ts';
 import { Swarm } from './swarm.ts';
-import { type EngineEndpoint, whereIs } from './where.ts';
+import { type EngineEndpoint, resolveEngineEndpoint } from './where.ts';
 
 interface ApiError {
   readonly statusCode?: number;
@@ -38,42 +38,49 @@ interface ApiError {
 }
 
 /** Creates a client for the engine that the `docker` CLI would use (see `resolveEngineEndpoint`). Connects lazily. */
-export function dockerEngine(): Engine {
-  const where = whereIs(process.env);
-  const { address = 'unix:///var/run/docker.sock' } = where;
+export function createDockerEngine(): Engine {
+  const endpoint = resolveEngineEndpoint(process.env);
+  const { address = 'unix:///var/run/docker.sock' } = endpoint;
   try {
     const tunnel = address.startsWith('ssh://') ? new SshTunnel(address) : undefined;
-    return new DockerEngine(new Docker(optionsFor(where, tunnel)), address, tunnel);
+    return new DockerEngine(new Docker(buildClientOptions(endpoint, tunnel)), address, tunnel);
   } catch (error) {
     throw new Failure('invalid-docker-host', { why: (error as Error).message });
   }
 }
 
 /** Builds the dockerode options. Returns undefined if dockerode finds the engine by itself, as with DOCKER_HOST. */
-function optionsFor({ address, keys }: EngineEndpoint, tunnel: SshTunnel | undefined): DockerOptions | undefined {
+function buildClientOptions(
+  { address, keys: tlsFolder }: EngineEndpoint,
+  tunnel: SshTunnel | undefined,
+): DockerOptions | undefined {
   if (tunnel) return { socketPath: tunnel.socket, protocol: 'http', host: undefined } as unknown as DockerOptions;
   if (address === undefined || process.env['DOCKER_HOST']) return undefined;
   if (!address.startsWith('tcp://')) return { socketPath: address.replace(/^[a-z]+:\/\//, '') };
   const { hostname, port } = new URL(address);
-  const file = (name: string) => {
-    const path = join(keys ?? '', `${name}.pem`);
-    return keys !== undefined && existsSync(path) ? { [name]: readFileSync(path) } : {};
+  const readPem = (name: string) => {
+    const path = join(tlsFolder ?? '', `${name}.pem`);
+    return tlsFolder !== undefined && existsSync(path) ? { [name]: readFileSync(path) } : {};
   };
-  const secret = keys !== undefined;
-  const at = { host: hostname, port: port || (secret ? 2376 : 2375), protocol: secret ? 'https' : 'http' } as const;
-  return { ...at, ...file('ca'), ...file('cert'), ...file('key') };
+  const useTls = tlsFolder !== undefined;
+  const connection = {
+    host: hostname,
+    port: port || (useTls ? 2376 : 2375),
+    protocol: useTls ? 'https' : 'http',
+  } as const;
+  return { ...connection, ...readPem('ca'), ...readPem('cert'), ...readPem('key') };
 }
 
 /** The period over which a CPU quota is enforced. */
-const CPU_PERIOD = 100_000;
+const CPU_PERIOD_US = 100_000;
 /** Effectively unlimited. crun rejects the usual value, -1. */
-const ALL_CPUS = 1000;
+const UNLIMITED_CPUS = 1000;
 
 /** The fields of a container event that lvslab uses. */
-const EVENT = z.object({ Action: z.string(), Actor: z.object({ ID: z.string() }) });
+const EVENT_SCHEMA = z.object({ Action: z.string(), Actor: z.object({ ID: z.string() }) });
 
 /** Error codes of a failed connection: the system's (ECONNREFUSED) and those of Node's HTTP parser. */
-const UNREACHED = /^(E[A-Z]+|HPE_\w+)$/;
+const CONNECTION_ERROR_CODE = /^(E[A-Z]+|HPE_\w+)$/;
 
 class DockerEngine implements Engine {
   readonly #docker: Docker;
@@ -107,8 +114,8 @@ class DockerEngine implements Engine {
     } catch (error) {
       const { code, statusCode, message } = error as ApiError;
       if (statusCode !== undefined)
-        throw refusal(statusCode, message, container === undefined ? undefined : this.#owners.get(container));
-      if (code !== undefined && UNREACHED.test(code)) {
+        throw toEngineError(statusCode, message, container === undefined ? undefined : this.#owners.get(container));
+      if (code !== undefined && CONNECTION_ERROR_CODE.test(code)) {
         throw new Failure('no-engine', { address: this.address, code });
       }
       throw error;
@@ -141,13 +148,13 @@ class DockerEngine implements Engine {
   }
 
   async list(label: string): Promise<readonly Container[]> {
-    const all = await this.#call(() => this.#docker.listContainers({ all: true, filters: { label: [label] } }));
-    for (const c of all) this.#own(c.Id, c.Labels);
-    return all.map((c) => ({
+    const containers = await this.#call(() => this.#docker.listContainers({ all: true, filters: { label: [label] } }));
+    for (const c of containers) this.#own(c.Id, c.Labels);
+    return containers.map((c) => ({
       id: c.Id,
       name: (c.Names[0] ?? '').replace(/^\//, ''),
       labels: c.Labels,
-      ...stateOf(c.State),
+      ...toContainerState(c.State),
       created: c.Created,
     }));
   }
@@ -161,10 +168,10 @@ class DockerEngine implements Engine {
         podman: isPodman(version),
         remaps: security.includes('name=userns'),
         apparmor: security.includes('name=apparmor'),
-        runtime: quickRuntime(info, this.address),
+        runtime: findFasterRuntime(info, this.address),
       };
     });
-    const options = createOptions(spec, this.#dialect);
+    const options = buildCreateOptions(spec, this.#dialect);
     return this.#call(() => this.#docker.createContainer(options));
   }
 
@@ -180,14 +187,14 @@ class DockerEngine implements Engine {
 
   async kill(id: string): Promise<void> {
     await this.#call(() => this.#docker.getContainer(id).kill(), id).catch((error: unknown) => {
-      if (!isStatus(error, 409)) throw error;
+      if (!hasHttpStatus(error, 409)) throw error;
     });
   }
 
   async ended(id: string, signal: AbortSignal): Promise<void> {
     await this.#call(() => this.#docker.getContainer(id).wait({ abortSignal: signal }), id).catch((error: unknown) => {
       signal.throwIfAborted();
-      if (!isStatus(error, 404)) throw error;
+      if (!hasHttpStatus(error, 404)) throw error;
     });
   }
 
@@ -195,8 +202,8 @@ class DockerEngine implements Engine {
     const event = ['start', 'die', 'destroy', 'pause', 'unpause', 'exec_start', 'exec_die'];
     const filters = { type: ['container' as const], label: [label], event };
     const events = await this.#call(() => this.#docker.getEvents({ filters, abortSignal: signal }));
-    eachLine(events as Readable, (line) => {
-      const event = readSaid(EVENT, line);
+    forEachLine(events as Readable, (line) => {
+      const event = parseJsonWithSchema(EVENT_SCHEMA, line);
       if (!event) return;
       const { Action: action, Actor: actor } = event;
       onEvent({ id: actor.ID, what: classifyAction(action) });
@@ -207,8 +214,8 @@ class DockerEngine implements Engine {
   async remove(id: string): Promise<void> {
     await this.#call(() => this.#docker.getContainer(id).remove({ force: true, v: true }), id).catch(
       async (error: unknown) => {
-        if (isStatus(error, 404)) return;
-        if (!isStatus(error, 409)) throw error; // another process is already removing it
+        if (hasHttpStatus(error, 404)) return;
+        if (!hasHttpStatus(error, 409)) throw error; // another process is already removing it
         await this.#docker
           .getContainer(id)
           .wait({ condition: 'removed' })
@@ -226,12 +233,12 @@ class DockerEngine implements Engine {
   }
 
   async limitCpu(id: string, share: number): Promise<void> {
-    const quota = Math.max(1000, Math.round((share === 0 ? ALL_CPUS : share) * CPU_PERIOD));
+    const quotaUs = Math.max(1000, Math.round((share === 0 ? UNLIMITED_CPUS : share) * CPU_PERIOD_US));
     const container = this.#docker.getContainer(id);
     await this.#call(async () => {
       // crun treats omitted limits as zero and would set the memory limit to 0 bytes (cgroup v1).
       const { Memory, MemorySwap } = (await container.inspect()).HostConfig;
-      await container.update({ CpuPeriod: CPU_PERIOD, CpuQuota: quota, Memory, MemorySwap });
+      await container.update({ CpuPeriod: CPU_PERIOD_US, CpuQuota: quotaUs, Memory, MemorySwap });
     }, id);
   }
 
@@ -270,8 +277,8 @@ class DockerEngine implements Engine {
     const out = new PassThrough();
     const container = this.#docker.getContainer(id);
     if (!options.follow) {
-      const whole = await this.#call(() => container.logs({ ...common, follow: false }), id);
-      for (const frame of frames(whole)) out.write(frame);
+      const logData = await this.#call(() => container.logs({ ...common, follow: false }), id);
+      for (const frame of splitLogFrames(logData)) out.write(frame);
       out.end();
       return out;
     }
@@ -294,9 +301,9 @@ class DockerEngine implements Engine {
     try {
       await this.#call(() => container.start());
       const { StatusCode: code } = (await this.#call(() => container.wait())) as { StatusCode: number };
-      const text = frames(await this.#call(() => container.logs({ stdout: true, stderr: true, follow: false }))).join(
-        '',
-      );
+      const text = splitLogFrames(
+        await this.#call(() => container.logs({ stdout: true, stderr: true, follow: false })),
+      ).join('');
       return { code, stdout: text, stderr: '' };
     } finally {
       await this.remove(container.id);
@@ -317,7 +324,7 @@ class DockerEngine implements Engine {
         env: Object.fromEntries((config?.Env ?? []).map((line) => line.split(/=(.*)/s, 2) as [string, string])),
       }),
       (error: unknown) => {
-        if (isStatus(error, 400, 404)) return undefined; // 400: invalid image reference
+        if (hasHttpStatus(error, 400, 404)) return undefined; // 400: invalid image reference
         throw error;
       },
     );
@@ -334,7 +341,7 @@ function isPodman(version: Docker.DockerVersion): boolean {
   return (version.Components ?? []).some((c) => /podman/i.test(c.Name));
 }
 
-function stateOf(state: string): Pick<Container, 'state' | 'running'> {
+function toContainerState(state: string): Pick<Container, 'state' | 'running'> {
   if (state === 'running' || state === 'paused') return { state: 'running', running: true };
   if (state === 'created' || state === 'initialized') return { state: 'created', running: false };
   return { state: state === 'removing' || state === 'dead' ? 'going' : 'ended', running: false };

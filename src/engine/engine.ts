@@ -32,7 +32,7 @@ export interface Container {
 }
 
 /** The lane (see `ExecOptions.lane`) for commands that do not modify the lab. */
-export const LOOK = 'look';
+export const READ_ONLY_LANE = 'look';
 
 export interface ExecOptions {
   readonly signal?: AbortSignal | undefined;

@@ -3,10 +3,10 @@ import { addAbortSignal, PassThrough, Writable } from 'node:stream';
 import { debuglog } from 'node:util';
 import type Docker from 'dockerode';
 import { Failure } from '../failure.ts';
-import { type CommandHandle, CommandServer, fits } from './command-server.ts';
+import { type CommandHandle, CommandServer, fitsInFrame } from './command-server.ts';
 import { CommandLimitError, type ExecOptions, type ExecResult, type ExecStream, type StreamOptions } from './engine.ts';
-import { isStatus } from './refusal.ts';
-import { collect, unlessAborted } from './streams.ts';
+import { hasHttpStatus } from './refusal.ts';
+import { raceWithAbort, readStreamText } from './streams.ts';
 
 /** Runs an API call and translates engine errors into Failures, naming the container if one is given. */
 type ApiCaller = <T>(work: () => Promise<T>, container?: string) => Promise<T>;
@@ -42,24 +42,33 @@ export class ExecRunner {
   }
 
   async commands(id: string): Promise<readonly (readonly string[])[]> {
-    const known = await this.#unlessGone(() => this.#docker.getContainer(id).inspect());
-    const ids = (known as { ExecIDs?: readonly string[] | null } | undefined)?.ExecIDs ?? [];
-    const served = [...this.#servers].flatMap(([key, each]) => (key.startsWith(`${id} `) ? [each] : []));
-    const own = (await Promise.allSettled(served)).flatMap((s) => (s.status === 'fulfilled' ? [s.value] : []));
-    const others = ids.filter((e) => !own.some((o) => o.exec === e));
-    const all = await Promise.all(others.map((e) => this.#unlessGone(() => this.#docker.getExec(e).inspect())));
+    const details = await this.#unlessGone(() => this.#docker.getContainer(id).inspect());
+    const ids = (details as { ExecIDs?: readonly string[] | null } | undefined)?.ExecIDs ?? [];
+    const pendingServers = [...this.#servers].flatMap(([key, entry]) => (key.startsWith(`${id} `) ? [entry] : []));
+    const ownServers = (await Promise.allSettled(pendingServers)).flatMap((s) =>
+      s.status === 'fulfilled' ? [s.value] : [],
+    );
+    const otherExecIds = ids.filter((e) => !ownServers.some((o) => o.exec === e));
+    const otherExecs = await Promise.all(
+      otherExecIds.map((e) => this.#unlessGone(() => this.#docker.getExec(e).inspect())),
+    );
     return [
-      ...own.flatMap((o) => o.server.commands),
-      ...all.flatMap((e) => (e?.Running ? [[e.ProcessConfig.entrypoint, ...(e.ProcessConfig.arguments ?? [])]] : [])),
+      ...ownServers.flatMap((o) => o.server.commands),
+      ...otherExecs.flatMap((e) =>
+        e?.Running ? [[e.ProcessConfig.entrypoint, ...(e.ProcessConfig.arguments ?? [])]] : [],
+      ),
     ];
   }
 
   async exec(id: string, command: readonly string[], options: ExecOptions): Promise<ExecResult> {
-    const { within } = options;
-    if (within === undefined) return this.#exec(id, command, options);
-    const late = new AbortController();
-    const timer = setTimeout(() => late.abort(new CommandLimitError(`timed out after ${within / 1000} s`)), within);
-    const signal = options.signal ? AbortSignal.any([options.signal, late.signal]) : late.signal;
+    const { within: timeoutMs } = options;
+    if (timeoutMs === undefined) return this.#exec(id, command, options);
+    const timeout = new AbortController();
+    const timer = setTimeout(
+      () => timeout.abort(new CommandLimitError(`timed out after ${timeoutMs / 1000} s`)),
+      timeoutMs,
+    );
+    const signal = options.signal ? AbortSignal.any([options.signal, timeout.signal]) : timeout.signal;
     try {
       return await this.#exec(id, command, { ...options, signal });
     } finally {
@@ -70,8 +79,8 @@ export class ExecRunner {
   async #exec(id: string, command: readonly string[], options: ExecOptions): Promise<ExecResult> {
     options.signal?.throwIfAborted();
     const starting = this.#start(id, command, options);
-    const run = await unlessAborted(starting, options.signal).catch((error: unknown) => {
-      starting.then((late) => late.release()).catch(() => undefined);
+    const run = await raceWithAbort(starting, options.signal).catch((error: unknown) => {
+      starting.then((started) => started.release()).catch(() => undefined);
       throw error;
     });
     const abort = () => {
@@ -81,8 +90,11 @@ export class ExecRunner {
     };
     options.signal?.addEventListener('abort', abort, { once: true });
     try {
-      const [stdout, stderr] = await Promise.all([collect(run.stdout, options.onLine), collect(run.stderr)]);
-      return { code: await unlessAborted(run.exit, options.signal), stdout, stderr };
+      const [stdout, stderr] = await Promise.all([
+        readStreamText(run.stdout, options.onLine),
+        readStreamText(run.stderr),
+      ]);
+      return { code: await raceWithAbort(run.exit, options.signal), stdout, stderr };
     } catch (error) {
       options.signal?.throwIfAborted();
       throw error;
@@ -109,17 +121,17 @@ export class ExecRunner {
     const { State } = await this.#call(() => this.#docker.getContainer(id).inspect(), id);
     if (!State.Running || State.Paused) return undefined;
     const key = `${id} ${lane}`;
-    for (let known = this.#servers.get(key); known; known = this.#servers.get(key)) {
-      const { server, pid } = await known;
+    for (let cached = this.#servers.get(key); cached; cached = this.#servers.get(key)) {
+      const { server, pid } = await cached;
       // Do not retry a failed server until the container restarts, because every attempt is slow.
       if (pid === State.Pid && !(await server.ready)) return undefined;
       if (pid === State.Pid && server.open) return server;
-      if (this.#servers.get(key) === known) this.#servers.delete(key);
+      if (this.#servers.get(key) === cached) this.#servers.delete(key);
     }
-    const made = this.#serve(id, lane, State.Pid);
-    this.#servers.set(key, made);
-    made.catch(() => this.#servers.delete(key));
-    const { server } = await made;
+    const starting = this.#serve(id, lane, State.Pid);
+    this.#servers.set(key, starting);
+    starting.catch(() => this.#servers.delete(key));
+    const { server } = await starting;
     return (await server.ready) ? server : undefined;
   }
 
@@ -130,10 +142,10 @@ export class ExecRunner {
 
   async stream(id: string, command: readonly string[], options: StreamOptions = {}): Promise<ExecStream> {
     const { lane } = options;
-    const server = lane !== undefined && fits(command) ? await this.#server(id, lane) : undefined;
+    const server = lane !== undefined && fitsInFrame(command) ? await this.#server(id, lane) : undefined;
     if (server) {
       trace(id, command);
-      return streamOf(server.run(command));
+      return toExecStream(server.run(command));
     }
     const exec = await this.#create(id, command, options);
     trace(id, command);
@@ -165,14 +177,14 @@ export class ExecRunner {
     const stdout = new PassThrough();
     const stderr = new PassThrough();
     const exit = new Promise<number>((resolve, reject) => {
-      const ended = () => {
+      const onEnd = () => {
         stdout.end();
         stderr.end();
-        this.#call(() => exitCode(exec), id).then(resolve, reject);
+        this.#call(() => waitForExitCode(exec), id).then(resolve, reject);
       };
-      stream.once('end', ended);
-      stream.once('close', ended);
-      stream.once('error', ended);
+      stream.once('end', onEnd);
+      stream.once('close', onEnd);
+      stream.once('error', onEnd);
     });
     exit.catch(() => undefined); // reported to the code that awaits it
     if (tty) stream.pipe(stdout);
@@ -191,14 +203,14 @@ export class ExecRunner {
   /** Like `#call`, but returns undefined on HTTP 404. */
   async #unlessGone<T>(work: () => Promise<T>): Promise<T | undefined> {
     return this.#call(work).catch((error: unknown) => {
-      if (isStatus(error, 404)) return undefined;
+      if (hasHttpStatus(error, 404)) return undefined;
       throw error;
     });
   }
 }
 
 /** Adapts a command-server command to ExecStream. Its stdin can be closed but not written to. */
-function streamOf({ stdout, stderr, exit, release }: CommandHandle): ExecStream {
+function toExecStream({ stdout, stderr, exit, release }: CommandHandle): ExecStream {
   const stdin = new Writable({
     write: (_chunk, _encoding, done) =>
       done(new Error('cannot write to the stdin of a command that runs on a command server')),
@@ -210,12 +222,12 @@ function streamOf({ stdout, stderr, exit, release }: CommandHandle): ExecStream 
   return { stdin, stdout, stderr, exit, resize: () => Promise.resolve() };
 }
 
-async function exitCode(exec: Docker.Exec): Promise<number> {
+async function waitForExitCode(exec: Docker.Exec): Promise<number> {
   // The streams end a moment before the engine records the exit.
-  for (const deadline = Date.now() + 10_000; ; ) {
+  for (const deadlineMs = Date.now() + 10_000; ; ) {
     const { Running, ExitCode } = await exec.inspect();
     if (!Running && ExitCode !== null) return ExitCode;
-    if (Date.now() > deadline) throw new Failure('no-exit-code', {});
+    if (Date.now() > deadlineMs) throw new Failure('no-exit-code', {});
     await new Promise((resolve) => setTimeout(resolve, 5));
   }
 }

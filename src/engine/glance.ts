@@ -1,24 +1,24 @@
 import { type IncomingMessage, request } from 'node:http';
 import { LABEL } from '../model/docker-labels.ts';
 import type { Lab } from '../model/lab.ts';
-import { containerName, unpackLab } from './labels.ts';
-import { whereIs } from './where.ts';
+import { getContainerName, unpackLab } from './labels.ts';
+import { resolveEngineEndpoint } from './where.ts';
 
 /** Kept short because shell completion blocks on it. Override with LAB_COMPLETION_MS. */
-const WITHIN_MS = 150;
-const MOST_BYTES = 32 * 1024 * 1024;
+const DEFAULT_TIMEOUT_MS = 150;
+const MAX_RESPONSE_BYTES = 32 * 1024 * 1024;
 
 /**
  * Lists the running labs for shell completion, or returns an empty list if the engine does not respond in time. Uses
  * plain HTTP because dockerode is too slow to load, so only Unix sockets and TCP without TLS are supported.
  */
-export async function glance(): Promise<readonly Lab[]> {
+export async function listRunningLabsQuickly(): Promise<readonly Lab[]> {
   try {
-    const containers = JSON.parse(await list()) as readonly ContainerSummary[];
+    const containers = JSON.parse(await fetchContainerList()) as readonly ContainerSummary[];
     return containers.flatMap(({ Names: [name = ''], Labels: labels }) => {
       const definition = labels[LABEL.definition];
-      const fabric = name === `/${containerName(labels[LABEL.lab] ?? '')}`;
-      return fabric && definition !== undefined ? read(definition) : [];
+      const isFabric = name === `/${getContainerName(labels[LABEL.lab] ?? '')}`;
+      return isFabric && definition !== undefined ? parseDefinition(definition) : [];
     });
   } catch {
     return [];
@@ -31,7 +31,7 @@ interface ContainerSummary {
   readonly Labels: Readonly<Record<string, string>>;
 }
 
-function read(definition: string): readonly Lab[] {
+function parseDefinition(definition: string): readonly Lab[] {
   try {
     return [unpackLab(definition)];
   } catch {
@@ -39,32 +39,35 @@ function read(definition: string): readonly Lab[] {
   }
 }
 
-function list(): Promise<string> {
+function fetchContainerList(): Promise<string> {
   const filters = encodeURIComponent(JSON.stringify({ label: [LABEL.definition] }));
-  const signal = AbortSignal.timeout(Number(process.env['LAB_COMPLETION_MS']) || WITHIN_MS);
+  const signal = AbortSignal.timeout(Number(process.env['LAB_COMPLETION_MS']) || DEFAULT_TIMEOUT_MS);
   return new Promise((resolve, reject) => {
-    const ask = request({ ...address(), path: `/containers/json?filters=${filters}`, signal }, (answer) => {
-      text(answer).then(resolve, reject);
-    });
-    ask.on('error', reject);
-    ask.end();
+    const httpRequest = request(
+      { ...getConnectionOptions(), path: `/containers/json?filters=${filters}`, signal },
+      (response) => {
+        readBody(response).then(resolve, reject);
+      },
+    );
+    httpRequest.on('error', reject);
+    httpRequest.end();
   });
 }
 
-function address(): { readonly socketPath: string } | { readonly host: string; readonly port: string } {
-  const { address: host = 'unix:///var/run/docker.sock' } = whereIs(process.env);
+function getConnectionOptions(): { readonly socketPath: string } | { readonly host: string; readonly port: string } {
+  const { address: host = 'unix:///var/run/docker.sock' } = resolveEngineEndpoint(process.env);
   if (host.startsWith('unix://')) return { socketPath: host.slice('unix://'.length) };
   const { hostname, port, protocol } = new URL(host);
   if (protocol !== 'tcp:') throw new Error('unsupported engine protocol for shell completion');
   return { host: hostname, port };
 }
 
-async function text(answer: IncomingMessage): Promise<string> {
+async function readBody(response: IncomingMessage): Promise<string> {
   const chunks: Buffer[] = [];
   let size = 0;
-  for await (const chunk of answer as AsyncIterable<Buffer>) {
+  for await (const chunk of response as AsyncIterable<Buffer>) {
     size += chunk.length;
-    if (size > MOST_BYTES) throw new Error('the container list is too large');
+    if (size > MAX_RESPONSE_BYTES) throw new Error('the container list is too large');
     chunks.push(chunk);
   }
   return Buffer.concat(chunks).toString('utf8');

@@ -10,16 +10,16 @@ import { Failure } from '../failure.ts';
 import type { ContainerRequirements } from '../model/container.ts';
 import { LABEL } from '../model/docker-labels.ts';
 import type { Engine } from './engine.ts';
-import { BASE_TAG, filesIn, type Image, imageTag, isOwn } from './images.ts';
-import { EngineError, FULL } from './refusal.ts';
+import { BASE_TAG, getImageTag, type Image, isCustomImage, listBuildFiles } from './images.ts';
+import { DISK_FULL_PATTERN, EngineError } from './refusal.ts';
 
 type LineLogger = (line: string) => void;
 
 const BASE_REFERENCE = 'debian:trixie-slim';
 /** Documentation and locales, excluded as in Debian's slim images. */
-const UNREAD = ['doc', 'man', 'info', 'locale'].map((folder) => `/usr/share/${folder}/*`);
+const EXCLUDED_PATHS = ['doc', 'man', 'info', 'locale'].map((folder) => `/usr/share/${folder}/*`);
 /** Enough for a container that only prints a file. */
-const NOTHING: ContainerRequirements = {
+const MINIMAL_REQUIREMENTS: ContainerRequirements = {
   capabilities: [],
   devices: [],
   tmpfs: {},
@@ -28,56 +28,57 @@ const NOTHING: ContainerRequirements = {
 };
 
 /** Matches build output that comes from the engine rather than from a build step. */
-const ENGINES_OWN = /^(Removing intermediate container| ---> |Step \d)/;
+const ENGINE_OUTPUT_LINE = /^(Removing intermediate container| ---> |Step \d)/;
 
 /** Builds an image and removes its intermediate stages. The parent image must already exist. */
-export async function buildImage(engine: Engine, image: Image, note: LineLogger, detail: LineLogger): Promise<void> {
-  const tag = imageTag(image);
-  const base = image.on ? imageTag(image.on) : BASE_TAG;
-  note(`building image ${tag}`);
-  const labels = { [LABEL.digest]: tag, [LABEL.on]: base, ...(isOwn(image) ? { [LABEL.own]: 'yes' } : {}) };
-  const build = randomUUID();
-  const values = { BASE: base, BUILD: build, ...image.arguments };
-  let last = '';
-  let full: string | undefined;
+export async function buildImage(engine: Engine, image: Image, log: LineLogger, logDetail: LineLogger): Promise<void> {
+  const tag = getImageTag(image);
+  const base = image.on ? getImageTag(image.on) : BASE_TAG;
+  log(`building image ${tag}`);
+  const labels = { [LABEL.digest]: tag, [LABEL.on]: base, ...(isCustomImage(image) ? { [LABEL.own]: 'yes' } : {}) };
+  const buildId = randomUUID();
+  const buildArgs = { BASE: base, BUILD: buildId, ...image.arguments };
+  let lastLine = '';
+  let diskFullMessage: string | undefined;
   const onLine = (line: string) => {
-    if (!ENGINES_OWN.test(line)) last = line;
-    if (FULL.test(line)) full ??= line.trim();
-    detail(line);
+    if (!ENGINE_OUTPUT_LINE.test(line)) lastLine = line;
+    if (DISK_FULL_PATTERN.test(line)) diskFullMessage ??= line.trim();
+    logDetail(line);
   };
   try {
-    await engine.store.build(context(image), { tag, labels, arguments: values }, onLine);
-    if (image.labels) await label(engine, tag, { ...labels, ...(await labelsFrom(engine, tag, image.labels)) });
+    await engine.store.build(createBuildContext(image), { tag, labels, arguments: buildArgs }, onLine);
+    if (image.labels)
+      await applyLabels(engine, tag, { ...labels, ...(await readLabelFiles(engine, tag, image.labels)) });
   } catch (error) {
-    if (full !== undefined) throw new Failure('disk-full', { said: full });
+    if (diskFullMessage !== undefined) throw new Failure('disk-full', { said: diskFullMessage });
     if (error instanceof Failure && ['disk-full', 'engine-forbids'].includes(error.reason)) throw error;
     // The engine only reports which command failed. The cause is in that command's last line of output.
-    const said = `${last}\n${(error as Error).message.trim()}`.trim();
-    throw new Failure('image-not-built', { image: tag, said, own: image.brings !== undefined });
+    const output = `${lastLine}\n${(error as Error).message.trim()}`.trim();
+    throw new Failure('image-not-built', { image: tag, said: output, own: image.brings !== undefined });
   } finally {
-    await removeStages(engine, `${LABEL.build}=${build}`);
+    await removeStages(engine, `${LABEL.build}=${buildId}`);
   }
 }
 
 /** Removes leftover build stages that have the label. Returns the number of bytes freed. */
-export async function removeStages(engine: Engine, stagesWith: string): Promise<number> {
+export async function removeStages(engine: Engine, stageLabel: string): Promise<number> {
   let bytes = 0;
-  for (const stage of await engine.store.list({ unnamedWith: stagesWith }))
+  for (const stage of await engine.store.list({ unnamedWith: stageLabel }))
     if (await engine.store.remove(stage.id)) bytes += stage.bytes;
   return bytes;
 }
 
 /** Reads label values from files inside an image. */
-async function labelsFrom(engine: Engine, tag: string, files: Readonly<Record<string, string>>) {
+async function readLabelFiles(engine: Engine, tag: string, files: Readonly<Record<string, string>>) {
   const texts = Object.entries(files).map(async ([name, file]) => {
-    const { stdout } = await engine.runOnce(tag, ['cat', file], NOTHING, { [LABEL.kind]: 'build' });
+    const { stdout } = await engine.runOnce(tag, ['cat', file], MINIMAL_REQUIREMENTS, { [LABEL.kind]: 'build' });
     return [name, stdout.trim()] as const;
   });
   return Object.fromEntries(await Promise.all(texts));
 }
 
 /** Adds labels to an image, which requires another build. */
-async function label(engine: Engine, tag: string, labels: Readonly<Record<string, string>>): Promise<void> {
+async function applyLabels(engine: Engine, tag: string, labels: Readonly<Record<string, string>>): Promise<void> {
   const tar = pack();
   tar.entry({ name: 'Dockerfile' }, `FROM ${tag}\n`);
   tar.finalize();
@@ -85,10 +86,10 @@ async function label(engine: Engine, tag: string, labels: Readonly<Record<string
 }
 
 /** Creates the build context as a tar stream. Files are streamed because a custom build may not fit in memory. */
-function context(image: Image): Readable {
+function createBuildContext(image: Image): Readable {
   const tar = pack();
   const send = async () => {
-    for (const { name, path } of filesIn(image)) {
+    for (const { name, path } of listBuildFiles(image)) {
       const { size, mode } = statSync(path);
       await pipeline(createReadStream(path), tar.entry({ name, size, mode: mode & 0o777 }));
     }
@@ -99,20 +100,20 @@ function context(image: Image): Readable {
 }
 
 /** Pulls the official Debian image as the base image, or falls back to building it from the Debian mirror. */
-export async function buildBase(engine: Engine, note: LineLogger, detail: LineLogger): Promise<void> {
-  note(`pulling ${BASE_REFERENCE}`);
+export async function buildBaseImage(engine: Engine, log: LineLogger, logDetail: LineLogger): Promise<void> {
+  log(`pulling ${BASE_REFERENCE}`);
   try {
     await engine.store.pull(BASE_REFERENCE);
     await engine.store.tag(BASE_REFERENCE, BASE_TAG);
     return;
   } catch (error) {
     if (error instanceof Failure && !(error instanceof EngineError)) throw error;
-    note('no registry is reachable; building the base image from the Debian mirror with mmdebstrap');
+    log('no registry is reachable; building the base image from the Debian mirror with mmdebstrap');
   }
   const folder = mkdtempSync(join(tmpdir(), 'lvslab-base-'));
   try {
     const tar = join(folder, 'base.tar');
-    await mmdebstrap(tar, (await engine.info()).arch, detail);
+    await runMmdebstrap(tar, (await engine.info()).arch, logDetail);
     await engine.store.importImage(createReadStream(tar), BASE_TAG);
   } finally {
     rmSync(folder, { recursive: true, force: true });
@@ -123,18 +124,21 @@ export async function buildBase(engine: Engine, note: LineLogger, detail: LineLo
  * Writes a minimal Debian root file system to a tar file. Go and Debian use the same names for the common
  * architectures. A foreign architecture runs under qemu-user-static.
  */
-async function mmdebstrap(tar: string, arch: string, detail: (line: string) => void): Promise<void> {
-  const left = [...UNREAD.map((path) => `path-exclude=${path}`), 'path-include=/usr/share/doc/*/copyright'];
-  const words = ['--variant=minbase', `--architectures=${arch}`, ...left.map((option) => `--dpkgopt=${option}`)];
-  const child = spawn('mmdebstrap', [...words, 'trixie', tar], { stdio: ['ignore', 'ignore', 'pipe'] });
-  let last = '';
+async function runMmdebstrap(tar: string, arch: string, logDetail: (line: string) => void): Promise<void> {
+  const dpkgOptions = [
+    ...EXCLUDED_PATHS.map((path) => `path-exclude=${path}`),
+    'path-include=/usr/share/doc/*/copyright',
+  ];
+  const args = ['--variant=minbase', `--architectures=${arch}`, ...dpkgOptions.map((option) => `--dpkgopt=${option}`)];
+  const child = spawn('mmdebstrap', [...args, 'trixie', tar], { stdio: ['ignore', 'ignore', 'pipe'] });
+  let lastLine = '';
   child.stderr.on('data', (chunk: Buffer) => {
     for (const line of chunk
       .toString()
       .split('\n')
       .filter((l) => l.trim() !== '')) {
-      last = line;
-      detail(line);
+      lastLine = line;
+      logDetail(line);
     }
   });
   const code = await new Promise<number | undefined>((resolve) => {
@@ -144,5 +148,5 @@ async function mmdebstrap(tar: string, arch: string, detail: (line: string) => v
   if (code === undefined) {
     throw new Failure('no-base-image', {});
   }
-  if (code !== 0) throw new Failure('base-image-not-built', { said: String(last) });
+  if (code !== 0) throw new Failure('base-image-not-built', { said: String(lastLine) });
 }

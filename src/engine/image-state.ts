@@ -1,5 +1,5 @@
 import type { Engine } from './engine.ts';
-import { BASE_TAG, type Image, imageTag, inOrder } from './images.ts';
+import { BASE_TAG, getImageTag, type Image, sortInBuildOrder } from './images.ts';
 
 export interface ImageState {
   readonly name: string;
@@ -9,13 +9,13 @@ export interface ImageState {
 }
 
 /** Reports whether the engine has the current version of the base image and of each given image. */
-export async function imageStates(engine: Engine, images: readonly Image[]): Promise<readonly ImageState[]> {
-  const wanted = [
+export async function getImageStates(engine: Engine, images: readonly Image[]): Promise<readonly ImageState[]> {
+  const required = [
     { name: 'base', tag: BASE_TAG },
-    ...inOrder(images).map((image) => ({ name: image.name, tag: imageTag(image) })),
+    ...sortInBuildOrder(images).map((image) => ({ name: image.name, tag: getImageTag(image) })),
   ];
   return Promise.all(
-    wanted.map(async ({ name, tag }) => {
+    required.map(async ({ name, tag }) => {
       const [image] = await engine.store.list({ reference: tag });
       return { name, tag, present: image !== undefined, bytes: image?.bytes ?? 0 };
     }),

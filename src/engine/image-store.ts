@@ -24,7 +24,7 @@ export type TransferProgressCallback = (done: number, total: number) => void;
 /** Manages the engine's images. */
 export interface ImageStore {
   /** Lists images that match a reference (`lvslab/*`), or dangling images that have a label. */
-  list(which: { readonly reference: string } | { readonly unnamedWith: string }): Promise<readonly StoredImage[]>;
+  list(query: { readonly reference: string } | { readonly unnamedWith: string }): Promise<readonly StoredImage[]>;
   /** Returns IDs of the images from which containers were created, running or not. */
   used(): Promise<ReadonlySet<string>>;
   /** Adds a tag to an image. */

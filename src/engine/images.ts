@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { HOME } from '../home.ts';
+import { PACKAGE_ROOT } from '../home.ts';
 import { LABEL } from '../model/docker-labels.ts';
 
 /** The base image. Pulled if a registry is reachable, otherwise built from the Debian mirror. */
@@ -28,10 +28,10 @@ export interface Image {
 }
 
 /** The script that reports missing shared libraries in images with a custom build. */
-export const LACKS = ['images/check-libraries.sh'];
+export const LIBRARY_CHECK_FILES = ['images/check-libraries.sh'];
 
 /** The default image for nodes. */
-export const NODE: Image = {
+export const NODE_IMAGE: Image = {
   name: 'node',
   labels: { [LABEL.uml]: '/lab/uml-package', [LABEL.software]: '/lab/versions' },
 };
@@ -40,7 +40,7 @@ export const NODE: Image = {
  * The image that contains the lvslab CLI and runs the tasks of a distributed job. images/pushed.json is excluded,
  * because the image would otherwise have to contain its own digest.
  */
-export const LAB: Image = {
+export const CLI_IMAGE: Image = {
   name: 'lab',
   holds: ['bin', 'dist', 'images', 'labs', 'package.json', 'lab.schema.json', 'LICENSE'],
 };
@@ -49,69 +49,76 @@ export const LAB: Image = {
  * Inserts an image below any layers with user-supplied files. Those files may be untrusted, so no build step may run on
  * top of them.
  */
-export function withBelow(image: Image, make: (on: Image) => Image): Image {
-  return image.brings !== undefined && image.on ? { ...image, on: withBelow(image.on, make) } : make(image);
+export function insertBelowCustomFiles(image: Image, createLayer: (parent: Image) => Image): Image {
+  return image.brings !== undefined && image.on
+    ? { ...image, on: insertBelowCustomFiles(image.on, createLayer) }
+    : createLayer(image);
 }
 
 /** Returns whether an image contains user-supplied programs and therefore must not be shared. */
-export function isOwn(image: Image): boolean {
-  return image.brings !== undefined || image.own === true || (image.on !== undefined && isOwn(image.on));
+export function isCustomImage(image: Image): boolean {
+  return image.brings !== undefined || image.own === true || (image.on !== undefined && isCustomImage(image.on));
 }
 
 /** Lists all files of the build context, with their names in the context and their local paths. */
-export function filesIn(image: Image): readonly { readonly name: string; readonly path: string }[] {
-  const own = filesOf(folderOf(image)).map((name) => ({ name, path: join(folderOf(image), name) }));
-  return [...own, ...broughtBy(image), ...heldBy(image)];
+export function listBuildFiles(image: Image): readonly { readonly name: string; readonly path: string }[] {
+  const imageFiles = listSourceFiles(getImageFolder(image)).map((name) => ({
+    name,
+    path: join(getImageFolder(image), name),
+  }));
+  return [...imageFiles, ...listCustomFiles(image), ...listProjectFiles(image)];
 }
 
 /** Lists the project files in an image's build context. */
-function heldBy({ holds = [] }: Image): readonly { readonly name: string; readonly path: string }[] {
-  return holds
-    .flatMap((held) => {
-      const there = statSync(join(HOME, held), { throwIfNoEntry: false });
-      if (!there) return [];
-      return there.isDirectory() ? allFiles(held) : [held];
+function listProjectFiles({
+  holds: projectFiles = [],
+}: Image): readonly { readonly name: string; readonly path: string }[] {
+  return projectFiles
+    .flatMap((projectPath) => {
+      const stats = statSync(join(PACKAGE_ROOT, projectPath), { throwIfNoEntry: false });
+      if (!stats) return [];
+      return stats.isDirectory() ? listFilesRecursively(projectPath) : [projectPath];
     })
     .filter((file) => !file.endsWith('.map') && file !== join('images', 'pushed.json'))
-    .map((file) => ({ name: `held/${file}`, path: join(HOME, file) }));
+    .map((file) => ({ name: `held/${file}`, path: join(PACKAGE_ROOT, file) }));
 }
 
 /** Lists the files under a project folder, relative to the project root. */
-function allFiles(folder: string): string[] {
-  return readdirSync(join(HOME, folder), { withFileTypes: true })
+function listFilesRecursively(folder: string): string[] {
+  return readdirSync(join(PACKAGE_ROOT, folder), { withFileTypes: true })
     .flatMap((entry) => {
       const path = join(folder, entry.name);
-      if (entry.isDirectory()) return allFiles(path);
+      if (entry.isDirectory()) return listFilesRecursively(path);
       return entry.isFile() ? [path] : [];
     })
     .sort();
 }
 
-function folderOf(image: Image): string {
-  return join(HOME, 'images', image.name);
+function getImageFolder(image: Image): string {
+  return join(PACKAGE_ROOT, 'images', image.name);
 }
 
-function filesOf(folder: string, below = ''): string[] {
-  return readdirSync(join(folder, below), { withFileTypes: true })
-    .flatMap((e) => (e.isDirectory() ? filesOf(folder, join(below, e.name)) : [join(below, e.name)]))
+function listSourceFiles(folder: string, subfolder = ''): string[] {
+  return readdirSync(join(folder, subfolder), { withFileTypes: true })
+    .flatMap((e) => (e.isDirectory() ? listSourceFiles(folder, join(subfolder, e.name)) : [join(subfolder, e.name)]))
     .filter((f) => !f.endsWith('.md'))
     .sort();
 }
 
 /** File contents by image folder. See `readImageFiles`. */
-const contents = new Map<string, readonly (readonly [string, Buffer])[]>();
+const contentCache = new Map<string, readonly (readonly [string, Buffer])[]>();
 
 /**
  * Reads the files in an image's folder. The result is cached for the current event loop turn, because a lab computes
  * the image tags of all its nodes in a row.
  */
-function contentOf(image: Image): readonly (readonly [string, Buffer])[] {
-  const folder = folderOf(image);
-  const known = contents.get(folder);
-  if (known) return known;
-  if (contents.size === 0) setImmediate(() => contents.clear());
-  const content = filesOf(folder).map((file) => [file, readFileSync(join(folder, file))] as const);
-  contents.set(folder, content);
+function readImageFiles(image: Image): readonly (readonly [string, Buffer])[] {
+  const folder = getImageFolder(image);
+  const cached = contentCache.get(folder);
+  if (cached) return cached;
+  if (contentCache.size === 0) setImmediate(() => contentCache.clear());
+  const content = listSourceFiles(folder).map((file) => [file, readFileSync(join(folder, file))] as const);
+  contentCache.set(folder, content);
   return content;
 }
 
@@ -119,38 +126,41 @@ function contentOf(image: Image): readonly (readonly [string, Buffer])[] {
  * Computes the content-based tag of an image. User-supplied files can be large, so only their size, modification time
  * and mode are hashed.
  */
-export function imageTag(image: Image): string {
+export function getImageTag(image: Image): string {
   const hash = createHash('sha256');
   const add = (name: string, content: string | Buffer) => hash.update(name).update('\0').update(content).update('\0');
-  if (image.on) add('on', imageTag(image.on));
-  for (const [file, content] of contentOf(image)) add(file, content);
-  for (const { path, name } of broughtBy(image)) {
+  if (image.on) add('on', getImageTag(image.on));
+  for (const [file, content] of readImageFiles(image)) add(file, content);
+  for (const { path, name } of listCustomFiles(image)) {
     const { size, mtimeMs, mode } = statSync(path);
     add(name, `${size} ${mtimeMs} ${mode}`);
   }
-  for (const { path, name } of heldBy(image)) add(name, readFileSync(path));
+  for (const { path, name } of listProjectFiles(image)) add(name, readFileSync(path));
   for (const [name, value] of Object.entries(image.arguments ?? {})) add(`argument ${name}`, value);
   return `lvslab/${image.name}:${hash.digest('hex').slice(0, 12)}`;
 }
 
 /** Lists the user-supplied files in an image's build context. */
-function broughtBy({ name, brings }: Image): readonly { readonly name: string; readonly path: string }[] {
-  if (brings === undefined) return [];
-  if (typeof brings !== 'string')
-    return Object.entries(brings).map(([file, path]) => ({ name: `brought/${file}`, path }));
-  if (!statSync(brings).isDirectory()) return [{ name: `brought/${name}`, path: brings }];
+function listCustomFiles({
+  name,
+  brings: customFiles,
+}: Image): readonly { readonly name: string; readonly path: string }[] {
+  if (customFiles === undefined) return [];
+  if (typeof customFiles !== 'string')
+    return Object.entries(customFiles).map(([file, path]) => ({ name: `brought/${file}`, path }));
+  if (!statSync(customFiles).isDirectory()) return [{ name: `brought/${name}`, path: customFiles }];
   // Kernel module trees contain symlinks to the source tree, so keep only regular files.
-  return filesOf(brings)
-    .map((file) => ({ name: `brought/${file}`, path: join(brings, file) }))
+  return listSourceFiles(customFiles)
+    .map((file) => ({ name: `brought/${file}`, path: join(customFiles, file) }))
     .filter(({ path }) => statSync(path, { throwIfNoEntry: false })?.isFile());
 }
 
 /** Returns an image preceded by its ancestors. */
-function withLower(image: Image): readonly Image[] {
-  return [...(image.on ? withLower(image.on) : []), image];
+function withAncestors(image: Image): readonly Image[] {
+  return [...(image.on ? withAncestors(image.on) : []), image];
 }
 
 /** Returns the images and their ancestors without duplicates, parents first. */
-export function inOrder(images: readonly Image[]): readonly Image[] {
-  return [...new Map(images.flatMap(withLower).map((image) => [imageTag(image), image])).values()];
+export function sortInBuildOrder(images: readonly Image[]): readonly Image[] {
+  return [...new Map(images.flatMap(withAncestors).map((image) => [getImageTag(image), image])).values()];
 }

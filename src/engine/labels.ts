@@ -4,20 +4,20 @@ import type { Lab } from '../model/lab.ts';
 import type { Container } from './engine.ts';
 
 /** Returns the name of a lab's fabric container, or of a node's container. */
-export function containerName(lab: string, node?: string): string {
+export function getContainerName(lab: string, node?: string): string {
   return node === undefined ? `lvslab.${lab}` : `lvslab.${lab}.${node}`;
 }
 
 /** Returns whether a container is the fabric of its lab. */
 export function isFabric(container: Container): boolean {
-  return container.name === containerName(container.labels[LABEL.lab] ?? '');
+  return container.name === getContainerName(container.labels[LABEL.lab] ?? '');
 }
 
 /**
  * Returns the ID of a container's fabric, or its own ID if it is the fabric. This distinguishes labs with the same
  * name.
  */
-export function fabricOf(container: Container): string | undefined {
+export function getFabricId(container: Container): string | undefined {
   return isFabric(container) ? container.id : container.labels[LABEL.fabric];
 }
 
@@ -27,14 +27,26 @@ export function packLab(lab: Lab): string {
 }
 
 /** Maximum size of a lab after unpacking; a lab of 300 nodes takes a megabyte. */
-const MOST_BYTES = 64 * 1024 * 1024;
-const LISTS = ['segments', 'nodes', 'services', 'snat', 'vrrp', 'ospf', 'scenario'] as const satisfies (keyof Lab)[];
+const MAX_LAB_BYTES = 64 * 1024 * 1024;
+const REQUIRED_ARRAYS = [
+  'segments',
+  'nodes',
+  'services',
+  'snat',
+  'vrrp',
+  'ospf',
+  'scenario',
+] as const satisfies (keyof Lab)[];
 
 /** Deserializes a lab from a label value. Throws if another version or another program wrote the label. */
 export function unpackLab(text: string): Lab {
-  const packed = gunzipSync(Buffer.from(text, 'base64'), { maxOutputLength: MOST_BYTES });
-  const lab = JSON.parse(packed.toString('utf8')) as Lab | null;
-  if (typeof lab?.name !== 'string' || typeof lab.lab !== 'string' || !LISTS.every((list) => Array.isArray(lab[list])))
+  const json = gunzipSync(Buffer.from(text, 'base64'), { maxOutputLength: MAX_LAB_BYTES });
+  const lab = JSON.parse(json.toString('utf8')) as Lab | null;
+  if (
+    typeof lab?.name !== 'string' ||
+    typeof lab.lab !== 'string' ||
+    !REQUIRED_ARRAYS.every((list) => Array.isArray(lab[list]))
+  )
     throw new Error('this lab was created by another version');
   return lab;
 }

@@ -1,22 +1,22 @@
 import type { Readable } from 'node:stream';
 import { StringDecoder } from 'node:string_decoder';
 
-const LONGEST_LINE = 1024 * 1024;
+const MAX_LINE_LENGTH = 1024 * 1024;
 
 /**
  * Calls back with each line of a stream as it arrives, including a last line without a newline. A line of more than 1
  * MB ends the stream.
  */
-export function eachLine(stream: Readable, onLine: (line: string) => void): void {
+export function forEachLine(stream: Readable, onLine: (line: string) => void): void {
   const decoder = new StringDecoder('utf8');
-  let open = '';
+  let partialLine = '';
   stream.on('data', (chunk: Buffer) => {
-    const lines = (open + decoder.write(chunk)).split('\n');
-    open = lines.pop() ?? '';
+    const lines = (partialLine + decoder.write(chunk)).split('\n');
+    partialLine = lines.pop() ?? '';
     for (const line of lines) onLine(line);
-    if (open.length > LONGEST_LINE) stream.destroy();
+    if (partialLine.length > MAX_LINE_LENGTH) stream.destroy();
   });
   stream.once('end', () => {
-    if (open !== '') onLine(open);
+    if (partialLine !== '') onLine(partialLine);
   });
 }

@@ -10,12 +10,16 @@ export interface PruneResult {
 }
 
 /** Returns whether an image belongs to this version of lvslab, or is a custom image based on one that does. */
-export function isCurrent(image: StoredImage, current: ReadonlySet<string>, all: readonly StoredImage[]): boolean {
-  if (image.tags.some((tag) => current.has(tag))) return true;
+export function isCurrentImage(
+  image: StoredImage,
+  currentTags: ReadonlySet<string>,
+  images: readonly StoredImage[],
+): boolean {
+  if (image.tags.some((tag) => currentTags.has(tag))) return true;
   if (image.labels[LABEL.own] === undefined) return false;
-  const on = image.labels[LABEL.on] ?? '';
-  const below = all.find((other) => other.tags.includes(on));
-  return current.has(on) || (below !== undefined && isCurrent(below, current, all));
+  const parentTag = image.labels[LABEL.on] ?? '';
+  const parent = images.find((other) => other.tags.includes(parentTag));
+  return currentTags.has(parentTag) || (parent !== undefined && isCurrentImage(parent, currentTags, images));
 }
 
 /**
@@ -23,15 +27,15 @@ export function isCurrent(image: StoredImage, current: ReadonlySet<string>, all:
  * that are in use and custom images based on a current image.
  */
 export async function pruneImages(engine: Engine, tags: readonly string[]): Promise<PruneResult> {
-  const current = new Set(tags);
-  const all = await engine.store.list({ reference: 'lvslab/*' });
+  const currentTags = new Set(tags);
+  const images = await engine.store.list({ reference: 'lvslab/*' });
   const used = await engine.store.used();
   const removed: { tag: string; bytes: number }[] = [];
   const kept: { tag: string; why: string }[] = [];
   // Newest first, so that children are removed before their parents.
-  for (const image of [...all].sort((a, b) => b.created - a.created)) {
+  for (const image of [...images].sort((a, b) => b.created - a.created)) {
     const tag = image.labels[LABEL.digest] ?? '';
-    if (!image.tags.includes(tag) || isCurrent(image, current, all)) continue;
+    if (!image.tags.includes(tag) || isCurrentImage(image, currentTags, images)) continue;
     if (used.has(image.id)) kept.push({ tag, why: 'in use by a container' });
     else if (await engine.store.remove(tag)) removed.push({ tag, bytes: image.bytes });
     else kept.push({ tag, why: 'required by another image or container' });

@@ -1,8 +1,8 @@
 import { Failure } from '../failure.ts';
 import type { Engine } from './engine.ts';
-import { buildBase, buildImage } from './image-build.ts';
-import { BASE_TAG, type Image, imageTag, inOrder, isOwn } from './images.ts';
-import { pullImage, registryNamed } from './registry.ts';
+import { buildBaseImage, buildImage } from './image-build.ts';
+import { BASE_TAG, getImageTag, type Image, isCustomImage, sortInBuildOrder } from './images.ts';
+import { pullImage, resolveRegistry } from './registry.ts';
 
 type LineLogger = (line: string) => void;
 
@@ -17,41 +17,42 @@ export interface EnsureImagesOptions {
 export async function ensureImages(
   engine: Engine,
   images: readonly Image[],
-  note: LineLogger,
+  log: LineLogger,
   { registry, detail = () => undefined }: EnsureImagesOptions = {},
 ): Promise<void> {
-  const from = registryNamed(registry);
-  const make = async (image: Image): Promise<void> => {
-    const tag = imageTag(image);
+  const sourceRegistry = resolveRegistry(registry);
+  const ensureImage = async (image: Image): Promise<void> => {
+    const tag = getImageTag(image);
     if (await engine.hasImage(tag)) return;
-    if (from !== undefined && !isOwn(image) && (await fromRegistry(engine, tag, from, note))) return;
+    if (sourceRegistry !== undefined && !isCustomImage(image) && (await tryPull(engine, tag, sourceRegistry, log)))
+      return;
     if (!image.on && !(await engine.hasImage(BASE_TAG))) {
-      const pulled = from !== undefined && (await fromRegistry(engine, BASE_TAG, from, note));
-      if (!pulled) await buildBase(engine, note, detail);
+      const pulled = sourceRegistry !== undefined && (await tryPull(engine, BASE_TAG, sourceRegistry, log));
+      if (!pulled) await buildBaseImage(engine, log, detail);
     }
-    await buildImage(engine, image, note, detail);
+    await buildImage(engine, image, log, detail);
   };
-  for (const image of inOrder(images)) {
-    const tag = imageTag(image);
-    const before = making.get(tag) ?? Promise.resolve();
-    const made = before.catch(() => undefined).then(() => make(image));
-    making.set(tag, made);
-    await made;
+  for (const image of sortInBuildOrder(images)) {
+    const tag = getImageTag(image);
+    const previous = pendingImages.get(tag) ?? Promise.resolve();
+    const pending = previous.catch(() => undefined).then(() => ensureImage(image));
+    pendingImages.set(tag, pending);
+    await pending;
   }
 }
 
 /** The latest pull or build for each tag. Serializes the work when concurrent labs need the same image. */
-const making = new Map<string, Promise<void>>();
+const pendingImages = new Map<string, Promise<void>>();
 
 /** Tries to pull an image. If it is unavailable or fails verification, logs the reason and returns false. */
-async function fromRegistry(engine: Engine, tag: string, registry: string, note: LineLogger): Promise<boolean> {
+async function tryPull(engine: Engine, tag: string, registry: string, log: LineLogger): Promise<boolean> {
   try {
-    const why = await pullImage(engine, tag, registry, note);
-    if (why !== undefined) note(`cannot pull ${tag} from ${registry}: ${why}`);
-    return why === undefined;
+    const reason = await pullImage(engine, tag, registry, log);
+    if (reason !== undefined) log(`cannot pull ${tag} from ${registry}: ${reason}`);
+    return reason === undefined;
   } catch (error) {
     if (!(error instanceof Failure) || error.reason !== 'image-refused') throw error;
-    note(`${error.message}; building it locally`);
+    log(`${error.message}; building it locally`);
     return false;
   }
 }

@@ -16,40 +16,40 @@ export class EngineError<R extends FailureReason = FailureReason> extends Failur
 }
 
 /** Matches dockerode errors such as `(HTTP code 409) container stopped/paused - Container ID is not running`. */
-const ANSWER = /^\(HTTP code \d+\) (.*?) - (.*)$/s;
+const CLIENT_ERROR_PATTERN = /^\(HTTP code \d+\) (.*?) - (.*)$/s;
 
 /** Matches the ENOSPC message in engine errors and build output. */
-export const FULL = /no space left on device/i;
+export const DISK_FULL_PATTERN = /no space left on device/i;
 
 /** Converts an error response to an EngineError. `owner` identifies the container involved, if any. */
-export function refusal(status: number, text: string, owner?: ContainerOwner): EngineError {
-  const [, kind = '', words = text] = ANSWER.exec(text) ?? [];
-  const said = words.trim() || kind.trim() || 'no reason given';
-  const state = owner && stateBy(status, said);
+export function toEngineError(status: number, text: string, owner?: ContainerOwner): EngineError {
+  const [, kind = '', detail = text] = CLIENT_ERROR_PATTERN.exec(text) ?? [];
+  const message = detail.trim() || kind.trim() || 'no reason given';
+  const state = owner && inferContainerState(status, message);
   if (owner && state) return new EngineError(status, `container-${state}`, { owner });
-  if (FULL.test(said)) return new EngineError(status, 'disk-full', { said });
+  if (DISK_FULL_PATTERN.test(message)) return new EngineError(status, 'disk-full', { said: message });
   // A proxy that guards the engine socket responds with an HTML page.
-  if (status === 403) return new EngineError(status, 'engine-forbids', { said: withoutTags(said), owner });
-  return new EngineError(status, 'engine-refuses', { status, said, owner });
+  if (status === 403) return new EngineError(status, 'engine-forbids', { said: stripHtmlTags(message), owner });
+  return new EngineError(status, 'engine-refuses', { status, said: message, owner });
 }
 
-const withoutTags = (text: string) =>
+const stripHtmlTags = (text: string) =>
   text
     .replace(/<[^>]*>/g, ' ')
     .replace(/\s+/g, ' ')
     .trim();
 
 /** Infers a container's state from a Docker or podman error message. */
-function stateBy(status: number, said: string): 'paused' | 'going' | 'gone' | 'ended' | undefined {
-  if (/\bis paused\b/i.test(said)) return 'paused';
-  if (/marked for removal|removal .*in progress|being removed/i.test(said)) return 'going';
-  if (status === 404 && /no such (container|exec)|no container with/i.test(said)) return 'gone';
-  if (status === 409 && /is not running|not running|stopped|can only create exec sessions on running/i.test(said))
+function inferContainerState(status: number, message: string): 'paused' | 'going' | 'gone' | 'ended' | undefined {
+  if (/\bis paused\b/i.test(message)) return 'paused';
+  if (/marked for removal|removal .*in progress|being removed/i.test(message)) return 'going';
+  if (status === 404 && /no such (container|exec)|no container with/i.test(message)) return 'gone';
+  if (status === 409 && /is not running|not running|stopped|can only create exec sessions on running/i.test(message))
     return 'ended';
   return undefined;
 }
 
 /** Returns whether an error is an EngineError with one of the given HTTP statuses. */
-export function isStatus(error: unknown, ...statuses: readonly number[]): error is EngineError {
+export function hasHttpStatus(error: unknown, ...statuses: readonly number[]): error is EngineError {
   return error instanceof EngineError && statuses.includes(error.status);
 }

@@ -10,7 +10,7 @@ interface DockerConfig {
  * Returns the credentials that `docker login` saved for an image's registry in config.json ($DOCKER_CONFIG or
  * ~/.docker), if any. Credential helpers are not supported.
  */
-export function credentialsFor(reference: string): {
+export function getRegistryCredentials(reference: string): {
   readonly authconfig?: { readonly username: string; readonly password: string; readonly serveraddress: string };
 } {
   const registry = reference.split('/')[0] ?? '';

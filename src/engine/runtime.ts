@@ -8,15 +8,15 @@ export interface RuntimesInfo {
 }
 
 /** The controllers that cgroup v2 can have, by their names in /proc/cgroups; the others exist on v1 only, or are not listed. */
-const ON_V2 = ['cpuset', 'cpu', 'blkio', 'memory', 'hugetlb', 'pids', 'rdma', 'misc'];
+const CGROUP_V2_CONTROLLERS = ['cpuset', 'cpu', 'blkio', 'memory', 'hugetlb', 'pids', 'rdma', 'misc'];
 
 /**
  * Returns whether /proc/cgroups shows every controller attached to a v1 hierarchy (non-zero ID, cgroups(7)). Unlike the
  * host's /sys/fs/cgroup, this file is visible inside a container. Returns false for an empty table.
  */
-function allOnV1(table: string): boolean {
+function areAllControllersOnV1(table: string): boolean {
   const rows = table.split('\n').map((line) => line.split('\t'));
-  const known = rows.filter(([name = '']) => ON_V2.includes(name));
+  const known = rows.filter(([name = '']) => CGROUP_V2_CONTROLLERS.includes(name));
   return known.length > 0 && known.every(([, hierarchy]) => hierarchy !== '0');
 }
 
@@ -33,8 +33,12 @@ function readControllers(): string {
  * cgroup v1, crun fails if any controller is on v2 ("cgroups in hybrid mode not supported"), which can only be checked
  * for a local engine.
  */
-export function quickRuntime(info: RuntimesInfo, address: string, controllers = readControllers): string | undefined {
+export function findFasterRuntime(
+  info: RuntimesInfo,
+  address: string,
+  controllers = readControllers,
+): string | undefined {
   if (info.DefaultRuntime !== 'runc' || !info.Runtimes || !Object.hasOwn(info.Runtimes, 'crun')) return undefined;
   if (info.CgroupVersion === '2') return 'crun';
-  return address.startsWith('unix://') && allOnV1(controllers()) ? 'crun' : undefined;
+  return address.startsWith('unix://') && areAllControllersOnV1(controllers()) ? 'crun' : undefined;
 }

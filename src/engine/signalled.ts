@@ -12,7 +12,7 @@ export interface SignalableExec extends ExecStream {
  * Starts a command in a container, with a terminal of type `term` if `tty` is set. The engine API cannot signal an
  * exec, so a second exec finds the process by its LAB_EXEC ID and signals it.
  */
-export async function startSignalled(
+export async function startSignalableExec(
   engine: Engine,
   container: string,
   argv: readonly string[],

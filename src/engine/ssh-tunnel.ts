@@ -2,12 +2,12 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { eventually } from '../eventually.ts';
+import { pollUntil } from '../eventually.ts';
 import { Failure } from '../failure.ts';
 
 /** Long enough for the user to type a password. */
-const WITHIN_MS = 60_000;
-const STANDARD = '/var/run/docker.sock';
+const CONNECT_TIMEOUT_MS = 60_000;
+const DEFAULT_REMOTE_SOCKET = '/var/run/docker.sock';
 
 /**
  * Forwards a remote engine's socket with the system `ssh`, so the user's keys, known hosts and configuration apply. All
@@ -39,40 +39,40 @@ export class SshTunnel {
 
   async #connect(): Promise<void> {
     const { username, hostname, port, pathname, href } = this.#address;
-    const socket = pathname.length > 1 ? decodeURIComponent(pathname) : STANDARD;
+    const socket = pathname.length > 1 ? decodeURIComponent(pathname) : DEFAULT_REMOTE_SOCKET;
     const options = ['-T', '-o', 'ExitOnForwardFailure=yes', '-L', `${this.socket}:${socket}`];
     if (username !== '') options.push('-l', decodeURIComponent(username));
     if (port !== '') options.push('-p', port);
     // `cat` exits when stdin closes, so the connection closes even if this process is killed.
     const child = spawn('ssh', [...options, '--', hostname, 'cat'], { stdio: ['pipe', 'ignore', 'pipe'] });
     this.#child = child;
-    let said = '';
-    let ended = false;
+    let stderr = '';
+    let hasExited = false;
     child.stderr.on('data', (chunk: Buffer) => {
-      said = `${said}${chunk}`.slice(-1000);
+      stderr = `${stderr}${chunk}`.slice(-1000);
     });
     child.once('error', (error) => {
-      said = error.message;
-      ended = true;
+      stderr = error.message;
+      hasExited = true;
     });
     child.once('close', () => {
-      ended = true;
+      hasExited = true;
       this.#opened = undefined;
       rmSync(this.socket, { force: true });
     });
     child.stdin.on('error', () => undefined); // handled by the `close` listener
-    const there = await eventually(() => (ended || existsSync(this.socket) ? !ended : undefined), {
-      within: WITHIN_MS,
+    const isConnected = await pollUntil(() => (hasExited || existsSync(this.socket) ? !hasExited : undefined), {
+      within: CONNECT_TIMEOUT_MS,
       every: 20,
     });
-    if (there) {
+    if (isConnected) {
       child.unref();
       (child.stdin as unknown as { unref(): void }).unref();
       (child.stderr as unknown as { unref(): void }).unref();
       return;
     }
     child.kill();
-    throw new Failure('no-ssh', { address: href, said: said.trim().split('\n').at(-1) || 'ssh failed to connect' });
+    throw new Failure('no-ssh', { address: href, said: stderr.trim().split('\n').at(-1) || 'ssh failed to connect' });
   }
 
   close(): void {

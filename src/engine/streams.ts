@@ -1,12 +1,12 @@
 import type { Readable } from 'node:stream';
 import { CommandLimitError, type Engine } from './engine.ts';
-import { eachLine } from './line-reader.ts';
+import { forEachLine } from './line-reader.ts';
 
 /**
  * Awaits `work`, but throws as soon as the signal aborts. The engine may never respond for a container that is being
  * removed.
  */
-export async function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+export async function raceWithAbort<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   if (!signal) return work;
   work.catch(() => undefined);
   let abort = () => {};
@@ -22,26 +22,26 @@ export async function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | u
 }
 
 /** Limits on buffered output. Nodes run user programs, which may print indefinitely. */
-const MOST_BYTES = 32 * 1024 * 1024;
+const MAX_OUTPUT_BYTES = 32 * 1024 * 1024;
 
 /**
  * Reads an entire stream as text, calling `onLine` for each line as it arrives.
  * @throws CommandLimitError if the output exceeds 32 MB.
  */
-export async function collect(stream: Readable, onLine?: (line: string) => void): Promise<string> {
+export async function readStreamText(stream: Readable, onLine?: (line: string) => void): Promise<string> {
   const chunks: Buffer[] = [];
   let bytes = 0;
-  if (onLine) eachLine(stream, onLine);
+  if (onLine) forEachLine(stream, onLine);
   for await (const chunk of stream) {
     bytes += (chunk as Buffer).length;
-    if (bytes > MOST_BYTES) throw new CommandLimitError(`printed more than ${MOST_BYTES / 1024 / 1024} MB`);
+    if (bytes > MAX_OUTPUT_BYTES) throw new CommandLimitError(`printed more than ${MAX_OUTPUT_BYTES / 1024 / 1024} MB`);
     chunks.push(chunk as Buffer);
   }
   return Buffer.concat(chunks).toString('utf8');
 }
 
 /** Returns a container's log so far, optionally with the engine's timestamp on each line. */
-export async function logText(
+export async function readContainerLog(
   engine: Engine,
   container: string,
   { timestamps }: { readonly timestamps: boolean },
@@ -55,12 +55,12 @@ export async function logText(
  * Extracts the payloads from the engine's multiplexed log format, in which each follows an 8-byte header with its
  * length.
  */
-export function frames(data: Buffer): Buffer[] {
-  const out: Buffer[] = [];
-  for (let at = 0; at + 8 <= data.length; ) {
-    const length = data.readUInt32BE(at + 4);
-    out.push(data.subarray(at + 8, at + 8 + length));
-    at += 8 + length;
+export function splitLogFrames(data: Buffer): Buffer[] {
+  const payloads: Buffer[] = [];
+  for (let offset = 0; offset + 8 <= data.length; ) {
+    const length = data.readUInt32BE(offset + 4);
+    payloads.push(data.subarray(offset + 8, offset + 8 + length));
+    offset += 8 + length;
   }
-  return out;
+  return payloads;
 }

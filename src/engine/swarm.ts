@@ -2,8 +2,8 @@ import { PassThrough, type Readable } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import type Docker from 'dockerode';
 import { Failure } from '../failure.ts';
-import { eachLine } from './line-reader.ts';
-import { isStatus } from './refusal.ts';
+import { forEachLine } from './line-reader.ts';
+import { hasHttpStatus } from './refusal.ts';
 
 /** A machine of a swarm. */
 export interface SwarmNode {
@@ -61,14 +61,14 @@ export interface SwarmJob {
   readonly secret: SwarmSecret | undefined;
 }
 
-const OVER = ['complete', 'failed', 'rejected', 'shutdown', 'orphaned', 'remove'];
+const TERMINAL_STATES = ['complete', 'failed', 'rejected', 'shutdown', 'orphaned', 'remove'];
 /** Gives a stopping task time to tear down its lab. */
-const GRACE_NS = 90e9;
+const STOP_GRACE_PERIOD_NS = 90e9;
 const SOCKET = '/var/run/docker.sock';
 /** Where a task finds the volume for captures. */
-export const CAPTURES = '/captures';
+export const CAPTURES_MOUNT_PATH = '/captures';
 /** Where a task finds its secret. */
-export const SECRET = '/run/secrets/lvslab';
+export const SECRET_MOUNT_PATH = '/run/secrets/lvslab';
 
 interface ApiTask {
   readonly ID: string;
@@ -122,8 +122,8 @@ export class Swarm {
   }
 
   async nodes(): Promise<readonly SwarmNode[]> {
-    const all = (await this.#call(() => this.#docker.listNodes())) as readonly ApiNode[];
-    return all.map(({ ID, Description, Spec, Status }) => ({
+    const items = (await this.#call(() => this.#docker.listNodes())) as readonly ApiNode[];
+    return items.map(({ ID, Description, Spec, Status }) => ({
       id: ID,
       name: Description.Hostname,
       ready: Status.State === 'ready' && Spec.Availability === 'active',
@@ -137,9 +137,9 @@ export class Swarm {
   async create(spec: JobSpec): Promise<string> {
     const mounts = [
       { Type: 'bind', Source: SOCKET, Target: SOCKET },
-      ...(spec.volume === undefined ? [] : [{ Type: 'volume', Source: spec.volume, Target: CAPTURES }]),
+      ...(spec.volume === undefined ? [] : [{ Type: 'volume', Source: spec.volume, Target: CAPTURES_MOUNT_PATH }]),
     ];
-    const { reserves, tasks } = spec;
+    const { reserves: reservations, tasks } = spec;
     const service = {
       Name: spec.name,
       Labels: { ...spec.labels },
@@ -150,13 +150,16 @@ export class Swarm {
           Env: Object.entries(spec.env).map(([name, value]) => `${name}=${value}`),
           Labels: { ...spec.labels },
           Mounts: mounts,
-          ...(spec.secret === undefined ? {} : { Secrets: [referenceTo(spec.secret)] }),
-          StopGracePeriod: GRACE_NS,
+          ...(spec.secret === undefined ? {} : { Secrets: [toSecretReference(spec.secret)] }),
+          StopGracePeriod: STOP_GRACE_PERIOD_NS,
         },
-        ...(reserves
+        ...(reservations
           ? {
               Resources: {
-                Reservations: { NanoCPUs: Math.round(reserves.cpus * 1e9), MemoryBytes: reserves.memoryMb * 2 ** 20 },
+                Reservations: {
+                  NanoCPUs: Math.round(reservations.cpus * 1e9),
+                  MemoryBytes: reservations.memoryMb * 2 ** 20,
+                },
               },
             }
           : {}),
@@ -168,11 +171,11 @@ export class Swarm {
     };
     // The dockerode typings predate Swarm jobs.
     const create = service as unknown as Docker.CreateServiceOptions;
-    const made = (await this.#call(() => this.#docker.createService(create))) as unknown as {
+    const response = (await this.#call(() => this.#docker.createService(create))) as unknown as {
       readonly id?: string;
       readonly ID?: string;
     };
-    return made.id ?? made.ID ?? '';
+    return response.id ?? response.ID ?? '';
   }
 
   /**
@@ -191,16 +194,16 @@ export class Swarm {
 
   /** Returns the services with a label, the oldest first. */
   async jobs(label: string): Promise<readonly SwarmJob[]> {
-    const all = (await this.#call(() =>
+    const items = (await this.#call(() =>
       this.#docker.listServices({ filters: { label: [label] } }),
     )) as unknown as readonly ApiService[];
-    const secretOf = ([first]: NonNullable<ApiService['Spec']['TaskTemplate']['ContainerSpec']['Secrets']>) =>
+    const getFirstSecret = ([first]: NonNullable<ApiService['Spec']['TaskTemplate']['ContainerSpec']['Secrets']>) =>
       first && { id: first.SecretID, name: first.SecretName };
-    const sorted = all.toSorted((a, b) => Date.parse(a.CreatedAt) - Date.parse(b.CreatedAt));
+    const sorted = items.toSorted((a, b) => Date.parse(a.CreatedAt) - Date.parse(b.CreatedAt));
     return sorted.map(({ ID, Spec }) => ({
       id: ID,
       labels: Spec.Labels,
-      secret: secretOf(Spec.TaskTemplate.ContainerSpec.Secrets ?? []),
+      secret: getFirstSecret(Spec.TaskTemplate.ContainerSpec.Secrets ?? []),
       env: Object.fromEntries(
         (Spec.TaskTemplate.ContainerSpec.Env ?? []).map((pair) => [
           pair.slice(0, pair.indexOf('=')),
@@ -212,8 +215,8 @@ export class Swarm {
 
   /** Returns the tasks of services, those of services that were removed included. */
   async tasks(services: readonly string[]): Promise<readonly SwarmTask[]> {
-    const all = (await this.#call(() => this.#docker.listTasks())) as unknown as readonly ApiTask[];
-    return all
+    const items = (await this.#call(() => this.#docker.listTasks())) as unknown as readonly ApiTask[];
+    return items
       .filter((t) => services.includes(t.ServiceID))
       .map(({ ID, ServiceID, Slot, NodeID, Status }) => ({
         id: ID,
@@ -221,8 +224,8 @@ export class Swarm {
         slot: Slot ?? 0,
         node: NodeID || undefined,
         state: Status.State,
-        over: OVER.includes(Status.State),
-        why: (Status.Err ?? '') || (OVER.includes(Status.State) ? '' : (Status.Message ?? '')),
+        over: TERMINAL_STATES.includes(Status.State),
+        why: (Status.Err ?? '') || (TERMINAL_STATES.includes(Status.State) ? '' : (Status.Message ?? '')),
       }));
   }
 
@@ -234,7 +237,7 @@ export class Swarm {
     const stop = () => stream.destroy();
     signal.addEventListener('abort', stop, { once: true });
     const out = new PassThrough();
-    eachLine(out, (line) => line !== '' && onLine(line));
+    forEachLine(out, (line) => line !== '' && onLine(line));
     this.#docker.modem.demuxStream(stream, out, out);
     try {
       await finished(stream);
@@ -253,12 +256,12 @@ export class Swarm {
 
   async #gone(remove: () => Promise<unknown>): Promise<void> {
     await this.#call(remove).catch((error: unknown) => {
-      if (!isStatus(error, 404)) throw error;
+      if (!hasHttpStatus(error, 404)) throw error;
     });
   }
 }
 
-function referenceTo({ id, name }: SwarmSecret): object {
-  const file = { Name: SECRET, UID: '0', GID: '0', Mode: 0o444 };
+function toSecretReference({ id, name }: SwarmSecret): object {
+  const file = { Name: SECRET_MOUNT_PATH, UID: '0', GID: '0', Mode: 0o444 };
   return { SecretID: id, SecretName: name, File: file };
 }

@@ -1,25 +1,28 @@
-import { eventually } from '../eventually.ts';
+import { pollUntil } from '../eventually.ts';
 import { Failure } from '../failure.ts';
 
-const BACK_MS = 60_000;
+const ENGINE_RESTART_TIMEOUT_MS = 60_000;
 
 /**
  * Retries `work` while the engine is unreachable, for operations that must survive an engine restart.
  * @throws Failure `no-engine` on timeout. Other errors are rethrown immediately.
  */
-export async function whenBack(work: () => Promise<unknown>, within = BACK_MS): Promise<void> {
-  let gone: unknown;
-  const done = await eventually(
+export async function retryWhileEngineDown(
+  work: () => Promise<unknown>,
+  timeoutMs = ENGINE_RESTART_TIMEOUT_MS,
+): Promise<void> {
+  let lastError: unknown;
+  const done = await pollUntil(
     () =>
       work().then(
         () => true,
         (error: unknown) => {
           if (!(error instanceof Failure) || error.reason !== 'no-engine') throw error;
-          gone = error;
+          lastError = error;
           return undefined;
         },
       ),
-    { within, every: 500 },
+    { within: timeoutMs, every: 500 },
   );
-  if (!done) throw gone;
+  if (!done) throw lastError;
 }

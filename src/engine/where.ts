@@ -21,20 +21,23 @@ interface ContextMetadata {
  * Locates the engine in the same order as the `docker` CLI: DOCKER_HOST, DOCKER_CONTEXT, then the context selected with
  * `docker context use`.
  */
-export function whereIs(env: NodeJS.ProcessEnv): EngineEndpoint {
+export function resolveEngineEndpoint(env: NodeJS.ProcessEnv): EngineEndpoint {
   if (env['DOCKER_HOST']) return { address: env['DOCKER_HOST'] };
   const folder = env['DOCKER_CONFIG'] || join(homedir(), '.docker');
-  const asked = env['DOCKER_CONTEXT'];
-  const name = asked || read<{ readonly currentContext?: string }>(join(folder, 'config.json'))?.currentContext;
+  const envContext = env['DOCKER_CONTEXT'];
+  const name =
+    envContext || tryReadJson<{ readonly currentContext?: string }>(join(folder, 'config.json'))?.currentContext;
   if (!name || name === 'default') return { address: undefined };
   const id = createHash('sha256').update(name).digest('hex');
-  const address = read<ContextMetadata>(join(folder, 'contexts', 'meta', id, 'meta.json'))?.Endpoints?.docker?.Host;
-  if (!address) throw new Failure('no-context', { name, by: asked ? 'DOCKER_CONTEXT' : join(folder, 'config.json') });
-  const keys = join(folder, 'contexts', 'tls', id, 'docker');
-  return { address, ...(existsSync(keys) ? { keys } : {}) };
+  const address = tryReadJson<ContextMetadata>(join(folder, 'contexts', 'meta', id, 'meta.json'))?.Endpoints?.docker
+    ?.Host;
+  if (!address)
+    throw new Failure('no-context', { name, by: envContext ? 'DOCKER_CONTEXT' : join(folder, 'config.json') });
+  const tlsFolder = join(folder, 'contexts', 'tls', id, 'docker');
+  return { address, ...(existsSync(tlsFolder) ? { keys: tlsFolder } : {}) };
 }
 
-function read<T>(file: string): T | undefined {
+function tryReadJson<T>(file: string): T | undefined {
   try {
     return JSON.parse(readFileSync(file, 'utf8')) as T;
   } catch {

@@ -1,5 +1,5 @@
-import { type Engine, type ExecStream, LOOK } from '../engine/engine.ts';
-import { eventually } from '../eventually.ts';
+import { type Engine, type ExecStream, READ_ONLY_LANE } from '../engine/engine.ts';
+import { pollUntil } from '../eventually.ts';
 import { Failure } from '../failure.ts';
 import type { Packet } from '../net/packet.ts';
 import { parsePacket } from '../net/parse-packet.ts';
@@ -12,17 +12,17 @@ export type PcapSink = (segment: string, bytes: Buffer) => void;
  * Capturing stops above this many buffered packets. It is nearly twice the most observed in one step (333,000 in 49 s
  * for dr-ospf on a busy machine), but a forwarding loop reaches it in seconds.
  */
-const MOST_PACKETS = 600_000;
+const MAX_BUFFERED_PACKETS = 600_000;
 
 /**
  * tcpdump's snapshot length and buffer size. Without a snapshot length, every queued frame reserves space for the
  * largest possible frame, and a busy machine drops packets.
  */
-const FRAME_BYTES = 2048;
+const SNAPLEN_BYTES = 2048;
 const BUFFER_KIB = 8192;
 
 /** Timeout for starting, flushing or stopping a capture. */
-const DEADLINE_MS = 10_000;
+const CAPTURE_TIMEOUT_MS = 10_000;
 
 /**
  * Captures all segments of a lab from inside the fabric. Once `startPacketCapture` returns, every frame that enters a
@@ -42,8 +42,8 @@ export class PacketCapture {
   #lost = 0;
   readonly #most: number;
 
-  constructor(most: number) {
-    this.#most = most;
+  constructor(maxPackets: number) {
+    this.#most = maxPackets;
   }
 
   /** Whether any tcpdump process has exited, in which case later packets are missing. */
@@ -52,14 +52,15 @@ export class PacketCapture {
   }
 
   /** Returns the buffered packets captured at or after `timeUs`, in time order. */
-  since(at: number): readonly Packet[] {
-    const parts = [...this.#packets.values()].map((packets) => packets.slice(firstAt(packets, at)));
-    return parts.reduce(merged, []);
+  since(timeUs: number): readonly Packet[] {
+    const parts = [...this.#packets.values()].map((packets) => packets.slice(findFirstIndexAt(packets, timeUs)));
+    return parts.reduce(mergeByTime, []);
   }
 
   /** Drops older packets from memory. They remain in the saved pcap data. */
-  forget(before: number): void {
-    for (const [segment, packets] of this.#packets) this.#packets.set(segment, packets.slice(firstAt(packets, before)));
+  forget(beforeUs: number): void {
+    for (const [segment, packets] of this.#packets)
+      this.#packets.set(segment, packets.slice(findFirstIndexAt(packets, beforeUs)));
     this.#count = [...this.#packets.values()].reduce((sum, packets) => sum + packets.length, 0);
   }
 
@@ -71,21 +72,21 @@ export class PacketCapture {
     engine: Engine,
     fabric: string,
     signal?: AbortSignal,
-    within = DEADLINE_MS,
+    timeoutMs = CAPTURE_TIMEOUT_MS,
   ): Promise<string | undefined> {
-    const number = ++this.#marks;
-    const { code, stderr } = await engine.exec(fabric, ['nodectl', 'mark', String(number), ...this.#segments], {
+    const markerId = ++this.#marks;
+    const { code, stderr } = await engine.exec(fabric, ['nodectl', 'mark', String(markerId), ...this.#segments], {
       signal,
-      lane: LOOK,
+      lane: READ_ONLY_LANE,
     });
     if (code !== 0) return `cannot send a marker frame on the segments: ${stderr.trim()}`;
-    const late = () => this.#segments.filter((s) => (this.#newestMark.get(s) ?? 0) < number);
-    const look = () => (this.#flooded || late().length === 0 ? true : undefined);
-    await eventually(look, { within, every: 5, signal });
+    const laggingSegments = () => this.#segments.filter((s) => (this.#newestMark.get(s) ?? 0) < markerId);
+    const poll = () => (this.#flooded || laggingSegments().length === 0 ? true : undefined);
+    await pollUntil(poll, { within: timeoutMs, every: 5, signal });
     if (this.#flooded)
       return `packet capture stopped after ${this.#most} packets; does the lab have a forwarding loop?`;
-    if (late().length > 0)
-      return `packet capture on ${late().join(' and ')} cannot keep up; does the lab have a forwarding loop?`;
+    if (laggingSegments().length > 0)
+      return `packet capture on ${laggingSegments().join(' and ')} cannot keep up; does the lab have a forwarding loop?`;
     return undefined;
   }
 
@@ -98,10 +99,10 @@ export class PacketCapture {
     engine: Engine,
     fabric: string,
     segment: string,
-    keep: PcapSink,
+    sink: PcapSink,
     { signal, filter = [] }: PacketCaptureOptions = {},
   ): Promise<void> {
-    const run = await engine.execStream(fabric, [
+    const tcpdump = await engine.execStream(fabric, [
       'nodectl',
       'exec',
       '--tether',
@@ -112,45 +113,49 @@ export class PacketCapture {
       ...['-i', segment],
       '-U',
       '--immediate-mode',
-      ...['-s', String(FRAME_BYTES), '-B', String(BUFFER_KIB)],
+      ...['-s', String(SNAPLEN_BYTES), '-B', String(BUFFER_KIB)],
       '-w',
       '-',
       ...filter,
     ]);
-    this.#captures.push(run);
+    this.#captures.push(tcpdump);
     this.#segments.push(segment);
     const reader = new PcapReader();
-    let said = '';
-    run.stdout.on('data', (chunk: Buffer) => {
+    let output = '';
+    tcpdump.stdout.on('data', (chunk: Buffer) => {
       if (this.#flooded) return;
       let frames: readonly Frame[];
       try {
         frames = reader.push(chunk);
       } catch {
-        said += chunk.toString(); // not pcap data: the engine reports start-up errors on stdout
+        output += chunk.toString(); // not pcap data: the engine reports start-up errors on stdout
         return;
       }
-      keep(segment, chunk);
+      sink(segment, chunk);
       for (const frame of frames) this.#add(parsePacket(frame, segment));
     });
-    let ended = false;
-    run.exit
+    let hasExited = false;
+    tcpdump.exit
       .catch(() => undefined)
       .then(() => {
-        ended = true;
+        hasExited = true;
         this.#ended = true;
       });
-    run.stderr.on('data', (chunk: Buffer) => {
-      said += chunk.toString();
+    tcpdump.stderr.on('data', (chunk: Buffer) => {
+      output += chunk.toString();
       // tcpdump's final summary.
-      const lost = /(\d+) packets? dropped by kernel/.exec(said);
-      if (!lost) return;
-      this.#lost += Number(lost[1]);
-      said = '';
+      const dropped = /(\d+) packets? dropped by kernel/.exec(output);
+      if (!dropped) return;
+      this.#lost += Number(dropped[1]);
+      output = '';
     });
-    const listening = () => said.includes('listening on');
-    await eventually(() => (listening() || ended ? true : undefined), { within: DEADLINE_MS, every: 5, signal });
-    if (!listening()) throw new Failure('no-capture', { segment, said: said.trim() });
+    const isListening = () => output.includes('listening on');
+    await pollUntil(() => (isListening() || hasExited ? true : undefined), {
+      within: CAPTURE_TIMEOUT_MS,
+      every: 5,
+      signal,
+    });
+    if (!isListening()) throw new Failure('no-capture', { segment, said: output.trim() });
   }
 
   #add(packet: Packet): void {
@@ -170,36 +175,39 @@ export class PacketCapture {
    * Stops capturing and flushes the pcap data. Returns the number of packets dropped by the kernel. Stops waiting if
    * the lab is removed.
    */
-  async close(gone?: AbortSignal): Promise<number> {
+  async close(labRemoved?: AbortSignal): Promise<number> {
     for (const capture of this.#captures) capture.stdin.end();
-    let over = false;
+    let allExited = false;
     void Promise.allSettled(this.#captures.map((c) => c.exit)).then(() => {
-      over = true;
+      allExited = true;
     });
-    await eventually(() => (over || gone?.aborted ? true : undefined), { within: DEADLINE_MS, every: 5 });
+    await pollUntil(() => (allExited || labRemoved?.aborted ? true : undefined), {
+      within: CAPTURE_TIMEOUT_MS,
+      every: 5,
+    });
     return this.#lost;
   }
 }
 
 /** Merges two lists that are sorted by time. */
-function merged(some: Packet[], others: Packet[]): Packet[] {
-  if (some.length === 0) return others;
-  const all: Packet[] = [];
+function mergeByTime(packets: Packet[], others: Packet[]): Packet[] {
+  if (packets.length === 0) return others;
+  const result: Packet[] = [];
   let next = 0;
-  for (const packet of some) {
-    for (let other = others[next]; other && other.at < packet.at; other = others[++next]) all.push(other);
-    all.push(packet);
+  for (const packet of packets) {
+    for (let other = others[next]; other && other.at < packet.at; other = others[++next]) result.push(other);
+    result.push(packet);
   }
-  return all.concat(others.slice(next));
+  return result.concat(others.slice(next));
 }
 
 /** Returns the index of the first packet at or after a time. */
-function firstAt(packets: readonly Packet[], at: number): number {
+function findFirstIndexAt(packets: readonly Packet[], timeUs: number): number {
   let low = 0;
   let high = packets.length;
   while (low < high) {
     const middle = (low + high) >> 1;
-    if ((packets[middle]?.at ?? 0) < at) low = middle + 1;
+    if ((packets[middle]?.at ?? 0) < timeUs) low = middle + 1;
     else high = middle;
   }
   return low;
@@ -216,7 +224,7 @@ export interface PacketCaptureOptions {
 }
 
 /** Returns whether a fabric command is an unfiltered capture, as started by tests and measurements. */
-export function capturesAll(command: readonly string[]): boolean {
+export function isFullCaptureCommand(command: readonly string[]): boolean {
   return command.includes('tcpdump') && command.includes(String(BUFFER_KIB)) && command.at(-1) === '-';
 }
 
@@ -224,17 +232,17 @@ export function capturesAll(command: readonly string[]): boolean {
  * Starts capturing on every segment and waits until all captures are listening. If one fails to start, stops the
  * others.
  */
-export async function openWire(
+export async function startPacketCapture(
   engine: Engine,
   fabric: string,
   segments: readonly string[],
-  keep: PcapSink,
-  listening: PacketCaptureOptions = {},
+  sink: PcapSink,
+  options: PacketCaptureOptions = {},
 ): Promise<PacketCapture> {
-  const wire = new PacketCapture(listening.most ?? MOST_PACKETS);
-  const begun = await Promise.allSettled(segments.map((s) => wire.capture(engine, fabric, s, keep, listening)));
-  const failed = begun.find((b) => b.status === 'rejected');
-  if (!failed) return wire;
-  await wire.close(listening.gone);
+  const capture = new PacketCapture(options.most ?? MAX_BUFFERED_PACKETS);
+  const results = await Promise.allSettled(segments.map((s) => capture.capture(engine, fabric, s, sink, options)));
+  const failed = results.find((b) => b.status === 'rejected');
+  if (!failed) return capture;
+  await capture.close(options.gone);
   throw failed.reason;
 }

@@ -1,20 +1,20 @@
 import { pack } from 'tar-stream';
 import type { Lab } from '../model/lab.ts';
 import type { LabNode } from '../model/node.ts';
-import { portName } from '../model/port-name.ts';
+import { getFabricPortName } from '../model/port-name.ts';
 import type { NodeFile } from '../nodes/part.ts';
 
 /**
  * Bridges do not forward link-local frames by default. This bit lets LACP (01:80:c2:00:00:02) through on segments
  * without a subnet, which model a direct link.
  */
-const LACP = 4;
+const LACP_FORWARD_MASK = 4;
 
 /**
  * The first of the descriptors by which the batch refers to nodes' network namespaces (WIRE_FD in
  * images/node/src/nodectl/connect.c).
  */
-const FIRST_NETNS = 100;
+const FIRST_NETNS_FD = 100;
 
 /** A node to connect, with the token that identifies it to the fabric and the files to install, keyed by path. */
 export interface WiringTarget {
@@ -27,7 +27,7 @@ export interface WiringTarget {
  * Returns the `ip -batch` input that creates bridges and veth pairs. `bridges` is false when nodes join a running
  * fabric. Each pair is created with its far end already in the node: no incomplete pair is ever in another namespace.
  */
-export function linkBatch(
+export function buildLinkBatch(
   lab: Lab,
   targets: readonly WiringTarget[],
   { bridges }: { readonly bridges: boolean },
@@ -43,44 +43,44 @@ export function linkBatch(
       );
     }
   }
-  for (const [at, { node }] of targets.entries()) {
+  for (const [targetIndex, { node }] of targets.entries()) {
     for (const [i, iface] of node.interfaces.entries()) {
-      const port = portName(node.name, i);
-      const mtu = sizeOf(lab, iface.segment);
+      const port = getFabricPortName(node.name, i);
+      const mtu = formatMtuOption(lab, iface.segment);
       lines.push(
-        `link add ${port}${mtu} type veth peer name ${iface.name} address ${iface.mac}${mtu} netns /proc/self/fd/${FIRST_NETNS + at}`,
+        `link add ${port}${mtu} type veth peer name ${iface.name} address ${iface.mac}${mtu} netns /proc/self/fd/${FIRST_NETNS_FD + targetIndex}`,
         `link set ${port} master ${iface.segment} up`,
       );
       if (lab.segments.some((s) => s.name === iface.segment && s.subnets.length === 0))
-        lines.push(`link set ${port} type bridge_slave group_fwd_mask ${LACP}`);
+        lines.push(`link set ${port} type bridge_slave group_fwd_mask ${LACP_FORWARD_MASK}`);
     }
   }
   return `${lines.join('\n')}\n`;
 }
 
 /** Returns the `ip link` MTU option for a segment, or an empty string for the default MTU. */
-function sizeOf(lab: Lab, segment: string): string {
+function formatMtuOption(lab: Lab, segment: string): string {
   const mtu = lab.segments.find((s) => s.name === segment)?.mtu;
   return mtu === undefined ? '' : ` mtu ${mtu}`;
 }
 
 /** The one command that wires a lab: images/node/src/nodectl/connect.c describes it. It reads a job. */
-export const WIRE: readonly string[] = ['nodectl', 'connect'];
+export const WIRING_COMMAND: readonly string[] = ['nodectl', 'connect'];
 
 /** The line after which the wiring command prints the links. */
-export const LINKS_FOLLOW = '-- links';
+export const LINKS_SEPARATOR = '-- links';
 
 /**
  * Builds the stdin of the wiring command. `timeoutMs` covers the entire run, until every node has reported its state.
  */
-export async function wiringJob(
+export async function buildWiringInput(
   lab: Lab,
   targets: readonly WiringTarget[],
   options: { readonly bridges: boolean; readonly deadlineMs: number },
 ): Promise<Buffer> {
-  const batch = Buffer.from(linkBatch(lab, targets, options));
-  const tars = await Promise.all(targets.map((t) => tarOf(t.files)));
-  const ports = targets.flatMap(({ node }) => node.interfaces.map((_, i) => portName(node.name, i)));
+  const batch = Buffer.from(buildLinkBatch(lab, targets, options));
+  const tars = await Promise.all(targets.map((t) => packFiles(t.files)));
+  const ports = targets.flatMap(({ node }) => node.interfaces.map((_, i) => getFabricPortName(node.name, i)));
   const lines = [
     [options.deadlineMs, targets.length, ports.length, batch.length].join(' '),
     ...targets.map(({ node, token }, i) => [node.name, token, tars[i]?.length].join(' ')),
@@ -90,19 +90,19 @@ export async function wiringJob(
 }
 
 /** A node's init process cannot bypass permissions, so it can only install files that their owner can read. */
-const READABLE = 0o400;
+const OWNER_READ = 0o400;
 
 /**
  * Packs files into a tar archive relative to the root. Generated scripts are executable, and user files keep their
  * mode.
  */
-async function tarOf(files: Readonly<Record<string, NodeFile>>): Promise<Buffer> {
+async function packFiles(files: Readonly<Record<string, NodeFile>>): Promise<Buffer> {
   const tar = pack();
   for (const [path, file] of Object.entries(files)) {
-    const own = typeof file === 'string' ? undefined : file;
+    const custom = typeof file === 'string' ? undefined : file;
     const defaultMode = path.endsWith('.sh') ? 0o755 : 0o644;
-    const mode = own ? own.mode | READABLE : defaultMode;
-    tar.entry({ name: path.slice(1), mode }, own ? Buffer.from(own.base64, 'base64') : String(file));
+    const mode = custom ? custom.mode | OWNER_READ : defaultMode;
+    tar.entry({ name: path.slice(1), mode }, custom ? Buffer.from(custom.base64, 'base64') : String(file));
   }
   tar.finalize();
   const chunks: Buffer[] = [];
@@ -124,13 +124,13 @@ export function verifyWiring(nodes: readonly LabNode[], json: string): readonly 
   const links = new Map((JSON.parse(json) as IpLink[]).map((l) => [l.ifname, l]));
   return nodes.flatMap((node) =>
     node.interfaces.flatMap((iface, i) => {
-      const link = links.get(portName(node.name, i));
-      const what = `${node.name}:${iface.name}`;
-      if (!link) return [`${what} is not connected`];
+      const link = links.get(getFabricPortName(node.name, i));
+      const endpoint = `${node.name}:${iface.name}`;
+      if (!link) return [`${endpoint} is not connected`];
       if (link.master !== iface.segment)
-        return [`${what} is connected to ${link.master ?? 'nothing'}, not to ${iface.segment}`];
+        return [`${endpoint} is connected to ${link.master ?? 'nothing'}, not to ${iface.segment}`];
       if (!link.flags.includes('LOWER_UP'))
-        return [`${what} is connected to ${iface.segment}, but the interface is down`];
+        return [`${endpoint} is connected to ${iface.segment}, but the interface is down`];
       return [];
     }),
   );

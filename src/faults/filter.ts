@@ -1,23 +1,32 @@
 import type { Fault } from '../model/fault.ts';
-import { servedPorts } from '../model/lookup.ts';
+import { getRealServerPorts } from '../model/lookup.ts';
 import type { FaultKind } from '../model/words.ts';
 import { type LabExecutor, ObservationError } from '../plan/hand.ts';
-import { script } from '../shell.ts';
+import { scriptCommand } from '../shell.ts';
 import type { TimestampUs } from './fault.ts';
-import { places } from './server.ts';
+import { findServerMemberships } from './server.ts';
 
 /** What to do with TCP segments sent to a real server's ports: reset them all, or drop those with a payload. */
 type FilterAction = 'reset' | 'silence';
 
 /** Installs and verifies a filter on a real server's ports, using nftables or falling back to tc. */
-export async function filter(hand: LabExecutor, { kind, node, text }: Fault, what: FilterAction): Promise<TimestampUs> {
+export async function addServerFilter(
+  executor: LabExecutor,
+  { kind, node, text }: Fault,
+  action: FilterAction,
+): Promise<TimestampUs> {
   const ports = [
-    ...new Set(places(hand.lab, node).flatMap(({ service, real }) => servedPorts(service, real).map(String))),
+    ...new Set(
+      findServerMemberships(executor.lab, node).flatMap(({ service, real: realServer }) =>
+        getRealServerPorts(service, realServer).map(String),
+      ),
+    ),
   ];
-  const by = (how: 'nft' | 'tc') => hand.tryTimed(node, script('filter', how, nameOf(kind), what, ...ports));
-  const nft = await by('nft');
+  const applyWith = (tool: 'nft' | 'tc') =>
+    executor.tryTimed(node, scriptCommand('filter', tool, getFilterName(kind), action, ...ports));
+  const nft = await applyWith('nft');
   if (nft.code === 0) return nft.at;
-  const tc = await by('tc');
+  const tc = await applyWith('tc');
   if (tc.code !== 0)
     throw new ObservationError(
       `${text} requires nftables or traffic control, but the kernel of ${node} supports neither (nft: ${firstLine(nft.stderr)}; tc: ${firstLine(tc.stderr)})`,
@@ -25,11 +34,11 @@ export async function filter(hand: LabExecutor, { kind, node, text }: Fault, wha
   return tc.at;
 }
 
-export async function unfilter(hand: LabExecutor, { kind, node }: Fault): Promise<TimestampUs> {
-  return (await hand.timed(node, script('filter', 'remove', nameOf(kind)))).at;
+export async function removeServerFilter(executor: LabExecutor, { kind, node }: Fault): Promise<TimestampUs> {
+  return (await executor.timed(node, scriptCommand('filter', 'remove', getFilterName(kind)))).at;
 }
 
-function nameOf(kind: FaultKind): string {
+function getFilterName(kind: FaultKind): string {
   return `fault_${kind}`;
 }
 

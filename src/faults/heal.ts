@@ -1,14 +1,14 @@
 import type { Fault } from '../model/fault.ts';
-import { notPutBack } from '../plan/changes.ts';
+import { createUndoFailure } from '../plan/changes.ts';
 import type { LabExecutor } from '../plan/hand.ts';
-import { type JournalEntry, noted, wordsOf } from '../plan/journal.ts';
-import { faults } from './index.ts';
+import { describeJournalEntry, type JournalEntry, readJournal } from '../plan/journal.ts';
+import { faultDefinitions } from './index.ts';
 import { parseFault } from './parse.ts';
-import { endedAgain } from './program.ts';
-import { putBack, renew } from './standing.ts';
+import { describeExitAfterRestart } from './program.ts';
+import { reinjectFaults, undoJournalEntry } from './standing.ts';
 
 /** How long to wait for commands left running by a killed process. */
-const ENDING_MS = 20_000;
+const PENDING_COMMAND_TIMEOUT_MS = 20_000;
 
 /** A progress message from `healAll`. `timeUs` is on the engine's wall clock. */
 export interface HealProgress {
@@ -17,9 +17,9 @@ export interface HealProgress {
 }
 
 /** Returns whether there may be something to heal: an injected fault, or a node or program that exited on its own. */
-async function isActive(hand: LabExecutor, fault: Fault): Promise<boolean> {
-  const injected = (await noted(hand)).some((change) => 'fault' in change && change.fault === fault.text);
-  return injected || fault.program !== undefined || hand.running.nodes.get(fault.node)?.running !== true;
+async function isActive(executor: LabExecutor, fault: Fault): Promise<boolean> {
+  const injected = (await readJournal(executor)).some((change) => 'fault' in change && change.fault === fault.text);
+  return injected || fault.program !== undefined || executor.running.nodes.get(fault.node)?.running !== true;
 }
 
 /**
@@ -28,43 +28,47 @@ async function isActive(hand: LabExecutor, fault: Fault): Promise<boolean> {
  * @throws Failure listing the changes that could not be undone.
  */
 export async function healAll(
-  hand: LabExecutor,
-  wanted: Fault | undefined,
-  bootDeadline: number,
-  tell: (healed: HealProgress) => void,
+  executor: LabExecutor,
+  requested: Fault | undefined,
+  bootTimeoutMs: number,
+  report: (progress: HealProgress) => void,
 ): Promise<void> {
-  const { signal } = hand;
+  const { signal } = executor;
   // A change that a killed process had started must not take effect after it is undone.
-  await hand.changesEnded(ENDING_MS);
-  if (wanted && !(await isActive(hand, wanted))) {
-    tell({ text: `${wanted.text} is not active` });
+  await executor.changesEnded(PENDING_COMMAND_TIMEOUT_MS);
+  if (requested && !(await isActive(executor, requested))) {
+    report({ text: `${requested.text} is not active` });
     return;
   }
-  const all: readonly JournalEntry[] = wanted ? [{ fault: wanted.text }] : [...(await noted(hand))].reverse();
-  if (all.length === 0) tell({ text: 'no active faults' });
-  const attempt = async (change: JournalEntry): Promise<string | undefined> => {
-    const one = 'fault' in change ? parseFault(change.fault, hand.lab) : undefined;
-    const text = one?.ok ? faults[one.value.kind].words(one.value)[1] : `undone: ${wordsOf(change)}`;
+  const changes: readonly JournalEntry[] = requested
+    ? [{ fault: requested.text }]
+    : [...(await readJournal(executor))].reverse();
+  if (changes.length === 0) report({ text: 'no active faults' });
+  const tryUndo = async (change: JournalEntry): Promise<string | undefined> => {
+    const parsed = 'fault' in change ? parseFault(change.fault, executor.lab) : undefined;
+    const text = parsed?.ok
+      ? faultDefinitions[parsed.value.kind].words(parsed.value)[1]
+      : `undone: ${describeJournalEntry(change)}`;
     try {
-      tell({ text, at: await putBack(hand, change, bootDeadline) });
-      const ended = one?.ok ? await endedAgain(hand, one.value) : undefined;
-      if (ended !== undefined) tell({ text: ended });
+      report({ text, at: await undoJournalEntry(executor, change, bootTimeoutMs) });
+      const exitMessage = parsed?.ok ? await describeExitAfterRestart(executor, parsed.value) : undefined;
+      if (exitMessage !== undefined) report({ text: exitMessage });
       return undefined;
     } catch (error) {
-      return `${wordsOf(change)} (${(error as Error).message})`;
+      return `${describeJournalEntry(change)} (${(error as Error).message})`;
     }
   };
   const failed: JournalEntry[] = [];
-  for (const change of all) {
+  for (const change of changes) {
     signal.throwIfAborted();
-    if ((await attempt(change)) !== undefined) failed.push(change);
+    if ((await tryUndo(change)) !== undefined) failed.push(change);
   }
   // Retry, because an undo may have needed a node that has since been restarted.
-  const left: string[] = [];
-  for (const change of failed) left.push(...[(await attempt(change)) ?? []].flat());
+  const remaining: string[] = [];
+  for (const change of failed) remaining.push(...[(await tryUndo(change)) ?? []].flat());
   // The other active faults of the node are injected again after its restart.
-  if (wanted && left.length === 0 && faults[wanted.kind].node(wanted) === 'ends')
-    for (const other of await renew(hand, wanted.node))
-      tell({ text: `still active: ${faults[other.kind].words(other)[0]}` });
-  if (left.length > 0) throw notPutBack(hand.running.name, left);
+  if (requested && remaining.length === 0 && faultDefinitions[requested.kind].node(requested) === 'ends')
+    for (const other of await reinjectFaults(executor, requested.node))
+      report({ text: `still active: ${faultDefinitions[other.kind].words(other)[0]}` });
+  if (remaining.length > 0) throw createUndoFailure(executor.running.name, remaining);
 }

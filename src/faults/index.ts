@@ -1,48 +1,48 @@
 import type { FaultKind } from '../model/words.ts';
 import type { FaultDefinition } from './fault.ts';
-import { cut } from './kinds/cut.ts';
-import { deaf } from './kinds/deaf.ts';
-import { delay } from './kinds/delay.ts';
-import { drain } from './kinds/drain.ts';
-import { duplicate } from './kinds/duplicate.ts';
-import { flap } from './kinds/flap.ts';
-import { halfopen } from './kinds/halfopen.ts';
-import { hang } from './kinds/hang.ts';
-import { kill } from './kinds/kill.ts';
-import { loss } from './kinds/loss.ts';
-import { mute } from './kinds/mute.ts';
-import { partition } from './kinds/partition.ts';
-import { pause } from './kinds/pause.ts';
-import { poison } from './kinds/poison.ts';
-import { rate } from './kinds/rate.ts';
-import { reload } from './kinds/reload.ts';
-import { reset } from './kinds/reset.ts';
-import { slow } from './kinds/slow.ts';
-import { starve } from './kinds/starve.ts';
-import { stop } from './kinds/stop.ts';
-import { withdraw } from './kinds/withdraw.ts';
+import { cutFault } from './kinds/cut.ts';
+import { deafFault } from './kinds/deaf.ts';
+import { delayFault } from './kinds/delay.ts';
+import { drainFault } from './kinds/drain.ts';
+import { duplicateFault } from './kinds/duplicate.ts';
+import { flapFault } from './kinds/flap.ts';
+import { halfOpenFault } from './kinds/halfopen.ts';
+import { hangFault } from './kinds/hang.ts';
+import { killFault } from './kinds/kill.ts';
+import { lossFault } from './kinds/loss.ts';
+import { muteFault } from './kinds/mute.ts';
+import { partitionFault } from './kinds/partition.ts';
+import { pauseFault } from './kinds/pause.ts';
+import { poisonFault } from './kinds/poison.ts';
+import { rateFault } from './kinds/rate.ts';
+import { reloadFault } from './kinds/reload.ts';
+import { resetFault } from './kinds/reset.ts';
+import { slowFault } from './kinds/slow.ts';
+import { starveFault } from './kinds/starve.ts';
+import { stopFault } from './kinds/stop.ts';
+import { withdrawFault } from './kinds/withdraw.ts';
 
 /** The definition of every fault kind. */
-export const faults: Readonly<Record<FaultKind, FaultDefinition>> = {
-  kill,
-  stop,
-  hang,
-  pause,
-  starve,
-  cut,
-  mute,
-  deaf,
-  flap,
-  partition,
-  loss,
-  duplicate,
-  delay,
-  rate,
-  poison,
-  drain,
-  withdraw,
-  reload,
-  slow,
-  reset,
-  halfopen,
+export const faultDefinitions: Readonly<Record<FaultKind, FaultDefinition>> = {
+  kill: killFault,
+  stop: stopFault,
+  hang: hangFault,
+  pause: pauseFault,
+  starve: starveFault,
+  cut: cutFault,
+  mute: muteFault,
+  deaf: deafFault,
+  flap: flapFault,
+  partition: partitionFault,
+  loss: lossFault,
+  duplicate: duplicateFault,
+  delay: delayFault,
+  rate: rateFault,
+  poison: poisonFault,
+  drain: drainFault,
+  withdraw: withdrawFault,
+  reload: reloadFault,
+  slow: slowFault,
+  reset: resetFault,
+  halfopen: halfOpenFault,
 };

@@ -8,10 +8,10 @@ export interface FaultInjector {
    * Injects the fault alongside the other active faults.
    * @throws ObservationError if it has no effect.
    */
-  inject(hand: LabExecutor, fault: Fault, beside: readonly FaultWithDefinition[]): Promise<TimestampUs>;
+  inject(executor: LabExecutor, fault: Fault, beside: readonly FaultWithDefinition[]): Promise<TimestampUs>;
   /** Heals the fault, leaving the other active faults in place. Safe to call if it is not active. */
   heal(
-    hand: LabExecutor,
+    executor: LabExecutor,
     fault: Fault,
     beside: readonly FaultWithDefinition[],
     bootDeadline: number,

@@ -2,12 +2,19 @@ import type { DataPlane } from '../drivers/driver.ts';
 import type { RoutingDomain } from '../model/bgp.ts';
 import type { Fault } from '../model/fault.ts';
 import type { Lab } from '../model/lab.ts';
-import { bestOf, domainsIn, isCable, linkTo, nodeOf, serviceOf } from '../model/lookup.ts';
+import {
+  findSubnetLink,
+  getNode,
+  getPreferredMasters,
+  getRoutingDomains,
+  getService,
+  isPointToPoint,
+} from '../model/lookup.ts';
 import type { Interface, LabNode } from '../model/node.ts';
 import type { Service } from '../model/service.ts';
 import type { VrrpInstance, VrrpMember } from '../model/vrrp.ts';
-import { dataPlaneOf, noticesCable } from './data-plane.ts';
-import { faults } from './index.ts';
+import { getLinkUpDetection, getTargetedDataPlane } from './data-plane.ts';
+import { faultDefinitions } from './index.ts';
 
 /** The expected failover of a VRRP instance during a fault. */
 export interface VrrpFailover {
@@ -34,68 +41,74 @@ export interface VrrpFailover {
  * Returns whether a director still considers itself master when the fault is healed, because it was merely unreachable.
  */
 function isStillMaster(lab: Lab, fault: Fault, vrrp: VrrpInstance): boolean {
-  const { adverts, staysMaster } = faults[fault.kind];
-  return adverts(fault, vrrp, lab) !== 'resign' && staysMaster(fault, lab);
+  const { adverts: advertEffect, staysMaster } = faultDefinitions[fault.kind];
+  return advertEffect(fault, vrrp, lab) !== 'resign' && staysMaster(fault, lab);
 }
 
 /** Returns whether healing the fault restarts keepalived. */
-export function startsAnew(lab: Lab, fault: Fault, vrrp: VrrpInstance): boolean {
-  const ends = fault.program !== undefined || faults[fault.kind].node(fault) === 'ends';
-  return ends && !isStillMaster(lab, fault, vrrp);
+export function restartsKeepalived(lab: Lab, fault: Fault, vrrp: VrrpInstance): boolean {
+  const exits = fault.program !== undefined || faultDefinitions[fault.kind].node(fault) === 'ends';
+  return exits && !isStillMaster(lab, fault, vrrp);
 }
 
 /** Timers that expire closer together than this may fire in either order. */
-const SAME_MS = 100;
+const TIMER_JITTER_MS = 100;
 
 /**
  * Returns whether another backup may take over instead of the preferred one: either their priorities are equal, or
  * preemption is off and their skew times (RFC 5798 §6.1) are close enough to race.
  */
-function isAsSoon({ preempt, version, advert }: VrrpInstance, best: VrrpMember, other: VrrpMember): boolean {
-  const later = ((best.priority - other.priority) / 256) * (version === 3 ? advert : 1000);
-  return later === 0 || (!preempt && later < SAME_MS);
+function mayWinElection(
+  { preempt, version, advert: advertIntervalMs }: VrrpInstance,
+  best: VrrpMember,
+  other: VrrpMember,
+): boolean {
+  const skewDifferenceMs = ((best.priority - other.priority) / 256) * (version === 3 ? advertIntervalMs : 1000);
+  return skewDifferenceMs === 0 || (!preempt && skewDifferenceMs < TIMER_JITTER_MS);
 }
 
 /**
  * Returns whether a director leaves an instance because it is the peer on a point-to-point link that the fault cuts.
  */
-function isDarkened(lab: Lab, fault: Fault, vrrp: VrrpInstance, other: string): boolean {
-  if (!faults[fault.kind].darkens || !nodeOf(lab, other).carrier) return false;
-  const segments = fault.segments.filter((s) => isCable(lab, s, [fault.node, other]));
-  return segments.length > 0 && faults[fault.kind].adverts({ ...fault, segments }, vrrp, lab) === 'stop';
+function losesCarrierAsPeer(lab: Lab, fault: Fault, vrrp: VrrpInstance, other: string): boolean {
+  if (!faultDefinitions[fault.kind].darkens || !getNode(lab, other).carrier) return false;
+  const segments = fault.segments.filter((s) => isPointToPoint(lab, s, [fault.node, other]));
+  return segments.length > 0 && faultDefinitions[fault.kind].adverts({ ...fault, segments }, vrrp, lab) === 'stop';
 }
 
 /**
  * Predicts which VRRP instances fail over during a fault, and to which director. The master is the director with the
  * highest priority. In a tie it is the fault's target, which is made master beforehand.
  */
-export function movesOf(lab: Lab, fault: Fault): readonly VrrpFailover[] {
+export function predictFailovers(lab: Lab, fault: Fault): readonly VrrpFailover[] {
   return lab.vrrp.flatMap((vrrp): VrrpFailover[] => {
-    const best = bestOf(vrrp).find((m) => m.node === fault.node);
-    const rest = vrrp.members.filter((m) => m !== best && !isDarkened(lab, fault, vrrp, m.node));
-    const [successor] = rest;
+    const best = getPreferredMasters(vrrp).find((m) => m.node === fault.node);
+    const candidates = vrrp.members.filter((m) => m !== best && !losesCarrierAsPeer(lab, fault, vrrp, m.node));
+    const [successor] = candidates;
     if (!best || !successor) return [];
-    const adverts = faults[fault.kind].adverts(fault, vrrp, lab);
+    const adverts = faultDefinitions[fault.kind].adverts(fault, vrrp, lab);
     if (adverts !== 'stop' && adverts !== 'resign') return [];
-    const dataPlane = dataPlaneOf(lab, fault);
-    const cable = faults[fault.kind].darkens ? noticesCable(lab, fault) : undefined;
+    const dataPlane = getTargetedDataPlane(lab, fault);
+    const linkUpDetection = faultDefinitions[fault.kind].darkens ? getLinkUpDetection(lab, fault) : undefined;
     // A restarted director begins as a backup and only preempts a lower priority. Between two masters, the higher
     // priority wins, then the higher address (RFC 5798 §6.4.3).
-    const still = isStillMaster(lab, fault, vrrp);
-    const returns = still
+    const remainsMaster = isStillMaster(lab, fault, vrrp);
+    const failsBack = remainsMaster
       ? vrrp.members.indexOf(best) < vrrp.members.indexOf(successor)
-      : vrrp.preempt && bestOf(vrrp).length === 1;
+      : vrrp.preempt && getPreferredMasters(vrrp).length === 1;
     return [
       {
         ...(dataPlane ? { dataPlane } : {}),
-        ...(cable ? { cable } : {}),
+        ...(linkUpDetection ? { cable: linkUpDetection } : {}),
         vrrp,
-        from: nodeOf(lab, best.node),
-        to: nodeOf(lab, successor.node),
-        or: rest.filter((m) => m !== successor && isAsSoon(vrrp, successor, m)).map((m) => nodeOf(lab, m.node)),
-        returns,
-        yields: still && !returns,
-        starts: startsAnew(lab, fault, vrrp),
+        from: getNode(lab, best.node),
+        to: getNode(lab, successor.node),
+        or: candidates
+          .filter((m) => m !== successor && mayWinElection(vrrp, successor, m))
+          .map((m) => getNode(lab, m.node)),
+        returns: failsBack,
+        yields: remainsMaster && !failsBack,
+        starts: restartsKeepalived(lab, fault, vrrp),
         resigned: adverts === 'resign',
       },
     ];
@@ -106,25 +119,25 @@ export function movesOf(lab: Lab, fault: Fault): readonly VrrpFailover[] {
  * Returns the instances left without a master during a fault, because their only director fails or both lose their
  * shared link.
  */
-export function orphanedBy(lab: Lab, fault: Fault): readonly VrrpInstance[] {
+export function findMasterlessInstances(lab: Lab, fault: Fault): readonly VrrpInstance[] {
   return lab.vrrp.filter(
     (vrrp) =>
-      vrrp.members.every((m) => m.node === fault.node || isDarkened(lab, fault, vrrp, m.node)) &&
-      ['stop', 'resign'].includes(faults[fault.kind].adverts(fault, vrrp, lab)),
+      vrrp.members.every((m) => m.node === fault.node || losesCarrierAsPeer(lab, fault, vrrp, m.node)) &&
+      ['stop', 'resign'].includes(faultDefinitions[fault.kind].adverts(fault, vrrp, lab)),
   );
 }
 
 /** Returns the directors that may take over an instance. */
-export function successorsOf({
+export function getPossibleSuccessors({
   to,
-  or = [],
+  or: alternatives = [],
 }: Pick<VrrpFailover, 'to'> & Partial<Pick<VrrpFailover, 'or'>>): readonly LabNode[] {
-  return [to, ...or];
+  return [to, ...alternatives];
 }
 
 /** Returns the instances that end up with two masters because the fault blocks adverts between them. */
-export function splitBy(lab: Lab, fault: Fault): readonly VrrpInstance[] {
-  return lab.vrrp.filter((vrrp) => faults[fault.kind].adverts(fault, vrrp, lab) === 'split');
+export function findSplitBrainInstances(lab: Lab, fault: Fault): readonly VrrpInstance[] {
+  return lab.vrrp.filter((vrrp) => faultDefinitions[fault.kind].adverts(fault, vrrp, lab) === 'split');
 }
 
 /** A director that stops announcing a VIP because of a fault. */
@@ -146,34 +159,34 @@ export interface Withdrawal {
  * on routing is only predictable if the quorum-down commands remove every VIP of the domain, so the list is empty
  * otherwise.
  */
-function quorumLost(lab: Lab, fault: Fault, domain: RoutingDomain): readonly Service[] {
-  const story = faults[fault.kind];
-  if (story.aim !== 'wires' || story.serving(fault) !== 'silent') return [];
-  const node = nodeOf(lab, fault.node);
-  const services = domain.services.map((s) => serviceOf(lab, s));
-  const isLost = ({ vip, reals, health, quorum }: Service) =>
+function findServicesLosingQuorum(lab: Lab, fault: Fault, domain: RoutingDomain): readonly Service[] {
+  const definition = faultDefinitions[fault.kind];
+  if (definition.aim !== 'wires' || definition.serving(fault) !== 'silent') return [];
+  const node = getNode(lab, fault.node);
+  const services = domain.services.map((s) => getService(lab, s));
+  const isLost = ({ vip, reals: realServers, health, quorum }: Service) =>
     health !== undefined &&
     quorum?.down?.includes(vip) === true &&
-    reals.every((r) => fault.segments.includes(cardTo(node, r.address)?.segment ?? ''));
+    realServers.every((r) => fault.segments.includes(findInterfaceTo(node, r.address)?.segment ?? ''));
   const lost = services.filter(isLost);
   return services.every((s) => lost.some(({ vip }) => vip === s.vip)) ? lost : [];
 }
 
 /** Finds the node's interface on the same subnet as an address. */
-function cardTo(node: LabNode, address: string): Interface | undefined {
-  return node.interfaces.find((i) => i.name === linkTo(node, address)?.name);
+function findInterfaceTo(node: LabNode, address: string): Interface | undefined {
+  return node.interfaces.find((i) => i.name === findSubnetLink(node, address)?.name);
 }
 
 /** Predicts the route withdrawals that a fault causes. */
-export function withdrawalsOf(lab: Lab, fault: Fault): readonly Withdrawal[] {
-  return domainsIn(lab).flatMap((domain): Withdrawal[] => {
+export function predictWithdrawals(lab: Lab, fault: Fault): readonly Withdrawal[] {
+  return getRoutingDomains(lab).flatMap((domain): Withdrawal[] => {
     if (!domain.members.includes(fault.node)) return [];
-    const routing = faults[fault.kind].routing(fault, domain, lab);
+    const routing = faultDefinitions[fault.kind].routing(fault, domain, lab);
     if (routing === 'stays') {
-      const quorum = quorumLost(lab, fault, domain);
+      const quorum = findServicesLosingQuorum(lab, fault, domain);
       return quorum.length === 0 ? [] : [{ domain, from: fault.node, notified: true, seenByBfd: true, quorum }];
     }
-    const dataPlane = dataPlaneOf(lab, fault);
+    const dataPlane = getTargetedDataPlane(lab, fault);
     return [
       {
         ...(dataPlane ? { dataPlane } : {}),

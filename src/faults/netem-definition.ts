@@ -10,13 +10,13 @@ interface ShapingOptions {
 }
 
 /** Defines a fault that shapes a node's outgoing traffic. */
-export function shaping({ summary, amount, word, netem }: ShapingOptions): FaultDefinition {
+export function defineShapingFault({ summary, amount, word: effectTemplate, netem }: ShapingOptions): FaultDefinition {
   return {
     aim: 'wires',
     amount,
     summary,
     words: (f) => [
-      `traffic from ${f.node} on ${f.segments.join(' and ')} ${word.replace('%', f.amount ?? '')}`,
+      `traffic from ${f.node} on ${f.segments.join(' and ')} ${effectTemplate.replace('%', f.amount ?? '')}`,
       `traffic from ${f.node} on ${f.segments.join(' and ')} is no longer shaped`,
     ],
     adverts: () => 'go on',

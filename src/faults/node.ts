@@ -1,27 +1,29 @@
-import { isStatus } from '../engine/refusal.ts';
-import { eventually } from '../eventually.ts';
-import { nodeOf } from '../model/lookup.ts';
-import { portName } from '../model/port-name.ts';
+import { hasHttpStatus } from '../engine/refusal.ts';
+import { pollUntil } from '../eventually.ts';
+import { getNode } from '../model/lookup.ts';
+import { getFabricPortName } from '../model/port-name.ts';
 import { PlanRunner } from '../plan/execute.ts';
 import { type LabExecutor, ObservationError } from '../plan/hand.ts';
-import { takeTurn } from '../plan/hold.ts';
-import { reconcile, runningKernels, startedBy } from '../plan/reconcile.ts';
-import { shell } from '../shell.ts';
+import { acquireLabLock } from '../plan/hold.ts';
+import { getRunningKernels, getStartedNodes, reconcile } from '../plan/reconcile.ts';
+import { shellCommand } from '../shell.ts';
 import type { TimestampUs } from './fault.ts';
 
 /** How long to wait for the engine to report that a node's init process has exited. */
-const END_MS = 5000;
+const EXIT_TIMEOUT_MS = 5000;
 
 /**
  * Runs an engine operation that implements a fault.
  * @throws ObservationError if the engine does not support it. A rootless engine on cgroup v1 can neither pause nor
  * throttle a container.
  */
-export async function byEngine<T>(node: string, work: () => Promise<T>): Promise<T> {
+export async function runEngineFault<T>(node: string, work: () => Promise<T>): Promise<T> {
   try {
     return await work();
   } catch (error) {
-    throw isStatus(error, 500) ? new ObservationError(`cannot inject the fault on ${node}: ${error.message}`) : error;
+    throw hasHttpStatus(error, 500)
+      ? new ObservationError(`cannot inject the fault on ${node}: ${error.message}`)
+      : error;
   }
 }
 
@@ -29,59 +31,66 @@ export async function byEngine<T>(node: string, work: () => Promise<T>): Promise
  * Simulates a power failure by terminating the node's init process. The timestamp is read inside the node just before,
  * because the engine's kill call was observed to take effect 250 ms late.
  */
-export async function killNode(hand: LabExecutor, node: string): Promise<TimestampUs> {
-  const container = hand.containerOf(node);
-  if (!(await hand.engine.runs(container))) throw new ObservationError(`${node} is not running`);
-  const before = await hand.now();
-  await cutOff(hand, node);
-  const command = shell('date +%s%6N; kill -s TERM 1');
-  const { stdout } = await hand.engine.exec(container, hand.marked(command), { signal: hand.signal });
-  const ended = () =>
-    eventually(async () => ((await hand.engine.runs(container)) ? undefined : true), {
-      within: END_MS,
+export async function killNode(executor: LabExecutor, node: string): Promise<TimestampUs> {
+  const container = executor.containerOf(node);
+  if (!(await executor.engine.runs(container))) throw new ObservationError(`${node} is not running`);
+  const beforeUs = await executor.now();
+  await disconnectUserContainer(executor, node);
+  const command = shellCommand('date +%s%6N; kill -s TERM 1');
+  const { stdout } = await executor.engine.exec(container, executor.marked(command), { signal: executor.signal });
+  const waitForExit = () =>
+    pollUntil(async () => ((await executor.engine.runs(container)) ? undefined : true), {
+      within: EXIT_TIMEOUT_MS,
       every: 20,
-      signal: hand.signal,
+      signal: executor.signal,
     });
-  if (await ended()) return Number(stdout.trim()) || before;
-  const at = await hand.now();
-  await hand.engine.kill(container);
-  if (!(await ended())) throw new ObservationError(`${node} is still running after being killed`);
-  return at;
+  if (await waitForExit()) return Number(stdout.trim()) || beforeUs;
+  const timeUs = await executor.now();
+  await executor.engine.kill(container);
+  if (!(await waitForExit())) throw new ObservationError(`${node} is still running after being killed`);
+  return timeUs;
 }
 
 /**
  * Deletes the interfaces of a node that shares its network with a user's container, since that container keeps running.
  */
-async function cutOff(hand: LabExecutor, name: string): Promise<void> {
-  const node = nodeOf(hand.lab, name);
+async function disconnectUserContainer(executor: LabExecutor, name: string): Promise<void> {
+  const node = getNode(executor.lab, name);
   if (node.container === undefined) return;
-  for (const i of node.interfaces.keys()) await hand.runInFabric(['ip', 'link', 'del', portName(name, i)]);
+  for (const i of node.interfaces.keys()) await executor.runInFabric(['ip', 'link', 'del', getFabricPortName(name, i)]);
 }
 
 /** Stops a node's programs gracefully, in order, and then kills the node. */
-export async function stopNode(hand: LabExecutor, node: string): Promise<TimestampUs> {
-  const programs = (await hand.run(node, ['svc', 'status'])).split('\n').flatMap((l) => l.split(' ')[0] || []);
-  const stamps: TimestampUs[] = [];
-  for (const program of programs) stamps.push((await hand.tryTimed(node, ['svc', 'stop', program])).at);
-  stamps.push(await killNode(hand, node));
-  return Math.min(...stamps);
+export async function stopNode(executor: LabExecutor, node: string): Promise<TimestampUs> {
+  const programs = (await executor.run(node, ['svc', 'status'])).split('\n').flatMap((l) => l.split(' ')[0] || []);
+  const timestampsUs: TimestampUs[] = [];
+  for (const program of programs) timestampsUs.push((await executor.tryTimed(node, ['svc', 'stop', program])).at);
+  timestampsUs.push(await killNode(executor, node));
+  return Math.min(...timestampsUs);
 }
 
 /** Restarts and reconnects the nodes that have exited. Returns the time at which they are ready. */
-export async function revive(hand: LabExecutor, bootDeadline: number): Promise<TimestampUs> {
-  const options = { emit: () => undefined, signal: hand.signal };
-  const { running, unfinished, hold } = await takeTurn(hand.engine, hand.running.name, {
+export async function restartExitedNodes(executor: LabExecutor, bootTimeoutMs: number): Promise<TimestampUs> {
+  const options = { emit: () => undefined, signal: executor.signal };
+  const {
+    running,
+    unfinished,
+    hold: lock,
+  } = await acquireLabLock(executor.engine, executor.running.name, {
     ...options,
-    within: bootDeadline,
+    within: bootTimeoutMs,
   });
   try {
-    const kernels = runningKernels(running);
-    const plan = reconcile(hand.lab, kernels, running, { unfinished });
-    await hold?.begin(startedBy(plan));
-    await new PlanRunner(hand.engine, hand.lab, kernels, running, { ...options, bootDeadline }).run(plan);
-    await hold?.done();
+    const kernels = getRunningKernels(running);
+    const plan = reconcile(executor.lab, kernels, running, { unfinished });
+    await lock?.begin(getStartedNodes(plan));
+    await new PlanRunner(executor.engine, executor.lab, kernels, running, {
+      ...options,
+      bootDeadline: bootTimeoutMs,
+    }).run(plan);
+    await lock?.done();
   } finally {
-    hold?.release();
+    lock?.release();
   }
-  return hand.now();
+  return executor.now();
 }

@@ -3,11 +3,11 @@ import type { Lab } from '../model/lab.ts';
 import type { FaultKind } from '../model/words.ts';
 import { didYouMean } from '../nearest.ts';
 import { fail, ok, type Result } from '../result.ts';
-import { announcedBy } from './announcements.ts';
+import { getAnnouncingDomains } from './announcements.ts';
 import type { FaultDefinition, FaultTargetKind } from './fault.ts';
-import { faults } from './index.ts';
+import { faultDefinitions } from './index.ts';
 
-const FORMS: Readonly<Record<FaultTargetKind, string>> = {
+const TARGET_SYNTAX: Readonly<Record<FaultTargetKind, string>> = {
   node: 'NODE',
   program: 'NODE/PROGRAM',
   'node or program': 'NODE or NODE/PROGRAM',
@@ -19,18 +19,18 @@ const FORMS: Readonly<Record<FaultTargetKind, string>> = {
 };
 
 /** Returns the syntax of a kind of fault: `cut:NODE or NODE@SEGMENT`. */
-export function formOf(kind: FaultKind): string {
-  const { aim, amount } = faults[kind];
-  return `${kind}:${FORMS[aim].replaceAll(' or ', `${amountForm(amount)} or ${kind}:`)}${amountForm(amount)}`;
+export function formatFaultSyntax(kind: FaultKind): string {
+  const { aim: targetKind, amount } = faultDefinitions[kind];
+  return `${kind}:${TARGET_SYNTAX[targetKind].replaceAll(' or ', `${formatAmountSyntax(amount)} or ${kind}:`)}${formatAmountSyntax(amount)}`;
 }
 
-function amountForm(amount: FaultDefinition['amount']): string {
+function formatAmountSyntax(amount: FaultDefinition['amount']): string {
   if (amount === undefined) return '';
   if (amount.standard === undefined) return `=${amount.called ?? 'AMOUNT'}`;
   return `[=${amount.standard}]`;
 }
 
-const TEXT = /^([a-z]+):([a-z0-9-]+)(?:\+([a-z0-9-]+))?(?:\/([\w.-]+))?(?:@([a-z0-9-]+))?(?:=(\S+))?$/;
+const FAULT_PATTERN = /^([a-z]+):([a-z0-9-]+)(?:\+([a-z0-9-]+))?(?:\/([\w.-]+))?(?:@([a-z0-9-]+))?(?:=(\S+))?$/;
 
 /**
  * Parses a fault such as `kill:lb1` or `loss:lb1@lan=10%` and validates it against the lab. Returns an error message on
@@ -38,14 +38,14 @@ const TEXT = /^([a-z]+):([a-z0-9-]+)(?:\+([a-z0-9-]+))?(?:\/([\w.-]+))?(?:@([a-z
  */
 export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | 'ospf' | 'bgp'>): Result<Fault, string> {
   const { nodes, services } = lab;
-  const [, kind = '', name = '', other, program, segment, amount] = TEXT.exec(text) ?? [];
-  const kinds = Object.keys(faults) as FaultKind[];
-  if (kind === '') return fail(`invalid fault "${text}"; expected a form such as ${formOf('kill')}`);
-  const known = kinds.find((k) => k === kind);
-  if (!known)
+  const [, kind = '', name = '', other, program, segment, amount] = FAULT_PATTERN.exec(text) ?? [];
+  const kinds = Object.keys(faultDefinitions) as FaultKind[];
+  if (kind === '') return fail(`invalid fault "${text}"; expected a form such as ${formatFaultSyntax('kill')}`);
+  const faultKind = kinds.find((k) => k === kind);
+  if (!faultKind)
     return fail(`unknown fault "${kind}"${didYouMean(kind, kinds) || `; available faults: ${kinds.join(', ')}`}`);
-  const story = faults[known];
-  const written = `use ${formOf(known)}`;
+  const definition = faultDefinitions[faultKind];
+  const usageHint = `use ${formatFaultSyntax(faultKind)}`;
   const node = nodes.find((n) => n.name === name);
   const missing = [name, ...(other === undefined ? [] : [other])].find((n) => !nodes.some((o) => o.name === n));
   if (!node || missing !== undefined)
@@ -56,7 +56,7 @@ export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | '
       )}`,
     );
   const has = { program: program !== undefined, segment: segment !== undefined, other: other !== undefined };
-  const fits: Readonly<Record<FaultTargetKind, boolean>> = {
+  const matchesTarget: Readonly<Record<FaultTargetKind, boolean>> = {
     node: !has.program && !has.segment && !has.other,
     program: has.program && !has.segment && !has.other,
     'node or program': !has.segment && !has.other,
@@ -66,37 +66,37 @@ export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | '
     announcer: !has.program && !has.segment && !has.other,
     'server or announcer': !has.program && !has.segment && !has.other,
   };
-  if (!fits[story.aim]) return fail(`invalid ${known} fault "${text}"; ${written}`);
-  const { programs } = story;
+  if (!matchesTarget[definition.aim]) return fail(`invalid ${faultKind} fault "${text}"; ${usageHint}`);
+  const { programs } = definition;
   if (programs && (node.kind !== 'director' || !programs.includes(program ?? '')))
     return fail(
-      `${known} only applies to ${programs.join(' and ')} on a director; use ${known}:DIRECTOR/${programs[0]}`,
+      `${faultKind} only applies to ${programs.join(' and ')} on a director; use ${faultKind}:DIRECTOR/${programs[0]}`,
     );
-  const own = [...new Set(node.interfaces.map((i) => i.segment))];
-  if (segment !== undefined && !own.includes(segment))
-    return fail(`"${name}" has no interface on segment "${segment}"${didYouMean(segment, own)}`);
-  const announces = announcedBy(lab, name).length > 0;
-  if (story.aim === 'announcer' && !announces) return fail(`"${name}" does not announce any VIP over OSPF or BGP`);
+  const nodeSegments = [...new Set(node.interfaces.map((i) => i.segment))];
+  if (segment !== undefined && !nodeSegments.includes(segment))
+    return fail(`"${name}" has no interface on segment "${segment}"${didYouMean(segment, nodeSegments)}`);
+  const announces = getAnnouncingDomains(lab, name).length > 0;
+  if (definition.aim === 'announcer' && !announces) return fail(`"${name}" does not announce any VIP over OSPF or BGP`);
   const serves = services.some((s) => s.reals.some((r) => r.node === name));
-  if ((story.aim === 'server' && !serves) || (story.aim === 'server or announcer' && !serves && !announces))
+  if ((definition.aim === 'server' && !serves) || (definition.aim === 'server or announcer' && !serves && !announces))
     return fail(`"${name}" is not a real server of any service`);
-  if (amount !== undefined && !story.amount) return fail(`${known} does not take a value; ${written}`);
-  const much = amount ?? story.amount?.standard;
-  if (story.amount && (much === undefined || !story.amount.fits(much)))
-    return fail(`${known} needs ${story.amount.expects} after "="; ${written}`);
-  const targetSegments = segment === undefined ? own : [segment];
+  if (amount !== undefined && !definition.amount) return fail(`${faultKind} does not take a value; ${usageHint}`);
+  const effectiveAmount = amount ?? definition.amount?.standard;
+  if (definition.amount && (effectiveAmount === undefined || !definition.amount.fits(effectiveAmount)))
+    return fail(`${faultKind} needs ${definition.amount.expects} after "="; ${usageHint}`);
+  const targetSegments = segment === undefined ? nodeSegments : [segment];
   const fault: Fault = {
     text,
-    kind: known,
+    kind: faultKind,
     node: name,
-    segments: story.aim === 'wires' ? targetSegments : [],
+    segments: definition.aim === 'wires' ? targetSegments : [],
     ...(other === undefined ? {} : { other }),
     ...(program === undefined ? {} : { program }),
-    ...(much === undefined ? {} : { amount: much }),
+    ...(effectiveAmount === undefined ? {} : { amount: effectiveAmount }),
   };
-  if (node.container !== undefined && (program !== undefined || story.node(fault) === 'stalls'))
+  if (node.container !== undefined && (program !== undefined || definition.node(fault) === 'stalls'))
     return fail(
-      `${known} cannot affect the programs of "${name}" because it is your own container; act on the container directly`,
+      `${faultKind} cannot affect the programs of "${name}" because it is your own container; act on the container directly`,
     );
   return ok(fault);
 }

@@ -2,15 +2,15 @@ import { KEEPALIVED } from '../drivers/keepalived-conf.ts';
 import { isBgp, type RoutingDomain } from '../model/bgp.ts';
 import type { Fault } from '../model/fault.ts';
 import type { Lab } from '../model/lab.ts';
-import { daemonOf } from '../nodes/domain.ts';
-import { dataPlaneOf } from './data-plane.ts';
+import { getRoutingDaemon } from '../nodes/domain.ts';
+import { getTargetedDataPlane } from './data-plane.ts';
 import type { AdvertEffect, RoutingEffect } from './fault.ts';
 
 /** The program name that refers to a node's guest kernel, which runs as a process in its container. */
-export const KERNEL = 'kernel';
+export const KERNEL_PROGRAM = 'kernel';
 
 /** Creates a fault that stops a program gracefully. */
-export function stopOf(node: string, program: string): Fault {
+export function createStopFault(node: string, program: string): Fault {
   return { text: `stop:${node}/${program}`, kind: 'stop', node, program, segments: [] };
 }
 
@@ -18,26 +18,26 @@ export function stopOf(node: string, program: string): Fault {
  * Returns the effect on adverts when a director's program exits or hangs. `direct` applies to keepalived and the
  * kernel. `dataPlane` applies if keepalived monitors the data plane; otherwise it simply cannot send.
  */
-export function advertsOf(
+export function getProgramAdvertEffect(
   lab: Lab,
   fault: Fault,
   effect: { readonly own: AdvertEffect; readonly dataPlane: AdvertEffect },
 ): AdvertEffect {
   const { program: name } = fault;
-  if (name === undefined || name === KEEPALIVED || name === KERNEL) return effect.own;
-  const dataPlane = dataPlaneOf(lab, fault);
+  if (name === undefined || name === KEEPALIVED || name === KERNEL_PROGRAM) return effect.own;
+  const dataPlane = getTargetedDataPlane(lab, fault);
   if (!dataPlane) return 'go on';
   return dataPlane.noticed ? effect.dataPlane : 'stop';
 }
 
-export function target({ node, program: name }: Fault): string {
+export function describeFaultTarget({ node, program: name }: Fault): string {
   if (name === undefined) return node;
-  return name === KERNEL ? `the kernel of ${node}` : `${name} on ${node}`;
+  return name === KERNEL_PROGRAM ? `the kernel of ${node}` : `${name} on ${node}`;
 }
 
 /** Returns whether a fault targets a whole node, not only a program on it. */
-export function isWholeNode({ program: name }: Fault): boolean {
-  return name === undefined || name === KERNEL;
+export function targetsEntireNode({ program: name }: Fault): boolean {
+  return name === undefined || name === KERNEL_PROGRAM;
 }
 
 /**
@@ -45,12 +45,17 @@ export function isWholeNode({ program: name }: Fault): boolean {
  * silent. A routing daemon has `daemonEffect`, since FRR's OSPF daemons do not notify their neighbours. Without its
  * data plane, the director withdraws its routes or goes silent.
  */
-export function routingOf(lab: Lab, fault: Fault, domain: RoutingDomain, program: RoutingEffect): RoutingEffect {
-  if (isWholeNode(fault)) return 'silent';
-  const dataPlane = dataPlaneOf(lab, fault);
+export function getProgramRoutingEffect(
+  lab: Lab,
+  fault: Fault,
+  domain: RoutingDomain,
+  daemonEffect: RoutingEffect,
+): RoutingEffect {
+  if (targetsEntireNode(fault)) return 'silent';
+  const dataPlane = getTargetedDataPlane(lab, fault);
   if (dataPlane) return dataPlane.noticed ? 'notified' : 'silent';
-  const daemon = daemonOf(domain);
-  if (fault.program !== daemon) return fault.program === 'zebra' && !isBgp(domain) ? program : 'stays';
+  const daemon = getRoutingDaemon(domain);
+  if (fault.program !== daemon) return fault.program === 'zebra' && !isBgp(domain) ? daemonEffect : 'stays';
   // When bgpd exits, the kernel closes its connections.
-  return isBgp(domain) && program === 'silent' ? 'notified' : program;
+  return isBgp(domain) && daemonEffect === 'silent' ? 'notified' : daemonEffect;
 }

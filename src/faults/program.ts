@@ -1,48 +1,48 @@
-import { eventually } from '../eventually.ts';
-import { kernels, PLAIN } from '../kernels/index.ts';
+import { pollUntil } from '../eventually.ts';
+import { HOST_KERNEL, kernels } from '../kernels/index.ts';
 import type { Fault } from '../model/fault.ts';
 import { type LabExecutor, ObservationError, type TimedExecResult } from '../plan/hand.ts';
-import { runningKernels } from '../plan/reconcile.ts';
-import { script, shell } from '../shell.ts';
+import { getRunningKernels } from '../plan/reconcile.ts';
+import { scriptCommand, shellCommand } from '../shell.ts';
 import type { FaultWithDefinition, TimestampUs } from './fault.ts';
-import { revive } from './node.ts';
-import { isWholeNode, KERNEL, target } from './program-effects.ts';
+import { restartExitedNodes } from './node.ts';
+import { describeFaultTarget, KERNEL_PROGRAM, targetsEntireNode } from './program-effects.ts';
 
-const DEADLINE_MS = 5000;
+const SIGNAL_TIMEOUT_MS = 5000;
 
 /** Returns a function that runs commands where the program runs, and the program's process name. */
-function where(
-  hand: LabExecutor,
+function locateProgram(
+  executor: LabExecutor,
   node: string,
   name: string,
-): [run: (command: readonly string[]) => Promise<TimedExecResult>, file: string] {
-  return name === KERNEL
-    ? [(command) => hand.timedOutside(node, command), processOf(hand, node)]
-    : [(command) => hand.timed(node, command), name];
+): [run: (command: readonly string[]) => Promise<TimedExecResult>, processName: string] {
+  return name === KERNEL_PROGRAM
+    ? [(command) => executor.timedOutside(node, command), requireKernelProcess(executor, node)]
+    : [(command) => executor.timed(node, command), name];
 }
 
 /** Sends SIGCONT to all processes of a program. */
-export async function goOn(hand: LabExecutor, { node, program: name = '' }: Fault): Promise<TimestampUs> {
-  if (name === KERNEL && kernelOf(hand, node) === undefined) return hand.now();
-  const [run, file] = where(hand, node, name);
-  return (await run(shell('pids=$(pidof $1 || true); [ -z "$pids" ] || kill -s CONT $pids', file))).at;
+export async function resumeProgram(executor: LabExecutor, { node, program: name = '' }: Fault): Promise<TimestampUs> {
+  if (name === KERNEL_PROGRAM && findKernelProcess(executor, node) === undefined) return executor.now();
+  const [run, processName] = locateProgram(executor, node, name);
+  return (await run(shellCommand('pids=$(pidof $1 || true); [ -z "$pids" ] || kill -s CONT $pids', processName))).at;
 }
 
-function noKernel(node: string): ObservationError {
+function createNoGuestKernelError(node: string): ObservationError {
   return new ObservationError(`${node} does not run a guest kernel`);
 }
 
-function kernelOf(hand: LabExecutor, node: string): string | undefined {
-  return kernels[runningKernels(hand.running).get(node) ?? PLAIN].process;
+function findKernelProcess(executor: LabExecutor, node: string): string | undefined {
+  return kernels[getRunningKernels(executor.running).get(node) ?? HOST_KERNEL].process;
 }
 
 /**
  * Returns the process name of a node's guest kernel.
  * @throws ObservationError if it has none.
  */
-function processOf(hand: LabExecutor, node: string): string {
-  const process = kernelOf(hand, node);
-  if (process === undefined) throw noKernel(node);
+function requireKernelProcess(executor: LabExecutor, node: string): string {
+  const process = findKernelProcess(executor, node);
+  if (process === undefined) throw createNoGuestKernelError(node);
   return process;
 }
 
@@ -50,63 +50,66 @@ function processOf(hand: LabExecutor, node: string): string {
  * Signals all processes of a program. They are suspended before SIGKILL, because a parent such as keepalived could
  * otherwise respawn a child and leave it orphaned.
  */
-const SIGNAL = '[ $1 != KILL ] || kill -s STOP $(pidof $2); kill -s $1 $(pidof $2)';
+const SIGNAL_SCRIPT = '[ $1 != KILL ] || kill -s STOP $(pidof $2); kill -s $1 $(pidof $2)';
 
 /** Sends a signal to every process of a program, and waits until /proc shows the expected state. */
-export async function signalTo(
-  hand: LabExecutor,
+export async function signalProgram(
+  executor: LabExecutor,
   { node, program: name = '' }: Fault,
   signal: string,
-  state: string,
+  expectedState: string,
 ): Promise<TimestampUs> {
-  const [run, file] = where(hand, node, name);
-  if (name === KERNEL && (await run(shell('pidof $1 || true', file))).stdout.trim() === '') throw noKernel(node);
-  const { at } = await run(shell(SIGNAL, signal, file));
-  const states = shell(
+  const [run, processName] = locateProgram(executor, node, name);
+  if (name === KERNEL_PROGRAM && (await run(shellCommand('pidof $1 || true', processName))).stdout.trim() === '')
+    throw createNoGuestKernelError(node);
+  const { at: startedAtUs } = await run(shellCommand(SIGNAL_SCRIPT, signal, processName));
+  const statesCommand = shellCommand(
     `for p in $(pidof $1 || true); do sed -n 's/^State:\\t\\(.\\).*/\\1/p' /proc/$p/status 2>/dev/null || true; done`,
-    file,
+    processName,
   );
-  const shown = await eventually(
+  const reachedState = await pollUntil(
     async () => {
-      const seen = (await run(states)).stdout
+      const actualStates = (await run(statesCommand)).stdout
         .trim()
         .split('\n')
         .filter((s) => s !== '' && s !== 'Z');
-      return (state === '' ? seen.length === 0 : seen.every((s) => state.includes(s))) ? true : undefined;
+      return (expectedState === '' ? actualStates.length === 0 : actualStates.every((s) => expectedState.includes(s)))
+        ? true
+        : undefined;
     },
-    { within: DEADLINE_MS, every: 20, signal: hand.signal },
+    { within: SIGNAL_TIMEOUT_MS, every: 20, signal: executor.signal },
   );
-  if (!shown) throw new ObservationError(`${name} on ${node} did not react to SIG${signal}`);
-  return at;
+  if (!reachedState) throw new ObservationError(`${name} on ${node} did not react to SIG${signal}`);
+  return startedAtUs;
 }
 
 /** What `svc start` prints when a program exits during start-up. */
-const ENDED = 'the service exited before it was ready';
+const EARLY_EXIT_MESSAGE = 'the service exited before it was ready';
 
 /**
  * Restarts a node or program. A program that exits immediately counts as started, and the checks evaluate the
  * consequences.
  * @throws ObservationError if it cannot be started.
  */
-export async function again(
-  hand: LabExecutor,
+export async function restartFaultTarget(
+  executor: LabExecutor,
   fault: Fault,
   _: readonly FaultWithDefinition[],
-  bootDeadline: number,
+  bootTimeoutMs: number,
 ): Promise<TimestampUs> {
-  if (isWholeNode(fault)) return revive(hand, bootDeadline);
-  const start = script('restart-program', fault.program ?? '');
-  const { at, code, stderr } = await hand.tryTimed(fault.node, start);
-  if (code !== 0 && !stderr.includes(ENDED))
-    throw new ObservationError(`cannot start ${target(fault)}: ${stderr.trim()}`);
-  return at;
+  if (targetsEntireNode(fault)) return restartExitedNodes(executor, bootTimeoutMs);
+  const start = scriptCommand('restart-program', fault.program ?? '');
+  const { at: startedAtUs, code, stderr } = await executor.tryTimed(fault.node, start);
+  if (code !== 0 && !stderr.includes(EARLY_EXIT_MESSAGE))
+    throw new ObservationError(`cannot start ${describeFaultTarget(fault)}: ${stderr.trim()}`);
+  return startedAtUs;
 }
 
 /** Returns a message if a restarted program has exited again. */
-export async function endedAgain(hand: LabExecutor, fault: Fault): Promise<string | undefined> {
-  if (isWholeNode(fault)) return undefined;
-  const { stdout } = await hand.tryRun(fault.node, ['svc', 'status', fault.program ?? '']);
+export async function describeExitAfterRestart(executor: LabExecutor, fault: Fault): Promise<string | undefined> {
+  if (targetsEntireNode(fault)) return undefined;
+  const { stdout } = await executor.tryRun(fault.node, ['svc', 'status', fault.program ?? '']);
   return / ended/.test(stdout)
-    ? `${target(fault)} exited again; see \`lab logs ${hand.running.name} ${fault.node}\``
+    ? `${describeFaultTarget(fault)} exited again; see \`lab logs ${executor.running.name} ${fault.node}\``
     : undefined;
 }

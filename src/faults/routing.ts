@@ -1,28 +1,35 @@
-import { driverOf } from '../drivers/index.ts';
+import { getDriver } from '../drivers/index.ts';
 import type { Lab } from '../model/lab.ts';
-import { nodeOf } from '../model/lookup.ts';
+import { getNode } from '../model/lookup.ts';
 import type { VipAnnouncement } from '../nodes/domain.ts';
-import { announcements } from '../nodes/frr-conf.ts';
+import { getVipAnnouncements } from '../nodes/frr-conf.ts';
 import type { LabExecutor } from '../plan/hand.ts';
 import type { TimestampUs } from './fault.ts';
 
 /** Applies configuration commands to a node's FRR with vtysh(1). */
-export async function configure(hand: LabExecutor, node: string, lines: readonly string[]): Promise<TimestampUs> {
-  const words = ['configure terminal', ...lines].flatMap((line) => ['-c', line]);
-  return (await hand.timed(node, ['vtysh', ...words])).at;
+export async function configureFrr(
+  executor: LabExecutor,
+  node: string,
+  lines: readonly string[],
+): Promise<TimestampUs> {
+  const args = ['configure terminal', ...lines].flatMap((line) => ['-c', line]);
+  return (await executor.timed(node, ['vtysh', ...args])).at;
 }
 
-function announcedAt(lab: Lab, name: string): readonly VipAnnouncement[] {
-  const node = nodeOf(lab, name);
-  return announcements(lab, node, driverOf(node).announces);
+function getNodeAnnouncements(lab: Lab, name: string): readonly VipAnnouncement[] {
+  const node = getNode(lab, name);
+  return getVipAnnouncements(lab, node, getDriver(node).announces);
 }
 
 /** Builds the FRR commands that announce a director's VIPs, or withdraw them if `prefix` is `no `. */
-export function vips(lab: Lab, node: string, before: string): string[] {
-  return announcedAt(lab, node).flatMap(({ within, line }) => [...within, `${before}${line}`]);
+export function buildVipCommands(lab: Lab, node: string, prefix: string): string[] {
+  return getNodeAnnouncements(lab, node).flatMap(({ within: parentBlocks, line }) => [
+    ...parentBlocks,
+    `${prefix}${line}`,
+  ]);
 }
 
 /** Builds the FRR commands that make a director's routes the least preferred, or restore their usual preference. */
-export function preference(lab: Lab, node: string, whether: 'last' | 'usual'): string[] {
-  return announcedAt(lab, node).flatMap((a) => a[whether]);
+export function buildPreferenceCommands(lab: Lab, node: string, level: 'last' | 'usual'): string[] {
+  return getNodeAnnouncements(lab, node).flatMap((a) => a[level]);
 }

@@ -1,44 +1,45 @@
-import { appOf } from '../apps/index.ts';
+import { getServiceApp } from '../apps/index.ts';
 import type { BalancerAdmin } from '../drivers/driver.ts';
-import { findEntry } from '../drivers/entry.ts';
-import { driverOf } from '../drivers/index.ts';
+import { findTableEntry } from '../drivers/entry.ts';
+import { getDriver } from '../drivers/index.ts';
 import type { Lab } from '../model/lab.ts';
-import { directors, realName } from '../model/lookup.ts';
+import { getDirectors, getRealServerName } from '../model/lookup.ts';
 import type { RealServer, Service } from '../model/service.ts';
 import type { LabExecutor } from '../plan/hand.ts';
 import type { TimestampUs } from './fault.ts';
 
 /** Returns each service in which a node is a real server, with its entry there. */
-export function places(lab: Lab, node: string): readonly { service: Service; real: RealServer }[] {
+export function findServerMemberships(lab: Lab, node: string): readonly { service: Service; real: RealServer }[] {
   return lab.services.flatMap((service) =>
-    service.reals.filter((r) => r.node === node).map((real) => ({ service, real })),
+    service.reals.filter((r) => r.node === node).map((realServer) => ({ service, real: realServer })),
   );
 }
 
 /** Changes a real server in the table of every running director. */
-export async function weigh(
-  hand: LabExecutor,
+export async function updateServerWeight(
+  executor: LabExecutor,
   node: string,
-  command: (control: BalancerAdmin, service: Service, real: RealServer) => readonly string[],
+  command: (admin: BalancerAdmin, service: Service, realServer: RealServer) => readonly string[],
 ): Promise<TimestampUs> {
-  const balancers = directors(hand.lab).filter((d) => hand.running.nodes.get(d.name)?.running);
-  const stamps = await Promise.all(
-    balancers.map(async (d) => {
-      const control = driverOf(d).control((command) => hand.run(d.name, command), d);
-      const each: TimestampUs[] = [];
-      const table = await control.table();
-      for (const place of places(hand.lab, node)) {
-        const service = findEntry(table, place.service)?.service ?? place.service;
-        const real = service.reals.find((r) => realName(r) === realName(place.real)) ?? place.real;
-        each.push((await hand.timed(d.name, command(control, service, real))).at);
+  const balancers = getDirectors(executor.lab).filter((d) => executor.running.nodes.get(d.name)?.running);
+  const timestampsUs = await Promise.all(
+    balancers.map(async (director) => {
+      const admin = getDriver(director).control((command) => executor.run(director.name, command), director);
+      const directorTimesUs: TimestampUs[] = [];
+      const table = await admin.table();
+      for (const membership of findServerMemberships(executor.lab, node)) {
+        const service = findTableEntry(table, membership.service)?.service ?? membership.service;
+        const realServer =
+          service.reals.find((r) => getRealServerName(r) === getRealServerName(membership.real)) ?? membership.real;
+        directorTimesUs.push((await executor.timed(director.name, command(admin, service, realServer))).at);
       }
-      return each;
+      return directorTimesUs;
     }),
   );
-  return stamps.flat().length > 0 ? Math.min(...stamps.flat()) : hand.now();
+  return timestampsUs.flat().length > 0 ? Math.min(...timestampsUs.flat()) : executor.now();
 }
 
 /** Returns the programs that serve on a real server. */
-export function programsOf(lab: Lab, node: string): readonly string[] {
-  return [...new Set(places(lab, node).flatMap(({ service }) => appOf(service).program ?? []))];
+export function listServerPrograms(lab: Lab, node: string): readonly string[] {
+  return [...new Set(findServerMemberships(lab, node).flatMap(({ service }) => getServiceApp(service).program ?? []))];
 }

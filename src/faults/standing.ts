@@ -1,9 +1,9 @@
 import type { Fault } from '../model/fault.ts';
-import { UNDO_MS } from '../plan/changes.ts';
+import { UNDO_TIMEOUT_MS } from '../plan/changes.ts';
 import { type LabExecutor, ObservationError } from '../plan/hand.ts';
-import { type JournalEntry, noted } from '../plan/journal.ts';
+import { type JournalEntry, readJournal } from '../plan/journal.ts';
 import type { ChangeWindow, FaultWithDefinition, TimestampUs } from './fault.ts';
-import { faults } from './index.ts';
+import { faultDefinitions } from './index.ts';
 import { faultInjectors } from './injectors/index.ts';
 import { parseFault } from './parse.ts';
 
@@ -11,69 +11,73 @@ import { parseFault } from './parse.ts';
  * Injects a fault and records it in the journal until it is healed.
  * @throws ObservationError if it has no effect.
  */
-export async function inject(hand: LabExecutor, fault: Fault): Promise<TimestampUs> {
-  return hand.changes.make([healing(fault, UNDO_MS)], (steady, others) =>
-    faultInjectors[fault.kind].inject(steady, fault, withStories(faultsOf(hand, others))),
+export async function injectFault(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
+  return executor.changes.make([toUndoableChange(fault, UNDO_TIMEOUT_MS)], (changeExecutor, others) =>
+    faultInjectors[fault.kind].inject(changeExecutor, fault, withDefinitions(parseJournalFaults(executor, others))),
   );
 }
 
 /** Heals a fault, even one injected by another process or before an abort. */
-export async function heal(hand: LabExecutor, fault: Fault, bootDeadline: number): Promise<TimestampUs> {
-  const [at = 0] = await hand.changes.undo([healing(fault, bootDeadline)], bootDeadline);
-  return at;
+export async function healFault(executor: LabExecutor, fault: Fault, bootTimeoutMs: number): Promise<TimestampUs> {
+  const [timeUs = 0] = await executor.changes.undo([toUndoableChange(fault, bootTimeoutMs)], bootTimeoutMs);
+  return timeUs;
 }
 
 /** Awaits a change and returns the interval within which it took effect. */
-export async function spanOf(hand: LabExecutor, change: Promise<TimestampUs>): Promise<ChangeWindow> {
-  const at = await change;
-  return { at, done: Math.max(at, await hand.now()) };
+export async function measureChangeWindow(executor: LabExecutor, change: Promise<TimestampUs>): Promise<ChangeWindow> {
+  const timeUs = await change;
+  return { at: timeUs, done: Math.max(timeUs, await executor.now()) };
 }
 
 /**
  * Undoes a journal entry of any kind.
  * @throws ObservationError if it names a fault that is not valid for this lab.
  */
-export async function putBack(hand: LabExecutor, change: JournalEntry, bootDeadline: number): Promise<TimestampUs> {
+export async function undoJournalEntry(
+  executor: LabExecutor,
+  change: JournalEntry,
+  bootTimeoutMs: number,
+): Promise<TimestampUs> {
   if ('fault' in change) {
-    const [fault] = faultsOf(hand, [change]);
+    const [fault] = parseJournalFaults(executor, [change]);
     if (!fault) throw new ObservationError(`unknown fault "${change.fault}" in the journal`);
-    return heal(hand, fault, bootDeadline);
+    return healFault(executor, fault, bootTimeoutMs);
   }
-  const undo = async (late: LabExecutor) => (await late.timed(change.node, change.command)).at;
-  const [at = 0] = await hand.changes.undo([{ change, undo }]);
-  return at;
+  const undo = async (undoExecutor: LabExecutor) => (await undoExecutor.timed(change.node, change.command)).at;
+  const [timeUs = 0] = await executor.changes.undo([{ change, undo }]);
+  return timeUs;
 }
 
 /** Re-injects the active faults of a restarted node and returns them. */
-export async function renew(hand: LabExecutor, node: string): Promise<readonly Fault[]> {
-  const own = (await standing(hand)).filter((f) => f.node === node);
-  for (const fault of own) await inject(hand, fault);
-  return own;
+export async function reinjectFaults(executor: LabExecutor, node: string): Promise<readonly Fault[]> {
+  const nodeFaults = (await listActiveFaults(executor)).filter((f) => f.node === node);
+  for (const fault of nodeFaults) await injectFault(executor, fault);
+  return nodeFaults;
 }
 
 /** Returns the active faults, the oldest first. */
-export async function standing(hand: LabExecutor): Promise<readonly Fault[]> {
-  return faultsOf(hand, await noted(hand));
+export async function listActiveFaults(executor: LabExecutor): Promise<readonly Fault[]> {
+  return parseJournalFaults(executor, await readJournal(executor));
 }
 
 /** Wraps a fault as a change whose undo preserves the other faults active at that time. */
-function healing(fault: Fault, bootDeadline: number) {
+function toUndoableChange(fault: Fault, bootTimeoutMs: number) {
   return {
     change: { fault: fault.text },
-    undo: async (late: LabExecutor): Promise<TimestampUs> => {
-      const beside = (await standing(late)).filter((other) => other.text !== fault.text);
-      return faultInjectors[fault.kind].heal(late, fault, withStories(beside), bootDeadline);
+    undo: async (undoExecutor: LabExecutor): Promise<TimestampUs> => {
+      const otherFaults = (await listActiveFaults(undoExecutor)).filter((other) => other.text !== fault.text);
+      return faultInjectors[fault.kind].heal(undoExecutor, fault, withDefinitions(otherFaults), bootTimeoutMs);
     },
   };
 }
 
-function faultsOf(hand: LabExecutor, changes: readonly JournalEntry[]): readonly Fault[] {
+function parseJournalFaults(executor: LabExecutor, changes: readonly JournalEntry[]): readonly Fault[] {
   return changes.flatMap((change) => {
-    const fault = 'fault' in change ? parseFault(change.fault, hand.lab) : undefined;
+    const fault = 'fault' in change ? parseFault(change.fault, executor.lab) : undefined;
     return fault?.ok ? [fault.value] : [];
   });
 }
 
-function withStories(standing: readonly Fault[]): readonly FaultWithDefinition[] {
-  return standing.map((fault) => ({ fault, story: faults[fault.kind] }));
+function withDefinitions(activeFaults: readonly Fault[]): readonly FaultWithDefinition[] {
+  return activeFaults.map((fault) => ({ fault, story: faultDefinitions[fault.kind] }));
 }

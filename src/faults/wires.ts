@@ -1,95 +1,103 @@
-import { kernels, PLAIN } from '../kernels/index.ts';
-import { stackOf } from '../layout/files.ts';
+import { HOST_KERNEL, kernels } from '../kernels/index.ts';
+import { getNetworkStack } from '../layout/files.ts';
 import type { Fault } from '../model/fault.ts';
-import { nodeOf } from '../model/lookup.ts';
+import { getNode } from '../model/lookup.ts';
 import type { Interface } from '../model/node.ts';
-import { portName } from '../model/port-name.ts';
+import { getFabricPortName } from '../model/port-name.ts';
 import { type LabExecutor, ObservationError } from '../plan/hand.ts';
-import { runningKernels } from '../plan/reconcile.ts';
-import { shell } from '../shell.ts';
+import { getRunningKernels } from '../plan/reconcile.ts';
+import { shellCommand } from '../shell.ts';
 import type { TimestampUs } from './fault.ts';
 
-const SET = 'state=$1; shift; for port; do ip link set $port $state; done';
+const SET_PORTS_SCRIPT = 'state=$1; shift; for port; do ip link set $port $state; done';
 
 /**
  * Cuts or restores a node's links on the given segments. Where a guest kernel supports it, also changes the carrier at
  * both ends, so that bonds and VRRP detect the change.
  */
-export async function wires(
-  hand: LabExecutor,
+export async function setLinkState(
+  executor: LabExecutor,
   node: string,
   segments: readonly string[],
-  to: 'cut' | 'mended',
+  targetState: 'cut' | 'mended',
 ): Promise<TimestampUs> {
-  const state = to === 'cut' ? 'down' : 'up';
-  const ends = hand.lab.nodes.flatMap((n) =>
-    n.interfaces.flatMap((card, i) =>
-      segments.includes(card.segment) ? [{ node: n, card, port: portName(n.name, i) }] : [],
+  const state = targetState === 'cut' ? 'down' : 'up';
+  const endpoints = executor.lab.nodes.flatMap((n) =>
+    n.interfaces.flatMap((iface, i) =>
+      segments.includes(iface.segment) ? [{ node: n, card: iface, port: getFabricPortName(n.name, i) }] : [],
     ),
   );
-  const own = ends.filter((e) => e.node.name === node);
-  const ports = own.map((e) => e.port);
-  const { at } = await hand.timedInFabric(shell(SET, state, ...ports));
+  const nodeEndpoints = endpoints.filter((e) => e.node.name === node);
+  const ports = nodeEndpoints.map((e) => e.port);
+  const { at: startedAtUs } = await executor.timedInFabric(shellCommand(SET_PORTS_SCRIPT, state, ...ports));
   // On a point-to-point link the peer loses carrier too. On a shared segment, only this port goes down.
-  const dark = ends.filter(
-    (e) => e.node.name === node || ends.filter((o) => o.card.segment === e.card.segment).length === 2,
+  const affectedEndpoints = endpoints.filter(
+    (e) => e.node.name === node || endpoints.filter((o) => o.card.segment === e.card.segment).length === 2,
   );
-  const plugged = await Promise.all(
-    dark.map(async (e) => ({ end: e, at: await plug(hand, e.node.name, e.card, state) })),
+  const carrierChanges = await Promise.all(
+    affectedEndpoints.map(async (e) => ({ end: e, at: await setGuestCarrier(executor, e.node.name, e.card, state) })),
   );
-  const shown = await hand.runInFabric(['cat', ...ports.map((port) => `/sys/class/net/${port}/flags`)]);
-  const up = shown
+  const output = await executor.runInFabric(['cat', ...ports.map((port) => `/sys/class/net/${port}/flags`)]);
+  const portsUp = output
     .trim()
     .split('\n')
     .map((flags) => (Number(flags) & 1) === 1);
-  if (up.some((u) => u !== (to === 'mended')))
+  if (portsUp.some((u) => u !== (targetState === 'mended')))
     throw new ObservationError(`failed to set the links of ${node} ${state}`);
   // A link is not restored until the guest has carrier, even if the fabric port is up.
-  const each = own.map((e) => plugged.find((p) => p.end === e)?.at ?? at);
-  return to === 'mended' ? Math.min(...each) : at;
+  const timesUs = nodeEndpoints.map((e) => carrierChanges.find((p) => p.end === e)?.at ?? startedAtUs);
+  return targetState === 'mended' ? Math.min(...timesUs) : startedAtUs;
 }
 
 /** Sets the carrier of an interface and returns the time, or undefined if the node's kernel does not control it. */
-async function plug(
-  hand: LabExecutor,
+async function setGuestCarrier(
+  executor: LabExecutor,
   name: string,
-  card: Interface,
+  iface: Interface,
   state: 'up' | 'down',
 ): Promise<TimestampUs | undefined> {
-  const node = nodeOf(hand.lab, name);
-  if (!stackOf(hand.lab, node).cards) return undefined;
-  const device = kernels[runningKernels(hand.running).get(name) ?? PLAIN].carrier(node, card);
-  return device === undefined ? undefined : (await hand.timed(name, ['ip', 'link', 'set', device, state])).at;
+  const node = getNode(executor.lab, name);
+  if (!getNetworkStack(executor.lab, node).cards) return undefined;
+  const device = kernels[getRunningKernels(executor.running).get(name) ?? HOST_KERNEL].carrier(node, iface);
+  return device === undefined ? undefined : (await executor.timed(name, ['ip', 'link', 'set', device, state])).at;
 }
 
 /** Returns the fabric's ports of a node on segments. */
-export function portsOf(hand: LabExecutor, node: string, segments: readonly string[]): readonly string[] {
-  return nodeOf(hand.lab, node).interfaces.flatMap((card, i) =>
-    segments.includes(card.segment) ? [portName(node, i)] : [],
+export function getFabricPorts(executor: LabExecutor, node: string, segments: readonly string[]): readonly string[] {
+  return getNode(executor.lab, node).interfaces.flatMap((iface, i) =>
+    segments.includes(iface.segment) ? [getFabricPortName(node, i)] : [],
   );
 }
 
 /** Returns the name of the nftables table of a fault: the fault's text, in the characters that nftables accepts. */
-export function tableOf(fault: Fault): string {
+export function getFaultTableName(fault: Fault): string {
   return `fault_${fault.text.replaceAll(/[^A-Za-z0-9]/g, '_')}`;
 }
 
 /** Adds rules for the frames that the fabric's bridges forward, and verifies them. */
-export async function rules(hand: LabExecutor, fault: Fault, lines: readonly string[]): Promise<TimestampUs> {
-  const table = tableOf(fault);
+export async function addBridgeRules(
+  executor: LabExecutor,
+  fault: Fault,
+  lines: readonly string[],
+): Promise<TimestampUs> {
+  const table = getFaultTableName(fault);
   const nft = [
     `table bridge ${table}`,
     `delete table bridge ${table}`,
     `table bridge ${table} { chain forward { type filter hook forward priority 0; ${lines.join('; ')}; }; }`,
   ].join('\n');
-  const { at } = await hand.timedInFabric(shell('printf %s "$1" | nft -f -', nft));
-  const shown = await hand.runInFabric(['nft', 'list', 'table', 'bridge', table]);
-  if ((shown.match(/counter/g) ?? []).length !== lines.length)
+  const { at: startedAtUs } = await executor.timedInFabric(shellCommand('printf %s "$1" | nft -f -', nft));
+  const output = await executor.runInFabric(['nft', 'list', 'table', 'bridge', table]);
+  if ((output.match(/counter/g) ?? []).length !== lines.length)
     throw new ObservationError(`the nftables rules for ${fault.text} are missing from the fabric`);
-  return at;
+  return startedAtUs;
 }
 
 /** Removes a fault's nftables rules, if any, and returns the time of removal. */
-export async function lift(hand: LabExecutor, fault: Fault): Promise<TimestampUs> {
-  return (await hand.timedInFabric(shell('nft delete table bridge $1 2>/dev/null || true', tableOf(fault)))).at;
+export async function removeBridgeRules(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
+  return (
+    await executor.timedInFabric(
+      shellCommand('nft delete table bridge $1 2>/dev/null || true', getFaultTableName(fault)),
+    )
+  ).at;
 }

@@ -1,9 +1,9 @@
 import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
-import { CAPTURES } from '../engine/swarm.ts';
+import { CAPTURES_MOUNT_PATH } from '../engine/swarm.ts';
 import { Failure } from '../failure.ts';
 import { copyRestricted } from '../permissions.ts';
-import { type EnvironmentVariables, S3Store, storeEnvironment } from './store.ts';
+import { buildStoreEnvironment, type EnvironmentVariables, S3Store } from './store.ts';
 
 /**
  * Where tasks save full packet captures: a volume on each machine, or an object store described by environment
@@ -18,13 +18,13 @@ export interface CaptureStorageOptions {
  * Interprets `target` as an object store URL or a volume name.
  * @throws Failure if the store is misconfigured.
  */
-export function capturesOn(where: string | undefined, job: string): CaptureStorageOptions {
-  const store = where === undefined ? undefined : storeEnvironment(where, job);
-  return store ? { store } : { volume: where };
+export function resolveCaptureStorage(target: string | undefined, job: string): CaptureStorageOptions {
+  const store = target === undefined ? undefined : buildStoreEnvironment(target, job);
+  return store ? { store } : { volume: target };
 }
 
 /** Time allowed for saving all of a lab's captures. */
-const KEEP_MS = 300_000;
+const SAVE_TIMEOUT_MS = 300_000;
 
 /** A destination for full packet captures. */
 export interface CaptureDestination {
@@ -42,12 +42,12 @@ export interface CaptureDestination {
  * that supplies the variables instead.
  * @throws Failure if the store is misconfigured.
  */
-export function placeIn(given: EnvironmentVariables, machine: string): CaptureDestination | undefined {
-  const file = given['LAB_STORE'];
-  const env = file ? (JSON.parse(readFileSync(file, 'utf8')) as EnvironmentVariables) : given;
-  const where = env['LAB_CAPTURES'];
-  if (!where) return undefined;
-  const store = S3Store.named(where, env);
+export function getCaptureDestination(taskEnv: EnvironmentVariables, machine: string): CaptureDestination | undefined {
+  const file = taskEnv['LAB_STORE'];
+  const env = file ? (JSON.parse(readFileSync(file, 'utf8')) as EnvironmentVariables) : taskEnv;
+  const target = env['LAB_CAPTURES'];
+  if (!target) return undefined;
+  const store = S3Store.named(target, env);
   if (store)
     return {
       of: (lab) => store.addressOf(lab),
@@ -56,13 +56,15 @@ export function placeIn(given: EnvironmentVariables, machine: string): CaptureDe
   const volume = env['LAB_VOLUME'];
   return {
     of: (lab) => {
-      const path = join(where, lab);
-      return volume ? `${relative(CAPTURES, path)} in volume ${volume} on ${machine}` : `${path} on ${machine}`;
+      const path = join(target, lab);
+      return volume
+        ? `${relative(CAPTURES_MOUNT_PATH, path)} in volume ${volume} on ${machine}`
+        : `${path} on ${machine}`;
     },
     keep: async (folder, name, lab) => {
       try {
-        mkdirSync(join(where, lab), { recursive: true });
-        copyRestricted(join(folder, name), join(where, lab, name));
+        mkdirSync(join(target, lab), { recursive: true });
+        copyRestricted(join(folder, name), join(target, lab, name));
       } catch (error) {
         throw new Failure('captures-folder', { why: (error as Error).message });
       }
@@ -80,19 +82,19 @@ export interface CaptureSaveResult {
  * Saves the captures found in a report folder, or returns undefined if there are none. A failure is reported but does
  * not affect the verdict.
  */
-export async function keepCaptures(
+export async function saveFullCaptures(
   folder: string,
   lab: string,
-  place: CaptureDestination,
+  destination: CaptureDestination,
   signal: AbortSignal,
-  within = KEEP_MS,
+  timeoutMs = SAVE_TIMEOUT_MS,
 ): Promise<CaptureSaveResult | undefined> {
   const names = readdirSync(folder).filter((name) => name.endsWith('.pcap'));
   if (names.length === 0) return undefined;
-  const until = AbortSignal.any([signal, AbortSignal.timeout(within)]);
+  const deadline = AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]);
   try {
-    for (const name of names) await place.keep(folder, name, lab, until);
-    return { text: `full captures of ${lab}: ${place.of(lab)}`, refused: false };
+    for (const name of names) await destination.keep(folder, name, lab, deadline);
+    return { text: `full captures of ${lab}: ${destination.of(lab)}`, refused: false };
   } catch (error) {
     if (!(error instanceof Failure)) throw error;
     const hint = error.hint === undefined ? '' : `; ${error.hint}`;

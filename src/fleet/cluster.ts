@@ -12,31 +12,33 @@ import { Failure } from '../failure.ts';
  * Runs the proxy until this process exits for any reason, which closes the input of `cat`. The proxy is detached so
  * that it survives Ctrl-C and can still be used to cancel the job.
  */
-const PROXY = `exec 3<&0
+const PROXY_SCRIPT = `exec 3<&0
 kubectl proxy --unix-socket="$1" &
 proxy=$!
 (cat <&3; kill $proxy) > /dev/null 2>&1 &
 wait $proxy`;
 
-const WITHIN_MS = 60_000;
+const REQUEST_TIMEOUT_MS = 60_000;
 
 /** A failed API request, with the cluster's error message. */
 export class KubernetesApiError extends Error {
   /** The HTTP status, or 0 if there was no response. */
   readonly status: number;
 
-  constructor(status: number, said: string) {
-    super(said);
+  constructor(status: number, message: string) {
+    super(message);
     this.status = status;
   }
 }
 
 /** Converts an API error to a user-facing Failure. Other errors are returned unchanged. */
-export function asFailure(error: unknown): unknown {
+export function toClusterFailure(error: unknown): unknown {
   if (!(error instanceof KubernetesApiError)) return error;
-  const { status, message: said } = error;
+  const { status, message: detail } = error;
   // The proxy returns 502 when the cluster does not respond.
-  return status === 0 || status >= 500 ? new Failure('no-cluster', { said }) : new Failure('cluster-forbids', { said });
+  return status === 0 || status >= 500
+    ? new Failure('no-cluster', { said: detail })
+    : new Failure('cluster-forbids', { said: detail });
 }
 
 /**
@@ -53,7 +55,7 @@ export class KubernetesClient {
   private constructor(namespace: string) {
     this.#namespace = namespace;
     process.once('exit', this.#remove);
-    this.#proxy = spawn('sh', ['-c', PROXY, 'sh', this.#socket], { stdio: 'pipe', detached: true });
+    this.#proxy = spawn('sh', ['-c', PROXY_SCRIPT, 'sh', this.#socket], { stdio: 'pipe', detached: true });
   }
 
   /**
@@ -90,11 +92,11 @@ export class KubernetesClient {
     try {
       const { items } = await this.#ask<{ readonly items: readonly Required<INode>[] }>('GET', path);
       // Control plane nodes are Ready but tainted.
-      const takesPods = ({ spec: { unschedulable, taints = [] }, status }: Required<INode>) =>
+      const isSchedulable = ({ spec: { unschedulable, taints = [] }, status }: Required<INode>) =>
         !unschedulable &&
         taints.every((t) => t.effect === 'PreferNoSchedule') &&
         status.conditions?.some((c) => c.type === 'Ready' && c.status === 'True');
-      return items.filter(takesPods).map((m) => m.metadata.name ?? '');
+      return items.filter(isSchedulable).map((m) => m.metadata.name ?? '');
     } catch (error) {
       if (error instanceof KubernetesApiError && error.status === 403) return undefined;
       throw error;
@@ -109,8 +111,8 @@ export class KubernetesClient {
 
   /** Deletes an object and its pods. A missing object is not an error. */
   async remove(kind: ResourceKind, name: string): Promise<void> {
-    const how = { ...{ apiVersion: 'v1', kind: 'DeleteOptions' }, propagationPolicy: 'Background' };
-    await this.#ask('DELETE', `${this.#path(kind)}/${name}`, how).catch((error: unknown) => {
+    const deleteOptions = { ...{ apiVersion: 'v1', kind: 'DeleteOptions' }, propagationPolicy: 'Background' };
+    await this.#ask('DELETE', `${this.#path(kind)}/${name}`, deleteOptions).catch((error: unknown) => {
       if (!(error instanceof KubernetesApiError && error.status === 404)) throw error;
     });
   }
@@ -118,8 +120,8 @@ export class KubernetesClient {
   /** Streams a container's log from the beginning until it ends. */
   async follow(pod: string, container: string, onLine: (line: string) => void, signal: AbortSignal): Promise<void> {
     const path = `${this.#path('pods')}/${pod}/log?follow=true&container=${container}`;
-    const answer = await this.#send('GET', path, undefined, signal);
-    for await (const line of createInterface({ input: answer, crlfDelay: Number.POSITIVE_INFINITY })) onLine(line);
+    const response = await this.#send('GET', path, undefined, signal);
+    for await (const line of createInterface({ input: response, crlfDelay: Number.POSITIVE_INFINITY })) onLine(line);
   }
 
   close(): void {
@@ -131,18 +133,18 @@ export class KubernetesClient {
   async #listens(): Promise<void> {
     const { stdout, stderr } = this.#proxy;
     if (!stdout || !stderr) throw new Error('kubectl has no output');
-    const said = text(stderr);
-    const late = setTimeout(() => this.#proxy.stdin?.end(), WITHIN_MS);
+    const errorOutput = text(stderr);
+    const timer = setTimeout(() => this.#proxy.stdin?.end(), REQUEST_TIMEOUT_MS);
     try {
       for await (const line of createInterface({ input: stdout })) if (/^Starting to serve/.test(line)) return;
     } finally {
-      clearTimeout(late);
+      clearTimeout(timer);
     }
-    throw new Error((await said).trim() || '`kubectl proxy` exited');
+    throw new Error((await errorOutput).trim() || '`kubectl proxy` exited');
   }
 
   #path(kind: ResourceKind): string {
-    return `${KINDS[kind]}/namespaces/${this.#namespace}/${kind}`;
+    return `${API_PATHS[kind]}/namespaces/${this.#namespace}/${kind}`;
   }
 
   /**
@@ -151,7 +153,7 @@ export class KubernetesClient {
    */
   async #ask<T>(method: string, path: string, body?: object): Promise<T> {
     try {
-      return JSON.parse(await text(await this.#send(method, path, body, AbortSignal.timeout(WITHIN_MS)))) as T;
+      return JSON.parse(await text(await this.#send(method, path, body, AbortSignal.timeout(REQUEST_TIMEOUT_MS)))) as T;
     } catch (error) {
       throw error instanceof KubernetesApiError ? error : new KubernetesApiError(0, (error as Error).message);
     }
@@ -164,27 +166,27 @@ export class KubernetesClient {
   async #send(method: string, path: string, body: object | undefined, signal: AbortSignal): Promise<IncomingMessage> {
     const content = body === undefined ? '' : JSON.stringify(body);
     const headers = { 'content-type': 'application/json', 'content-length': Buffer.byteLength(content) };
-    const answer = await new Promise<IncomingMessage>((resolve, reject) => {
-      const sent = request({ socketPath: this.#socket, method, path, headers, signal }, resolve);
-      sent.once('error', reject);
-      sent.end(content);
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      const outgoing = request({ socketPath: this.#socket, method, path, headers, signal }, resolve);
+      outgoing.once('error', reject);
+      outgoing.end(content);
     });
-    const { statusCode = 0 } = answer;
-    if (statusCode < 300) return answer;
-    throw new KubernetesApiError(statusCode, messageIn(await text(answer)));
+    const { statusCode = 0 } = response;
+    if (statusCode < 300) return response;
+    throw new KubernetesApiError(statusCode, parseErrorMessage(await text(response)));
   }
 }
 
 /** The API base path of each resource kind that jobs use. */
-const KINDS = { jobs: '/apis/batch/v1', pods: '/api/v1', secrets: '/api/v1' } as const;
+const API_PATHS = { jobs: '/apis/batch/v1', pods: '/api/v1', secrets: '/api/v1' } as const;
 
-type ResourceKind = keyof typeof KINDS;
+type ResourceKind = keyof typeof API_PATHS;
 
 /** Extracts the message from an error body, which is a Status object or plain text. */
-function messageIn(said: string): string {
+function parseErrorMessage(body: string): string {
   try {
-    return (JSON.parse(said) as { readonly message?: string }).message ?? said;
+    return (JSON.parse(body) as { readonly message?: string }).message ?? body;
   } catch {
-    return said.trim();
+    return body.trim();
   }
 }

@@ -2,9 +2,9 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Event } from '../events.ts';
 import type { StoredReport } from '../report/merge.ts';
-import { junit } from '../report/report.ts';
+import { formatJunit } from '../report/report.ts';
 import type { Report } from '../report/report-types.ts';
-import { visibleJson } from '../visible.ts';
+import { toPrintableJson } from '../visible.ts';
 import {
   type ReceivedTaskMessage,
   type TaskAttemptId,
@@ -29,9 +29,9 @@ export interface CompletedTask extends StoredReport {
 }
 
 /** Rejects paths and hidden files. */
-const FILE = /^[A-Za-z0-9_][A-Za-z0-9._-]{0,120}$/;
+const SAFE_FILE_NAME = /^[A-Za-z0-9_][A-Za-z0-9._-]{0,120}$/;
 /** Lab names are validated because they become folder names. */
-const LAB = /^[a-z][a-z0-9-]{0,60}$/;
+const LAB_NAME = /^[a-z][a-z0-9-]{0,60}$/;
 
 /**
  * Collects the output of a job's tasks, in any order, and writes each report to a subfolder of `folder`. If a task runs
@@ -40,7 +40,7 @@ const LAB = /^[a-z][a-z0-9-]{0,60}$/;
 export class TaskResultCollector {
   readonly #reader = new TaskMessageReader();
   readonly #folder: string;
-  readonly #onSettled: (settled: CompletedTask) => void;
+  readonly #onSettled: (completed: CompletedTask) => void;
   readonly #tries = new Map<string, Attempt>();
   readonly #settled = new Map<number, CompletedTask>();
   readonly #notes: string[] = [];
@@ -50,18 +50,18 @@ export class TaskResultCollector {
   #names: readonly string[] = [];
 
   /** `onCompleted` is called as each task produces its verdict. */
-  constructor(folder: string, job?: string, onSettled: (settled: CompletedTask) => void = () => undefined) {
+  constructor(folder: string, job?: string, onCompleted: (completed: CompletedTask) => void = () => undefined) {
     this.#folder = folder;
     this.#job = job;
-    this.#onSettled = onSettled;
+    this.#onSettled = onCompleted;
   }
 
   /** Processes an output line and returns the task it completes, if any. Lines from other jobs are ignored. */
   line(text: string): CompletedTask | undefined {
-    const heard = this.#reader.read(text);
-    if (!heard) return undefined;
-    this.#job ??= heard.from.job;
-    return heard.from.job === this.#job ? this.#hear(heard) : undefined;
+    const received = this.#reader.read(text);
+    if (!received) return undefined;
+    this.#job ??= received.from.job;
+    return received.from.job === this.#job ? this.#hear(received) : undefined;
   }
 
   /** The ID of the job being collected. */
@@ -76,8 +76,8 @@ export class TaskResultCollector {
 
   /** The indexes of all tasks that were listed or have produced output. */
   get tasks(): readonly number[] {
-    const heard = [...this.#tries.values()].map(({ from }) => from.task);
-    return [...new Set([...this.#names.keys(), ...heard])].sort((a, b) => a - b);
+    const reported = [...this.#tries.values()].map(({ from: sender }) => sender.task);
+    return [...new Set([...this.#names.keys(), ...reported])].sort((a, b) => a - b);
   }
 
   /** The tasks that have a verdict, by number. */
@@ -92,15 +92,17 @@ export class TaskResultCollector {
 
   /** Maps each machine that cannot run a task to the reason. Empty once the task has a verdict. */
   refusals(task: number): ReadonlyMap<string, string> {
-    const refusals = this.#settled.has(task) ? [] : (this.#refusals.get(task) ?? []);
-    return new Map(refusals.map(({ one, report }) => [one.machine, report.error ?? 'it cannot run there']));
+    const rejections = this.#settled.has(task) ? [] : (this.#refusals.get(task) ?? []);
+    return new Map(
+      rejections.map(({ one: attempt, report }) => [attempt.machine, report.error ?? 'it cannot run there']),
+    );
   }
 
   /** Marks a task that no machine can run as skipped, with each machine's reason. */
   skip(task: number): CompletedTask | undefined {
     const last = this.#refusals.get(task)?.at(-1);
     if (!last || this.#settled.has(task)) return undefined;
-    const error = [...this.refusals(task)].map(([machine, why]) => `${machine}: ${why}`).join('\n');
+    const error = [...this.refusals(task)].map(([machine, reason]) => `${machine}: ${reason}`).join('\n');
     return this.#settle(last.one, { ...last.report, error });
   }
 
@@ -109,66 +111,72 @@ export class TaskResultCollector {
     return this.#notes;
   }
 
-  #hear({ from, message }: ReceivedTaskMessage): CompletedTask | undefined {
-    const key = `${from.task} ${from.try}`;
-    const one = this.#tries.get(key) ?? { from, machine: '', events: [], files: new Map<string, string>() };
-    this.#tries.set(key, one);
+  #hear({ from: sender, message }: ReceivedTaskMessage): CompletedTask | undefined {
+    const key = `${sender.task} ${sender.try}`;
+    const attempt = this.#tries.get(key) ?? { from: sender, machine: '', events: [], files: new Map<string, string>() };
+    this.#tries.set(key, attempt);
     switch (message.type) {
       case 'begin':
-        one.machine = message.machine;
-        if (message.names.every((name) => LAB.test(name))) this.#names = message.names;
+        attempt.machine = message.machine;
+        if (message.names.every((name) => LAB_NAME.test(name))) this.#names = message.names;
         return undefined;
       case 'event':
-        one.events.push(message);
+        attempt.events.push(message);
         return undefined;
       case 'file':
-        if (FILE.test(message.name)) one.files.set(message.name, message.gz);
+        if (SAFE_FILE_NAME.test(message.name)) attempt.files.set(message.name, message.gz);
         return undefined;
       case 'unable':
-        this.#unable.set(from.task, message.why);
+        this.#unable.set(sender.task, message.why);
         return undefined;
       case 'end':
-        return this.#end(one, message);
+        return this.#end(attempt, message);
       default:
         return undefined;
     }
   }
 
-  #end(one: Attempt, { report, cannot, unkept }: Extract<TaskMessage, { type: 'end' }>): CompletedTask | undefined {
-    const { task } = one.from;
-    if (!LAB.test(report.lab)) return undefined;
-    const before = this.#settled.get(task);
+  #end(attempt: Attempt, { report, cannot, unkept }: Extract<TaskMessage, { type: 'end' }>): CompletedTask | undefined {
+    const { task } = attempt.from;
+    if (!LAB_NAME.test(report.lab)) return undefined;
+    const previous = this.#settled.get(task);
     if (cannot) {
-      this.#refusals.set(task, [...(this.#refusals.get(task) ?? []), { one, report }]);
+      this.#refusals.set(task, [...(this.#refusals.get(task) ?? []), { one: attempt, report }]);
       return undefined;
     }
-    if (before) {
+    if (previous) {
       this.#notes.push(
-        `${report.lab} was tested on ${before.machine} and again on ${one.machine}; using the first verdict`,
+        `${report.lab} was tested on ${previous.machine} and again on ${attempt.machine}; using the first verdict`,
       );
       return undefined;
     }
     if (unkept !== undefined) this.#notes.push(unkept);
-    return this.#settle(one, report);
+    return this.#settle(attempt, report);
   }
 
-  #settle(one: Attempt, report: Report): CompletedTask {
+  #settle(attempt: Attempt, report: Report): CompletedTask {
     const folder = join(this.#folder, report.lab);
-    this.#write(folder, one, report);
-    const { task } = one.from;
-    const settled = { task, report, folder, machine: one.machine, events: one.events.map(({ event }) => event) };
-    this.#settled.set(task, settled);
-    this.#onSettled(settled);
-    return settled;
+    this.#write(folder, attempt, report);
+    const { task } = attempt.from;
+    const completed = {
+      task,
+      report,
+      folder,
+      machine: attempt.machine,
+      events: attempt.events.map(({ event }) => event),
+    };
+    this.#settled.set(task, completed);
+    this.#onSettled(completed);
+    return completed;
   }
 
   /** Writes the folder of a report as `lab test --report` does. */
-  #write(folder: string, one: Attempt, report: Report): void {
+  #write(folder: string, attempt: Attempt, report: Report): void {
     mkdirSync(folder, { recursive: true });
-    for (const [name, gz] of one.files) writeFileSync(join(folder, name), unpackFile(gz));
-    const events = one.events.map(({ at, event }) => `${visibleJson({ at, ...event })}\n`);
+    for (const [name, gz] of attempt.files) writeFileSync(join(folder, name), unpackFile(gz));
+    const events = attempt.events.map(({ at, event }) => `${toPrintableJson({ at, ...event })}\n`);
     writeFileSync(join(folder, 'events.ndjson'), events.join(''));
-    writeFileSync(join(folder, 'results.json'), visibleJson(report, 2));
-    writeFileSync(join(folder, 'junit.xml'), junit([report]));
+    writeFileSync(join(folder, 'results.json'), toPrintableJson(report, 2));
+    writeFileSync(join(folder, 'junit.xml'), formatJunit([report]));
   }
 }

@@ -1,10 +1,10 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { PcapReader, pcapOf } from '../net/pcap.ts';
+import { encodePcap, PcapReader } from '../net/pcap.ts';
 import type { Report } from '../report/report-types.ts';
 
 /** Size limit for each file that a task sends. Captures are filtered before it applies. */
-const MOST_BYTES = 4 * 1024 * 1024;
+const MAX_FILE_BYTES = 4 * 1024 * 1024;
 
 /** A report file that a task sends to the collector. */
 export interface ReportAttachment {
@@ -16,25 +16,27 @@ export interface ReportAttachment {
  * Collects the report files to send, skipping any that are too large. Captures are reduced to the frames that checks
  * refer to, which the HTML report displays. Results and events are sent separately.
  */
-export function filesToSend(folder: string, report: Report): readonly ReportAttachment[] {
-  const sentAlone = ['results.json', 'junit.xml', 'events.ndjson'];
+export function collectReportAttachments(folder: string, report: Report): readonly ReportAttachment[] {
+  const sentSeparately = ['results.json', 'junit.xml', 'events.ndjson'];
   return readdirSync(folder, { withFileTypes: true })
-    .filter((e) => e.isFile() && !sentAlone.includes(e.name))
+    .filter((e) => e.isFile() && !sentSeparately.includes(e.name))
     .flatMap(({ name }) => {
       const bytes = readFileSync(join(folder, name));
-      const sent = name.endsWith('.pcap') ? namedFrames(bytes, timesIn(report, name.slice(0, -5))) : bytes;
-      return sent.length <= MOST_BYTES ? [{ name, bytes: sent }] : [];
+      const content = name.endsWith('.pcap')
+        ? filterCaptureByTime(bytes, getReferencedFrameTimesUs(report, name.slice(0, -5)))
+        : bytes;
+      return content.length <= MAX_FILE_BYTES ? [{ name, bytes: content }] : [];
     });
 }
 
 /** Returns the timestamps of the frames on a segment that checks refer to. */
-function timesIn(report: Report, segment: string): ReadonlySet<number> {
+function getReferencedFrameTimesUs(report: Report, segment: string): ReadonlySet<number> {
   const refs = report.results.flatMap((r) => r.frames ?? []);
   return new Set(refs.filter((ref) => ref.segment === segment).map((ref) => ref.timeUs));
 }
 
 /** Returns a pcap containing only the frames with these timestamps. */
-export function namedFrames(capture: Buffer, times: ReadonlySet<number>): Buffer {
+export function filterCaptureByTime(capture: Buffer, timesUs: ReadonlySet<number>): Buffer {
   if (capture.length === 0) return capture;
-  return pcapOf(new PcapReader().push(capture).filter(({ at }) => times.has(at)));
+  return encodePcap(new PcapReader().push(capture).filter(({ at: timeUs }) => timesUs.has(timeUs)));
 }

@@ -1,13 +1,13 @@
 import { gunzipSync, gzipSync } from 'node:zlib';
 import * as z from 'zod';
-import { imageTag, LAB } from '../engine/images.ts';
-import { type PushedImage, pushedFor } from '../engine/registry.ts';
+import { CLI_IMAGE, getImageTag } from '../engine/images.ts';
+import { findPushedImages, type PushedImage } from '../engine/registry.ts';
 import { Failure } from '../failure.ts';
-import { DRIVERS, KERNEL_CHOICES, PROGRAM_VERSION } from '../model/words.ts';
+import { DRIVERS, KERNEL_CHOICES, PROGRAM_VERSION_PATTERN } from '../model/words.ts';
 
-const carried = z.union([z.literal(''), z.string().regex(PROGRAM_VERSION)]);
+const debianVersionSchema = z.union([z.literal(''), z.string().regex(PROGRAM_VERSION_PATTERN)]);
 
-const task = z.object({
+const taskSchema = z.object({
   /** The lab to test: a folder in labs/. */
   argument: z.string(),
   /** Its name in reports. */
@@ -18,15 +18,15 @@ const task = z.object({
   driver: z.enum(DRIVERS).exactOptional(),
   qemu: z.string().exactOptional(),
   /** Debian package versions. An empty string selects the version in the image. */
-  keepalived: carried.exactOptional(),
-  frr: carried.exactOptional(),
+  keepalived: debianVersionSchema.exactOptional(),
+  frr: debianVersionSchema.exactOptional(),
 });
 
-const job = z.object({
+const jobSchema = z.object({
   version: z.literal(1),
   /** Five letters and digits, unique within the cluster. */
   id: z.string().regex(/^[a-z0-9]{5}$/),
-  tasks: z.array(task).min(1).readonly(),
+  tasks: z.array(taskSchema).min(1).readonly(),
   /** The `lab test` options applied to every lab. */
   how: z.object({
     timeout: z.number(),
@@ -41,13 +41,13 @@ const job = z.object({
 });
 
 /** The unit of scheduling: one lab, or one matrix combination of a lab. */
-export type FleetTask = z.infer<typeof task>;
+export type FleetTask = z.infer<typeof taskSchema>;
 
 /** A test run distributed over several machines. Tasks are listed in start order. */
-export type FleetJob = z.infer<typeof job>;
+export type FleetJob = z.infer<typeof jobSchema>;
 
 /** Generates a random job ID. */
-export function newId(): string {
+export function generateJobId(): string {
   const letters = 'abcdefghijkmnpqrstuvwxyz23456789';
   return Array.from(crypto.getRandomValues(new Uint8Array(5)), (n) => letters[n % letters.length]).join('');
 }
@@ -56,38 +56,38 @@ export function newId(): string {
  * Sorts tasks by recorded duration, longest first. Tasks with no recorded duration go first, so that they cannot hold
  * up the end of the job.
  */
-export function longestFirst(
+export function sortTasksLongestFirst(
   tasks: readonly FleetTask[],
-  durations: ReadonlyMap<string, number>,
+  durationsMs: ReadonlyMap<string, number>,
 ): readonly FleetTask[] {
-  const of = ({ name, argument }: FleetTask) =>
-    durations.get(name) ?? durations.get(argument) ?? Number.POSITIVE_INFINITY;
+  const durationMs = ({ name, argument }: FleetTask) =>
+    durationsMs.get(name) ?? durationsMs.get(argument) ?? Number.POSITIVE_INFINITY;
   const compare = (a: number, b: number) => {
     if (a === b) return 0;
     return a < b ? -1 : 1;
   };
-  return [...tasks].sort((a, b) => compare(of(b), of(a)) || (a.name < b.name ? -1 : 1));
+  return [...tasks].sort((a, b) => compare(durationMs(b), durationMs(a)) || (a.name < b.name ? -1 : 1));
 }
 
 /**
  * Finds the CLI image in the job's registry, preferring the local architecture. Undefined if there is no registry or
  * the image was not pushed.
  */
-export function taskImage({ registry, pushed = {} }: FleetJob): PushedImage | undefined {
-  const all = registry === undefined ? [] : pushedFor(imageTag(LAB), registry, pushed);
-  const own = process.arch === 'x64' ? 'amd64' : process.arch;
-  return all.find(({ arch }) => arch === own) ?? all[0];
+export function findTaskImage({ registry, pushed = {} }: FleetJob): PushedImage | undefined {
+  const images = registry === undefined ? [] : findPushedImages(getImageTag(CLI_IMAGE), registry, pushed);
+  const localArch = process.arch === 'x64' ? 'amd64' : process.arch;
+  return images.find(({ arch }) => arch === localArch) ?? images[0];
 }
 
-const PACKED = 'gz:';
+const PACKED_PREFIX = 'gz:';
 
 /** Compresses a job to fit in an environment variable, which is limited to 128 kB. */
 export function packJob(value: FleetJob): string {
-  return PACKED + gzipSync(JSON.stringify(value)).toString('base64');
+  return PACKED_PREFIX + gzipSync(JSON.stringify(value)).toString('base64');
 }
 
 /** Maximum size of a job after unpacking, in bytes. */
-const MOST_BYTES = 8 * 1024 * 1024;
+const MAX_JOB_BYTES = 8 * 1024 * 1024;
 
 /**
  * Parses a job from JSON or from the output of `packJob`.
@@ -96,65 +96,68 @@ const MOST_BYTES = 8 * 1024 * 1024;
 export function parseJob(text: string): FleetJob {
   let value: unknown;
   try {
-    const json = text.startsWith(PACKED)
-      ? gunzipSync(Buffer.from(text.slice(PACKED.length), 'base64'), { maxOutputLength: MOST_BYTES }).toString('utf8')
+    const json = text.startsWith(PACKED_PREFIX)
+      ? gunzipSync(Buffer.from(text.slice(PACKED_PREFIX.length), 'base64'), {
+          maxOutputLength: MAX_JOB_BYTES,
+        }).toString('utf8')
       : text;
     value = JSON.parse(json);
   } catch (error) {
     throw new Failure('no-job', { why: (error as Error).message });
   }
-  const parsed = job.safeParse(value);
+  const parsed = jobSchema.safeParse(value);
   if (parsed.success) return parsed.data;
   const [issue] = parsed.error.issues;
   throw new Failure('no-job', { why: `${issue?.path.join('.') || 'its content'}: ${issue?.message ?? 'unknown'}` });
 }
 
 /** Variables in which schedulers pass a zero-based task index, in order of precedence. */
-const FROM_ZERO = ['LAB_TASK', 'JOB_COMPLETION_INDEX', 'SLURM_ARRAY_TASK_ID', 'NOMAD_ALLOC_INDEX'] as const;
+const TASK_INDEX_VARIABLES = ['LAB_TASK', 'JOB_COMPLETION_INDEX', 'SLURM_ARRAY_TASK_ID', 'NOMAD_ALLOC_INDEX'] as const;
 
 /**
  * Returns the tasks assigned to this process by the scheduler's environment variables: a single task, or every nth task
  * with GitLab's `parallel`. LAB_TASKS, if set, lists the candidates. For slot 0, Swarm sets LAB_SLOT to a node name.
  * @throws Failure if the index is missing or out of range.
  */
-export function tasksOf(env: Readonly<Record<string, string | undefined>>, count: number): readonly number[] {
+export function getAssignedTasks(env: Readonly<Record<string, string | undefined>>, count: number): readonly number[] {
   const listed = env['LAB_TASKS'] ? env['LAB_TASKS'].split(',').map(Number) : [...Array(count).keys()];
   const slot = env['LAB_SLOT'];
-  if (slot !== undefined) return inRange('LAB_SLOT', listed[/^\d+$/.test(slot) ? Number(slot) : 0], slot, count);
-  const name = FROM_ZERO.find((n) => env[n]);
-  if (name !== undefined) return inRange(name, listed[Number(env[name])], env[name] ?? '', count);
+  if (slot !== undefined)
+    return validateTaskIndex('LAB_SLOT', listed[/^\d+$/.test(slot) ? Number(slot) : 0], slot, count);
+  const name = TASK_INDEX_VARIABLES.find((n) => env[n]);
+  if (name !== undefined) return validateTaskIndex(name, listed[Number(env[name])], env[name] ?? '', count);
   const [index, total] = [Number(env['CI_NODE_INDEX']), Number(env['CI_NODE_TOTAL'])];
-  if (!(index >= 1 && total >= index)) throw new Failure('no-task-index', { names: FROM_ZERO });
+  if (!(index >= 1 && total >= index)) throw new Failure('no-task-index', { names: TASK_INDEX_VARIABLES });
   return listed.filter((_, i) => i % total === index - 1);
 }
 
-function inRange(name: string, index: number | undefined, given: string, count: number): readonly number[] {
+function validateTaskIndex(name: string, index: number | undefined, given: string, count: number): readonly number[] {
   if (index !== undefined && Number.isInteger(index) && index >= 0 && index < count) return [index];
   throw new Failure('no-such-task', { name, given, count });
 }
 
-const LONGEST_NAME = 41;
+const MAX_LAB_NAME_LENGTH = 41;
 
 /** Builds a lab name that cannot collide with other attempts, other jobs or a user's labs. */
-export function copyName(id: string, task: FleetTask, tried: string): string {
-  const mark = `-job-${id}${tried.slice(0, 2)}`;
-  return `${task.name.slice(0, LONGEST_NAME - mark.length)}${mark}`;
+export function buildTaskLabName(id: string, task: FleetTask, attemptId: string): string {
+  const suffix = `-job-${id}${attemptId.slice(0, 2)}`;
+  return `${task.name.slice(0, MAX_LAB_NAME_LENGTH - suffix.length)}${suffix}`;
 }
 
 /** Extracts the job ID from a running lab's name, if it belongs to a job. */
-export function jobOf(lab: string): string | undefined {
+export function parseJobIdFromLabName(lab: string): string | undefined {
   return /-job-([a-z0-9]{5})[a-z0-9]{2}$/.exec(lab)?.[1];
 }
 
 /** Time allowed for a machine's preflight check, including pulling all images. */
-export const LOOK_MS = 600_000;
+export const PREFLIGHT_TIMEOUT_MS = 600_000;
 
 /**
  * Returns whether a running lab was left behind by a finished job. `ageMs` is the age of its newest container.
  * `activeJobs` misses any job started since the preflight began, so labs younger than the preflight timeout are never
  * orphans.
  */
-export function isOrphan(lab: string, age: number, alive: readonly string[]): boolean {
-  const of = jobOf(lab);
-  return of !== undefined && !alive.includes(of) && age > LOOK_MS;
+export function isOrphanedJobLab(lab: string, ageMs: number, activeJobs: readonly string[]): boolean {
+  const jobId = parseJobIdFromLabName(lab);
+  return jobId !== undefined && !activeJobs.includes(jobId) && ageMs > PREFLIGHT_TIMEOUT_MS;
 }

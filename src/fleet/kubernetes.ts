@@ -1,7 +1,7 @@
 import type { IJob, IJobSpec } from 'kubernetes-models/batch/v1';
 import type { IContainer, IEnvVar, IPod, IPodSpec, ISecret } from 'kubernetes-models/v1';
 import type { PushedImage } from '../engine/registry.ts';
-import { CAPTURES } from '../engine/swarm.ts';
+import { CAPTURES_MOUNT_PATH } from '../engine/swarm.ts';
 import type { CaptureStorageOptions } from './captures.ts';
 import { type FleetJob, packJob } from './job.ts';
 import type { TaskReassignment, TaskResources } from './run.ts';
@@ -42,45 +42,58 @@ export interface IndexedJob extends IJob {
 }
 
 /** The label of everything that belongs to a job. */
-export const JOB_LABEL = 'lvslab/job';
+export const KUBERNETES_JOB_LABEL = 'lvslab/job';
 /** The container of a pod that tests the lab. */
-export const TASK = 'task';
+export const TASK_CONTAINER = 'task';
 /** The Docker sidecar image. */
 const ENGINE_IMAGE = 'docker:28-dind';
 /** Retries per index. */
 const RETRIES = 2;
 /** Time for a terminating task to tear down its lab. */
-const GRACE = 90;
+const GRACE_PERIOD_SECONDS = 90;
 /** How long the cluster keeps a finished job. */
-const KEPT = 86_400;
+const FINISHED_JOB_TTL_SECONDS = 86_400;
 /** How long a node may be unreachable before its tasks are rescheduled. */
-const SILENT = 30;
+const UNREACHABLE_TOLERATION_SECONDS = 30;
 
 /** Environment variables for the packed job and for the subset of tasks that an Indexed Job runs. */
-export const JOB = 'LAB_JOB';
-const TASKS = 'LAB_TASKS';
+export const JOB_ENV_VAR = 'LAB_JOB';
+const TASKS_ENV_VAR = 'LAB_TASKS';
 
 /**
  * Builds the Indexed Job for a job (Kubernetes 1.29 or newer). Failed indexes are retried, and tasks report results on
  * stdout.
  */
-export function indexedJob(job: FleetJob, how: KubernetesJobOptions): IndexedJob {
-  return jobOf(`lvslab-${job.id}`, job.id, { count: job.tasks.length, atOnce: how.atOnce }, podSpec(job, how));
+export function buildIndexedJob(job: FleetJob, options: KubernetesJobOptions): IndexedJob {
+  return buildJobManifest(
+    `lvslab-${job.id}`,
+    job.id,
+    { count: job.tasks.length, atOnce: options.atOnce },
+    buildPodSpec(job, options),
+  );
 }
 
 /**
  * Builds a follow-up Indexed Job that avoids the machines which rejected its tasks. `sequence` makes the name unique.
  */
-export function movedJob(first: IndexedJob, { tasks, without }: TaskReassignment, number: number): IndexedJob {
-  const { spec } = first.spec.template;
-  const id = first.metadata.labels[JOB_LABEL] ?? '';
-  const matchFields = without.map((name) => ({ key: 'metadata.name', operator: 'NotIn' as const, values: [name] }));
-  return jobOf(
-    `${first.metadata.name}-${number}`,
+export function buildReassignedJob(
+  initialJob: IndexedJob,
+  { tasks, without: excludedMachines }: TaskReassignment,
+  sequence: number,
+): IndexedJob {
+  const { spec } = initialJob.spec.template;
+  const id = initialJob.metadata.labels[KUBERNETES_JOB_LABEL] ?? '';
+  const matchFields = excludedMachines.map((name) => ({
+    key: 'metadata.name',
+    operator: 'NotIn' as const,
+    values: [name],
+  }));
+  return buildJobManifest(
+    `${initialJob.metadata.name}-${sequence}`,
     id,
-    { count: tasks.length, atOnce: first.spec.parallelism },
+    { count: tasks.length, atOnce: initialJob.spec.parallelism },
     {
-      ...withEnv(spec, TASKS, tasks.join(',')),
+      ...withEnv(spec, TASKS_ENV_VAR, tasks.join(',')),
       affinity: {
         nodeAffinity: { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: [{ matchFields }] } },
       },
@@ -89,39 +102,43 @@ export function movedJob(first: IndexedJob, { tasks, without }: TaskReassignment
 }
 
 /** Returns the name of the Secret that holds a job's object store settings. */
-export function storeOf(job: string): string {
+export function getStoreSecretName(job: string): string {
   return `lvslab-${job}`;
 }
 
 /** Builds the object store Secret. It is owned by the Indexed Job with this `uid` and deleted with it. */
-export function storeSecret({ metadata }: IndexedJob, uid: string, store: Readonly<Record<string, string>>): ISecret {
+export function buildStoreSecret(
+  { metadata }: IndexedJob,
+  uid: string,
+  store: Readonly<Record<string, string>>,
+): ISecret {
   const { name, labels } = metadata;
   const ownerReferences = [{ ...{ apiVersion: 'batch/v1', kind: 'Job' }, name, uid }];
   return {
     ...{ apiVersion: 'v1', kind: 'Secret' },
-    metadata: { name: storeOf(labels[JOB_LABEL] ?? ''), labels, ownerReferences },
+    metadata: { name: getStoreSecretName(labels[KUBERNETES_JOB_LABEL] ?? ''), labels, ownerReferences },
     stringData: store,
   };
 }
 
 /** Maps an Indexed Job's indexes to task numbers. `count` is the total number of tasks. */
-export function tasksIn({ spec }: IndexedJob, count: number): readonly number[] {
-  const listed = spec.template.spec.containers[0].env.find(({ name }) => name === TASKS)?.value;
+export function getIndexedJobTasks({ spec }: IndexedJob, count: number): readonly number[] {
+  const listed = spec.template.spec.containers[0].env.find(({ name }) => name === TASKS_ENV_VAR)?.value;
   return listed === undefined ? [...Array(count).keys()] : listed.split(',').map(Number);
 }
 
 /** Returns whether labs run in the host's engine, where they outlive a killed task. */
-export function usesMachines({ spec }: IndexedJob): boolean {
+export function usesHostEngine({ spec }: IndexedJob): boolean {
   return spec.template.spec.initContainers === undefined;
 }
 
 /** Builds a pod that cleans up after a job's killed tasks on one machine. */
-export function sweepPod({ metadata, spec }: IndexedJob, machine: string, number: number): IndexedPod {
+export function buildCleanupPod({ metadata, spec }: IndexedJob, machine: string, sequence: number): IndexedPod {
   const { spec: pod } = spec.template;
   const [task] = pod.containers;
   return {
     ...{ apiVersion: 'v1', kind: 'Pod' },
-    metadata: { name: `${metadata.name}-sweep-${number}`, labels: metadata.labels },
+    metadata: { name: `${metadata.name}-sweep-${sequence}`, labels: metadata.labels },
     // The Secret was deleted with the job, and a pod that refers to it would never start.
     spec: {
       ...pod,
@@ -132,7 +149,7 @@ export function sweepPod({ metadata, spec }: IndexedJob, machine: string, number
 }
 
 /** Builds a standalone pod from an Indexed Job's template. */
-export function firstPod({ metadata, spec }: IndexedJob): IndexedPod {
+export function buildSamplePod({ metadata, spec }: IndexedJob): IndexedPod {
   return { ...{ apiVersion: 'v1', kind: 'Pod' }, metadata, spec: spec.template.spec };
 }
 
@@ -141,22 +158,22 @@ interface IndexedPod extends IPod {
   readonly spec: PodSpec;
 }
 
-function jobOf(
+function buildJobManifest(
   name: string,
   id: string,
-  { count, atOnce }: { readonly count: number; readonly atOnce: number },
+  { count, atOnce: concurrency }: { readonly count: number; readonly atOnce: number },
   spec: PodSpec,
 ): IndexedJob {
-  const labels = { 'app.kubernetes.io/name': 'lvslab', [JOB_LABEL]: id };
+  const labels = { 'app.kubernetes.io/name': 'lvslab', [KUBERNETES_JOB_LABEL]: id };
   return {
     ...{ apiVersion: 'batch/v1', kind: 'Job' },
     metadata: { name, labels },
     spec: {
       completionMode: 'Indexed',
       completions: count,
-      parallelism: Math.min(atOnce, count),
+      parallelism: Math.min(concurrency, count),
       backoffLimitPerIndex: RETRIES,
-      ttlSecondsAfterFinished: KEPT,
+      ttlSecondsAfterFinished: FINISHED_JOB_TTL_SECONDS,
       template: { metadata: { labels }, spec },
     },
   };
@@ -167,36 +184,36 @@ function withEnv(spec: PodSpec, name: string, value: string): PodSpec {
   return { ...spec, containers: [{ ...task, env: [...task.env.filter((e) => e.name !== name), { name, value }] }] };
 }
 
-function podSpec(
+function buildPodSpec(
   job: FleetJob,
-  { image: { image, arch }, engine, room, captures = {} }: KubernetesJobOptions,
+  { image: { image, arch }, engine, room: resources, captures = {} }: KubernetesJobOptions,
 ): PodSpec {
-  const requests = { cpu: `${Math.round(room.cpus * 1000)}m`, memory: `${room.memoryMb}Mi` };
+  const requests = { cpu: `${Math.round(resources.cpus * 1000)}m`, memory: `${resources.memoryMb}Mi` };
   // Resources are requested for the sidecar, which runs the lab. With the host engine, the task requests them on the
   // lab's behalf.
-  const sidecar = engine === 'sidecar';
+  const usesSidecar = engine === 'sidecar';
   const { volume, store } = captures;
   const task = {
-    ...{ name: TASK, image, args: ['task'] },
+    ...{ name: TASK_CONTAINER, image, args: ['task'] },
     env: [
-      { name: JOB, value: packJob(job) },
+      { name: JOB_ENV_VAR, value: packJob(job) },
       { name: 'LAB_MACHINE', valueFrom: { fieldRef: { fieldPath: 'spec.nodeName' } } },
       { name: 'DOCKER_HOST', value: 'unix:///engine/docker.sock' },
       ...(volume === undefined
         ? []
         : [
-            { name: 'LAB_CAPTURES', value: `${CAPTURES}/${job.id}` },
+            { name: 'LAB_CAPTURES', value: `${CAPTURES_MOUNT_PATH}/${job.id}` },
             { name: 'LAB_VOLUME', value: volume },
           ]),
     ],
-    ...(store ? { envFrom: [{ secretRef: { name: storeOf(job.id) } }] } : {}),
-    resources: { requests: sidecar ? { cpu: '100m', memory: '256Mi' } : requests },
+    ...(store ? { envFrom: [{ secretRef: { name: getStoreSecretName(job.id) } }] } : {}),
+    resources: { requests: usesSidecar ? { cpu: '100m', memory: '256Mi' } : requests },
     volumeMounts: [
       { name: 'engine', mountPath: '/engine' },
-      ...(volume === undefined ? [] : [{ name: 'captures', mountPath: CAPTURES }]),
+      ...(volume === undefined ? [] : [{ name: 'captures', mountPath: CAPTURES_MOUNT_PATH }]),
     ],
   };
-  const own: IContainer = {
+  const engineContainer: IContainer = {
     name: 'engine',
     image: ENGINE_IMAGE,
     // A native sidecar, so the pod finishes when the task does.
@@ -217,15 +234,20 @@ function podSpec(
   return {
     restartPolicy: 'Never',
     automountServiceAccountToken: false,
-    terminationGracePeriodSeconds: GRACE,
+    terminationGracePeriodSeconds: GRACE_PERIOD_SECONDS,
     nodeSelector: { 'kubernetes.io/arch': arch },
     tolerations: ['not-ready', 'unreachable'].map((state) => ({
-      ...{ key: `node.kubernetes.io/${state}`, operator: 'Exists', effect: 'NoExecute', tolerationSeconds: SILENT },
+      ...{
+        key: `node.kubernetes.io/${state}`,
+        operator: 'Exists',
+        effect: 'NoExecute',
+        tolerationSeconds: UNREACHABLE_TOLERATION_SECONDS,
+      },
     })),
-    ...(sidecar ? { initContainers: [own] } : {}),
+    ...(usesSidecar ? { initContainers: [engineContainer] } : {}),
     containers: [task],
     volumes: [
-      ...(sidecar
+      ...(usesSidecar
         ? [
             { name: 'engine', emptyDir: {} },
             { name: 'data', emptyDir: {} },

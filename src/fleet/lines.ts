@@ -2,9 +2,9 @@ import { gunzipSync, gzipSync } from 'node:zlib';
 import * as z from 'zod';
 import { upgradeEvent, upgradeReport } from '../deprecations.ts';
 import type { Event } from '../events.ts';
-import { REPORT } from '../report/read.ts';
+import { REPORT_SCHEMA } from '../report/read.ts';
 import type { Report } from '../report/report-types.ts';
-import { visibleJson } from '../visible.ts';
+import { toPrintableJson } from '../visible.ts';
 
 /** A message that a task writes to stdout for the collector. */
 export type TaskMessage =
@@ -24,11 +24,11 @@ export type TaskMessage =
   | { readonly type: 'machine'; readonly machine: string; readonly version: string; readonly lacks: readonly string[] };
 
 /** Validates the required fields. Other fields are passed through unchecked. */
-const shape = z.discriminatedUnion('type', [
+const messageSchema = z.discriminatedUnion('type', [
   z.object({ type: z.literal('begin'), machine: z.string(), names: z.array(z.string()) }),
   z.object({ type: z.literal('event'), at: z.string(), event: z.object({ type: z.string() }) }),
   z.object({ type: z.literal('file'), name: z.string(), gz: z.string() }),
-  z.object({ type: z.literal('end'), report: REPORT, unkept: z.string().exactOptional() }),
+  z.object({ type: z.literal('end'), report: REPORT_SCHEMA, unkept: z.string().exactOptional() }),
   z.object({ type: z.literal('unable'), why: z.string() }),
   z.object({ type: z.literal('machine'), machine: z.string(), version: z.string(), lacks: z.array(z.string()) }),
 ]);
@@ -56,17 +56,20 @@ interface Envelope extends TaskAttemptId {
 }
 
 /** Characters per chunk, chosen to stay below 16 kB after JSON escaping. */
-const PART = 5000;
+const CHUNK_LENGTH = 5000;
 
 /** Returns a function that writes each message as one or more lines. */
-export function lineWriter(from: TaskAttemptId, write: (line: string) => void): (message: TaskMessage) => void {
+export function createTaskMessageWriter(
+  sender: TaskAttemptId,
+  write: (line: string) => void,
+): (message: TaskMessage) => void {
   let seq = 0;
   return (message) => {
-    const text = visibleJson(message);
-    const of = Math.max(1, Math.ceil(text.length / PART));
-    for (let part = 0; part < of; part++) {
-      const piece = text.slice(part * PART, (part + 1) * PART);
-      const line: Envelope = { lvslab: 1, ...from, seq, part, of, text: piece };
+    const text = toPrintableJson(message);
+    const partCount = Math.max(1, Math.ceil(text.length / CHUNK_LENGTH));
+    for (let part = 0; part < partCount; part++) {
+      const piece = text.slice(part * CHUNK_LENGTH, (part + 1) * CHUNK_LENGTH);
+      const line: Envelope = { lvslab: 1, ...sender, seq, part, of: partCount, text: piece };
       write(JSON.stringify(line));
     }
     seq++;
@@ -74,7 +77,7 @@ export function lineWriter(from: TaskAttemptId, write: (line: string) => void): 
 }
 
 /** Maximum number of chunks per message. */
-const MOST_PARTS = 20_000;
+const MAX_PARTS = 20_000;
 
 /**
  * Reassembles messages from the output of any number of tasks. Lines may be reordered or repeated, and each message is
@@ -86,20 +89,20 @@ export class TaskMessageReader {
 
   /** Returns the message that a line completes, if it completes one. */
   read(text: string): ReceivedTaskMessage | undefined {
-    const line = parse(text);
+    const line = parseEnvelope(text);
     if (!line) return undefined;
     const key = `${line.job} ${line.task} ${line.try} ${line.seq}`;
     if (this.#given.has(key)) return undefined;
-    const open = this.#open.get(key) ?? { parts: [], left: line.of };
-    this.#open.set(key, open);
-    if (open.parts[line.part] === undefined) open.left--;
-    open.parts[line.part] = line.text;
-    if (open.left > 0) return undefined;
+    const pending = this.#open.get(key) ?? { parts: [], left: line.of };
+    this.#open.set(key, pending);
+    if (pending.parts[line.part] === undefined) pending.left--;
+    pending.parts[line.part] = line.text;
+    if (pending.left > 0) return undefined;
     this.#open.delete(key);
     this.#given.add(key);
     try {
-      const message = upgradeMessage(JSON.parse(open.parts.join('')) as TaskMessage);
-      if (!shape.safeParse(message).success) return undefined;
+      const message = upgradeMessage(JSON.parse(pending.parts.join('')) as TaskMessage);
+      if (!messageSchema.safeParse(message).success) return undefined;
       return { from: { job: line.job, task: line.task, try: line.try }, message };
     } catch {
       return undefined;
@@ -108,17 +111,17 @@ export class TaskMessageReader {
 }
 
 /** Returns the job ID of a protocol line, or undefined for any other line. */
-export function jobIn(text: string): string | undefined {
-  return parse(text)?.job;
+export function parseJobIdFromLine(text: string): string | undefined {
+  return parseEnvelope(text)?.job;
 }
 
-function parse(text: string): Envelope | undefined {
+function parseEnvelope(text: string): Envelope | undefined {
   if (!text.includes('"lvslab":1')) return undefined;
   try {
     const line = JSON.parse(text.slice(text.indexOf('{'))) as Envelope | null;
     const numbers = line ? [line.task, line.seq, line.part, line.of] : [];
     if (line?.lvslab !== 1 || typeof line.text !== 'string' || typeof line.job !== 'string') return undefined;
-    return numbers.every((n) => Number.isInteger(n) && n >= 0) && line.of <= MOST_PARTS && line.part < line.of
+    return numbers.every((n) => Number.isInteger(n) && n >= 0) && line.of <= MAX_PARTS && line.part < line.of
       ? line
       : undefined;
   } catch {
@@ -132,11 +135,11 @@ export function packFile(bytes: Buffer): string {
 }
 
 /** Maximum size of a file after unpacking, in bytes. */
-const MOST_BYTES = 64 * 1024 * 1024;
+const MAX_FILE_BYTES = 64 * 1024 * 1024;
 
 /** Returns the bytes of a file in a message. */
 export function unpackFile(gz: string): Buffer {
-  return gunzipSync(Buffer.from(gz, 'base64'), { maxOutputLength: MOST_BYTES });
+  return gunzipSync(Buffer.from(gz, 'base64'), { maxOutputLength: MAX_FILE_BYTES });
 }
 
 /** Saved task output may have been written by an earlier version. */

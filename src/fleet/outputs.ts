@@ -1,38 +1,38 @@
 import { createReadStream } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { Failure } from '../failure.ts';
-import { type MergedReports, unreported } from '../report/merge.ts';
+import { createPlaceholderReport, type MergedReports } from '../report/merge.ts';
 import { TaskResultCollector } from './collect.ts';
-import { jobIn } from './lines.ts';
+import { parseJobIdFromLine } from './lines.ts';
 
 /**
  * Reads a job's saved task output and writes the reports under `folder`. Files may be in any order and contain several
  * tasks. Tasks without a verdict are returned in `missing`.
  * @throws Failure if a file is unreadable or has no output from the job.
  */
-export async function readOutputs(files: readonly string[], folder: string): Promise<MergedReports> {
+export async function readTaskOutputs(files: readonly string[], folder: string): Promise<MergedReports> {
   const collector = new TaskResultCollector(folder);
   for (const file of files) {
-    let has = false;
+    let hasJobOutput = false;
     try {
       const lines = createInterface({ input: createReadStream(file), crlfDelay: Number.POSITIVE_INFINITY });
       for await (const line of lines) {
         collector.line(line);
-        has ||= collector.job !== undefined && jobIn(line) === collector.job;
+        hasJobOutput ||= collector.job !== undefined && parseJobIdFromLine(line) === collector.job;
       }
     } catch (error) {
       throw new Failure('no-report', { path: file, why: (error as Error).message });
     }
-    if (!has) {
-      const of = collector.job === undefined ? 'any job' : `job ${collector.job}`;
-      throw new Failure('no-report', { path: file, why: `it contains no task output from ${of}` });
+    if (!hasJobOutput) {
+      const jobDescription = collector.job === undefined ? 'any job' : `job ${collector.job}`;
+      throw new Failure('no-report', { path: file, why: `it contains no task output from ${jobDescription}` });
     }
   }
   for (const task of collector.names.keys()) collector.skip(task);
   const missing = collector.tasks.flatMap((task) => {
     if (collector.settled.has(task)) return [];
     return [
-      unreported(
+      createPlaceholderReport(
         collector.names[task] ?? `task-${task}`,
         collector.unable.get(task) ?? 'no output file contains a verdict for this task',
       ),

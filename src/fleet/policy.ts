@@ -8,26 +8,27 @@ export interface FleetModel {
 }
 
 /** Returns the total run time if each task, in order, starts in the first free slot. */
-export function makespan(durations: readonly number[], { machines, slots, overheadMs }: FleetModel): number {
-  const free = Array.from({ length: machines * slots }, () => 0);
-  let end = 0;
-  for (const ms of durations) {
-    let first = 0;
-    for (let i = 1; i < free.length; i++) if ((free[i] ?? 0) < (free[first] ?? 0)) first = i;
-    free[first] = (free[first] ?? 0) + ms + overheadMs;
-    end = Math.max(end, free[first] ?? 0);
+export function makespanMs(durationsMs: readonly number[], { machines, slots, overheadMs }: FleetModel): number {
+  const slotFreeAtMs = Array.from({ length: machines * slots }, () => 0);
+  let endMs = 0;
+  for (const ms of durationsMs) {
+    let earliestSlot = 0;
+    for (let i = 1; i < slotFreeAtMs.length; i++)
+      if ((slotFreeAtMs[i] ?? 0) < (slotFreeAtMs[earliestSlot] ?? 0)) earliestSlot = i;
+    slotFreeAtMs[earliestSlot] = (slotFreeAtMs[earliestSlot] ?? 0) + ms + overheadMs;
+    endMs = Math.max(endMs, slotFreeAtMs[earliestSlot] ?? 0);
   }
-  return end;
+  return endMs;
 }
 
 /**
  * Returns the lower bound for any schedule: the total work divided by the slot count, or the longest task if that is
  * greater.
  */
-export function lowerBound(
-  durations: readonly number[],
+export function minMakespanMs(
+  durationsMs: readonly number[],
   { machines, slots }: Pick<FleetModel, 'machines' | 'slots'>,
 ): number {
-  const sum = durations.reduce((total, ms) => total + ms, 0);
-  return Math.max(sum / (machines * slots), ...durations);
+  const totalMs = durationsMs.reduce((total, ms) => total + ms, 0);
+  return Math.max(totalMs / (machines * slots), ...durationsMs);
 }

@@ -1,7 +1,7 @@
 import type { TaskResultCollector } from './collect.ts';
 
 /** How long a scheduler may be unresponsive before the job is abandoned. */
-export const SILENT_MS = 120_000;
+export const SCHEDULER_TIMEOUT_MS = 120_000;
 
 /** A job that has been submitted to a scheduler. */
 export interface FleetRun {
@@ -13,7 +13,7 @@ export interface FleetRun {
   follow(collector: TaskResultCollector, signal: AbortSignal): Promise<ReadonlyMap<number, string>>;
 
   /** Removes the job and anything that aborted tasks left behind. Returns any problems. */
-  end(how: { readonly brokenOff: boolean }): Promise<readonly string[]>;
+  end(options: { readonly brokenOff: boolean }): Promise<readonly string[]>;
 }
 
 /** Resources reserved for each task. */
@@ -31,31 +31,31 @@ export interface TaskReassignment {
 /**
  * Groups tasks by the machines that rejected them. Tasks rejected by all available `machines` are marked as skipped.
  */
-export function elsewhere(
-  refused: readonly number[],
+export function planReassignments(
+  rejected: readonly number[],
   collector: TaskResultCollector,
   machines: readonly string[],
 ): readonly TaskReassignment[] {
   const groups = new Map<string, TaskReassignment>();
-  for (const task of refused) {
-    const without = [...collector.refusals(task).keys()].sort();
-    const key = without.join(' ');
-    if (machines.every((name) => without.includes(name))) collector.skip(task);
-    else groups.set(key, { without, tasks: [...(groups.get(key)?.tasks ?? []), task] });
+  for (const task of rejected) {
+    const excludedMachines = [...collector.refusals(task).keys()].sort();
+    const key = excludedMachines.join(' ');
+    if (machines.every((name) => excludedMachines.includes(name))) collector.skip(task);
+    else groups.set(key, { without: excludedMachines, tasks: [...(groups.get(key)?.tasks ?? []), task] });
   }
   return [...groups.values()];
 }
 
 /** Drops the abandoned tasks whose verdict arrived late. */
-export function stillWithout(
-  given: ReadonlyMap<number, string>,
-  { settled }: TaskResultCollector,
+export function omitCompletedTasks(
+  abandoned: ReadonlyMap<number, string>,
+  { settled: completed }: TaskResultCollector,
 ): ReadonlyMap<number, string> {
-  return new Map([...given].filter(([task]) => !settled.has(task)));
+  return new Map([...abandoned].filter(([task]) => !completed.has(task)));
 }
 
 /** Describes why a task is moving to another machine. */
-export function movedText(name: string, refusals: ReadonlyMap<string, string>): string {
-  const [machine, why] = [...refusals].at(-1) ?? [];
-  return `moving ${name} to another machine: ${machine}: ${why}`;
+export function describeReassignment(name: string, rejections: ReadonlyMap<string, string>): string {
+  const [machine, reason] = [...rejections].at(-1) ?? [];
+  return `moving ${name} to another machine: ${machine}: ${reason}`;
 }

@@ -5,27 +5,33 @@ import { Failure } from '../failure.ts';
 /** Environment variables by name. */
 export type EnvironmentVariables = Readonly<Record<string, string | undefined>>;
 
-const NEEDED: readonly string[] = ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY'];
+const REQUIRED_VARIABLES: readonly string[] = ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY'];
 /** The standard AWS variables for the endpoint and credentials. */
-const VARIABLES = [...NEEDED, 'AWS_SESSION_TOKEN', 'AWS_REGION', 'AWS_ENDPOINT_URL', 'AWS_ENDPOINT_URL_S3'];
+const AWS_VARIABLES = [
+  ...REQUIRED_VARIABLES,
+  'AWS_SESSION_TOKEN',
+  'AWS_REGION',
+  'AWS_ENDPOINT_URL',
+  'AWS_ENDPOINT_URL_S3',
+];
 
 /** Captures a valid S3 bucket name and an optional key prefix. */
-const ADDRESS = /^s3:\/\/([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])(?:\/(.*))?$/;
+const S3_URI = /^s3:\/\/([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])(?:\/(.*))?$/;
 
 /**
  * Builds the environment that tasks need to upload captures under the job's prefix. It contains credentials and must
  * never be printed. Returns undefined if `uri` is not a URI.
  * @throws Failure if the URI is malformed or credentials are missing.
  */
-export function storeEnvironment(
-  where: string,
+export function buildStoreEnvironment(
+  uri: string,
   job: string,
   env: EnvironmentVariables = process.env,
 ): Readonly<Record<string, string>> | undefined {
-  const store = S3Store.named(where, env);
+  const store = S3Store.named(uri, env);
   if (!store) return undefined;
-  const given = VARIABLES.flatMap((name) => (env[name] ? [[name, env[name]]] : []));
-  return { ...Object.fromEntries(given), LAB_CAPTURES: store.addressOf(job) };
+  const entries = AWS_VARIABLES.flatMap((name) => (env[name] ? [[name, env[name]]] : []));
+  return { ...Object.fromEntries(entries), LAB_CAPTURES: store.addressOf(job) };
 }
 
 /** A bucket and key prefix in an S3-compatible object store. */
@@ -40,11 +46,11 @@ export class S3Store {
     this.#bucket = bucket;
     this.#prefix = prefix;
     const region = env['AWS_REGION'] || 'us-east-1';
-    const own = endpointIn(env);
+    const customEndpoint = getCustomEndpoint(env);
     const aws = `s3.${region}.amazonaws.com`;
     // AWS prefers virtual-hosted URLs, but its certificate does not cover bucket names with dots.
-    if (own === undefined && !bucket.includes('.')) this.#url = `https://${bucket}.${aws}`;
-    else this.#url = `${own ?? `https://${aws}`}/${bucket}`;
+    if (customEndpoint === undefined && !bucket.includes('.')) this.#url = `https://${bucket}.${aws}`;
+    else this.#url = `${customEndpoint ?? `https://${aws}`}/${bucket}`;
     this.#client = new AwsClient({
       accessKeyId: env['AWS_ACCESS_KEY_ID'] ?? '',
       secretAccessKey: env['AWS_SECRET_ACCESS_KEY'] ?? '',
@@ -57,15 +63,17 @@ export class S3Store {
    * Creates a store from `s3://BUCKET/PREFIX` and the AWS variables. Returns undefined if `uri` is not a URI.
    * @throws Failure if either is invalid. The message omits the values, which may contain credentials.
    */
-  static named(where: string, env: EnvironmentVariables): S3Store | undefined {
-    if (!/^(s3:|\w+:\/\/)/i.test(where)) return undefined;
-    const [, bucket, prefix = ''] = ADDRESS.exec(where) ?? [];
+  static named(uri: string, env: EnvironmentVariables): S3Store | undefined {
+    if (!/^(s3:|\w+:\/\/)/i.test(uri)) return undefined;
+    const [, bucket, prefix = ''] = S3_URI.exec(uri) ?? [];
     const folders = prefix.split('/').filter((name) => name !== '');
     if (bucket === undefined || folders.some((name) => name === '.' || name === '..'))
       throw new Failure('no-store-address', {});
     // Header values must be printable ASCII.
-    const wrong = VARIABLES.filter((name) => (env[name] ? !/^[!-~]+$/.test(env[name]) : NEEDED.includes(name)));
-    if (wrong.length > 0) throw new Failure('no-store-variables', { names: wrong });
+    const invalid = AWS_VARIABLES.filter((name) =>
+      env[name] ? !/^[!-~]+$/.test(env[name]) : REQUIRED_VARIABLES.includes(name),
+    );
+    if (invalid.length > 0) throw new Failure('no-store-variables', { names: invalid });
     return new S3Store(bucket, folders, env);
   }
 
@@ -87,13 +95,13 @@ export class S3Store {
     const url = this.urlOf(...names);
     const body = await openAsBlob(file);
     try {
-      const answer = await this.#client.fetch(url, { method: 'PUT', body, signal, redirect: 'manual' });
+      const response = await this.#client.fetch(url, { method: 'PUT', body, signal, redirect: 'manual' });
       // Report only the error code, because the body may echo the request.
-      const [, code] = /<Code>(\w+)<\/Code>/.exec(await answer.text()) ?? [];
-      if (!answer.ok)
+      const [, code] = /<Code>(\w+)<\/Code>/.exec(await response.text()) ?? [];
+      if (!response.ok)
         throw new Failure('store-refuses', {
           address: this.addressOf(...names),
-          code: code ?? `status ${answer.status}`,
+          code: code ?? `status ${response.status}`,
         });
     } catch (error) {
       if (error instanceof Failure) throw error;
@@ -104,11 +112,11 @@ export class S3Store {
 }
 
 /** Returns the configured endpoint of a non-AWS store, if any. */
-function endpointIn(env: EnvironmentVariables): string | undefined {
+function getCustomEndpoint(env: EnvironmentVariables): string | undefined {
   const name = env['AWS_ENDPOINT_URL_S3'] ? 'AWS_ENDPOINT_URL_S3' : 'AWS_ENDPOINT_URL';
-  const given = env[name];
-  if (!given) return undefined;
-  const url = URL.canParse(given) ? new URL(given) : undefined;
+  const value = env[name];
+  if (!value) return undefined;
+  const url = URL.canParse(value) ? new URL(value) : undefined;
   if (!url || !/^https?:$/.test(url.protocol) || url.username || url.password || url.search || url.hash)
     throw new Failure('no-store-variables', { names: [name] });
   return url.href.replace(/\/+$/, '');

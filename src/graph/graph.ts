@@ -1,11 +1,17 @@
 import type { Lab } from '../model/lab.ts';
-import { byMode, clientOf, directors, linkTo, realName } from '../model/lookup.ts';
+import {
+  findSubnetLink,
+  getDirectors,
+  getPrimaryClient,
+  getRealServerName,
+  splitServiceByMode,
+} from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { Service } from '../model/service.ts';
-import { gatewaysOf } from '../model/way.ts';
-import { wireOf } from '../modes/index.ts';
-import { endpoint } from '../net/cidr.ts';
-import { vipDevice } from '../nodes/realserver.ts';
+import { findReturnPathDirectors } from '../model/way.ts';
+import { getForwardingPath } from '../modes/index.ts';
+import { formatEndpoint } from '../net/cidr.ts';
+import { getVipDevice } from '../nodes/realserver.ts';
 
 /**
  * A topology diagram: nodes are columns, segments are rows, and each cell lists the node's addresses on that segment.
@@ -38,93 +44,101 @@ export interface GraphPath {
   readonly reply: string;
 }
 
-export function graphOf(lab: Lab): Graph {
+export function buildGraph(lab: Lab): Graph {
   return {
     title: lab.source === '' ? lab.name : `${lab.name}: ${lab.source}`,
-    columns: lab.nodes.map((n) => ({ name: n.name, kind: n.kind, notes: notes(lab, n) })),
+    columns: lab.nodes.map((n) => ({ name: n.name, kind: n.kind, notes: getNodeNotes(lab, n) })),
     rows: lab.segments.map((s) => ({
       segment: s.name,
       subnets: [...s.subnets, ...(s.mtu === undefined ? [] : [`MTU ${s.mtu}`])],
-      ends: lab.nodes.map((n) => ends(lab, n, s.name)),
+      ends: lab.nodes.map((n) => getSegmentLabels(lab, n, s.name)),
     })),
-    paths: [...lab.services.flatMap(byMode).map((s) => path(lab, s)), ...lab.snat.map(snatPath)],
+    paths: [
+      ...lab.services.flatMap(splitServiceByMode).map((s) => describeServicePath(lab, s)),
+      ...lab.snat.map(describeSnatPath),
+    ],
   };
 }
 
-function ends(lab: Lab, node: LabNode, segment: string): readonly string[] | undefined {
-  const cards = node.interfaces.filter((i) => i.segment === segment);
-  if (cards.length === 0) return undefined;
-  return cards.flatMap((card) => [
-    ...card.addresses.map((a) => a.address),
-    ...vips(lab, node, card.name).map((vip) => `VIP ${vip}`),
-    ...node.lips.filter((l) => l.interface === card.name).map((l) => `LIP ${l.address}`),
-    ...node.devices.filter((d) => 'over' in d && d.over.includes(card.name)).map((d) => d.name),
+function getSegmentLabels(lab: Lab, node: LabNode, segment: string): readonly string[] | undefined {
+  const interfaces = node.interfaces.filter((i) => i.segment === segment);
+  if (interfaces.length === 0) return undefined;
+  return interfaces.flatMap((iface) => [
+    ...iface.addresses.map((a) => a.address),
+    ...getLinkVips(lab, node, iface.name).map((vip) => `VIP ${vip}`),
+    ...node.lips.filter((l) => l.interface === iface.name).map((l) => `LIP ${l.address}`),
+    ...node.devices.filter((d) => 'over' in d && d.over.includes(iface.name)).map((d) => d.name),
   ]);
 }
 
 /** Returns the VIPs that a director holds, or may take over, on a link. */
-function vips(lab: Lab, node: LabNode, link: string): readonly string[] {
+function getLinkVips(lab: Lab, node: LabNode, link: string): readonly string[] {
   if (node.kind !== 'director') return [];
-  return [...new Set(lab.services.filter((s) => (linkTo(node, s.vip)?.name ?? 'lo') === link).map((s) => s.vip))];
+  return [
+    ...new Set(lab.services.filter((s) => (findSubnetLink(node, s.vip)?.name ?? 'lo') === link).map((s) => s.vip)),
+  ];
 }
 
-function notes(lab: Lab, node: LabNode): readonly string[] {
+function getNodeNotes(lab: Lab, node: LabNode): readonly string[] {
   const devices = node.devices.map((d) => {
-    const below = 'over' in d ? `over ${d.over.join(', ')}` : `${d.local} to ${d.remote}`;
-    const own = [
+    const underlay = 'over' in d ? `over ${d.over.join(', ')}` : `${d.local} to ${d.remote}`;
+    const addresses = [
       ...d.addresses.map((a) => a.address),
-      ...vips(lab, node, d.name).map((vip) => `VIP ${vip}`),
+      ...getLinkVips(lab, node, d.name).map((vip) => `VIP ${vip}`),
       ...node.lips.filter((l) => l.interface === d.name).map((l) => `LIP ${l.address}`),
     ];
-    return `${d.name} (${d.kind} ${below})${own.length > 0 ? ` ${own.join(', ')}` : ''}`;
+    return `${d.name} (${d.kind} ${underlay})${addresses.length > 0 ? ` ${addresses.join(', ')}` : ''}`;
   });
-  const silent = lab.services
-    .flatMap(byMode)
+  const hiddenVips = lab.services
+    .flatMap(splitServiceByMode)
     .filter((s) => s.reals.some((r) => r.node === node.name))
     .flatMap((s) => {
-      const device = vipDevice(s);
+      const device = getVipDevice(s);
       return device === undefined ? [] : [`VIP ${s.vip} on ${device}`];
     });
-  return [...devices, ...vips(lab, node, 'lo').map((vip) => `VIP ${vip} on lo`), ...new Set(silent)];
+  return [...devices, ...getLinkVips(lab, node, 'lo').map((vip) => `VIP ${vip} on lo`), ...new Set(hiddenVips)];
 }
 
-function path(lab: Lab, service: Service): GraphPath {
-  const balancers = directors(lab)
+function describeServicePath(lab: Lab, service: Service): GraphPath {
+  const balancers = getDirectors(lab)
     .map((d) => d.name)
     .join(' or ');
   const { entry } = service;
   const port = entry?.kind === 'ports' ? '*' : service.port;
-  const reals = service.reals
-    .map((r) => `${r.node} ${endpoint(r.address, entry?.kind === 'ports' ? port : r.port)}`)
+  const realServers = service.reals
+    .map((r) => `${r.node} ${formatEndpoint(r.address, entry?.kind === 'ports' ? port : r.port)}`)
     .join(', ');
-  const names = service.reals.map(realName).join(', ');
-  const client = clientOf(lab, service).name;
-  const vip = `${endpoint(service.vip, port)}${entry?.kind === 'mark' ? `, mark ${entry.mark}` : ''}`;
-  const lips = [...new Set(directors(lab).flatMap((d) => d.lips.map((l) => l.address)))].join(', ');
-  const { source, target, outer, reply } = wireOf(service);
+  const names = service.reals.map(getRealServerName).join(', ');
+  const client = getPrimaryClient(lab, service).name;
+  const vip = `${formatEndpoint(service.vip, port)}${entry?.kind === 'mark' ? `, mark ${entry.mark}` : ''}`;
+  const lips = [...new Set(getDirectors(lab).flatMap((d) => d.lips.map((l) => l.address)))].join(', ');
+  const { source, target, outer, reply: replySender } = getForwardingPath(service);
   const sender = { lip: `LIP ${lips}`, director: balancers, client: 'the client' }[source];
-  const whole = target === 'vip' ? `${names}, still to ${service.vip}` : `${reals}, from ${sender}`;
+  const destination = target === 'vip' ? `${names}, still to ${service.vip}` : `${realServers}, from ${sender}`;
   return {
     head: `${service.name}  ${service.protocol} ${vip}  ${service.mode}, ${service.scheduler}`,
-    request: `${client} → ${balancers} → ${whole}${outer === 'none' ? '' : `, inside ${outer.toUpperCase()}`}`,
-    reply: reply === 'director' ? `${names} → ${balancers} → ${client}` : replyWords(lab, service, client),
+    request: `${client} → ${balancers} → ${destination}${outer === 'none' ? '' : `, inside ${outer.toUpperCase()}`}`,
+    reply:
+      replySender === 'director' ? `${names} → ${balancers} → ${client}` : describeDirectReplies(lab, service, client),
   };
 }
 
 /**
  * Describes replies that real servers send from the VIP, either directly or through a director acting as their gateway.
  */
-function replyWords(lab: Lab, service: Service, client: string): string {
-  const ways = new Map<string, string[]>();
+function describeDirectReplies(lab: Lab, service: Service, client: string): string {
+  const nodesByGateway = new Map<string, string[]>();
   for (const { node } of service.reals) {
-    const over = gatewaysOf(lab, service, node).join(' or ');
-    ways.set(over, [...(ways.get(over) ?? []), node]);
+    const gateway = findReturnPathDirectors(lab, service, node).join(' or ');
+    nodesByGateway.set(gateway, [...(nodesByGateway.get(gateway) ?? []), node]);
   }
-  const words = [...ways].map(([over, names]) => `${names.join(', ')}${over === '' ? '' : ` → ${over}`} → ${client}`);
-  return `${words.join('; ')}, from ${service.vip}`;
+  const paths = [...nodesByGateway].map(
+    ([gateway, names]) => `${names.join(', ')}${gateway === '' ? '' : ` → ${gateway}`} → ${client}`,
+  );
+  return `${paths.join('; ')}, from ${service.vip}`;
 }
 
-function snatPath(rule: Lab['snat'][number]): GraphPath {
+function describeSnatPath(rule: Lab['snat'][number]): GraphPath {
   return {
     head: `${rule.name}  ${rule.protocols.join(', ')} from ${rule.from}  snat`,
     request: `${rule.inside} → ${rule.director} → ${rule.outside}, from ${rule.to}`,

@@ -1,21 +1,21 @@
 import type { Lab } from '../model/lab.ts';
 import {
-  domainsIn,
-  familyOf,
+  findEgressLink,
+  findNodeByAddress,
+  findRoute,
+  findSubnetLink,
+  getAddressFamily,
+  getLinkSegment,
+  getLinks,
+  getRoutingDomains,
+  getVirtualMacs,
   hasAddress,
   type Link,
-  linksOf,
-  linkTo,
-  linkTowards,
-  nodeAt,
-  routeTo,
-  segmentOf,
-  virtualMacs,
 } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
-import { holdersOf } from '../model/way.ts';
+import { findAddressOwners } from '../model/way.ts';
 
-const MOST_HOPS = 16;
+const MAX_HOPS = 16;
 
 /** A packet's addresses (with ports where relevant) and its tunnel header, if any. */
 export interface PacketAddresses {
@@ -62,63 +62,74 @@ export interface RoutingState {
 }
 
 /** Traces a packet from a node to the owner of the address `to`. */
-export function follow(
+export function tracePacket(
   lab: Lab,
-  standing: RoutingState,
+  state: RoutingState,
   from: LabNode,
   to: string,
   packet: PacketAddresses,
 ): TracedPath & { readonly end: LabNode } {
   const hops: Hop[] = [];
-  let at = from;
-  while (hops.length < MOST_HOPS) {
-    if (holderOf(lab, standing, to, at)?.name === at.name) return { hops, end: at };
-    const next = nextOf(lab, standing, at, to);
+  let current = from;
+  while (hops.length < MAX_HOPS) {
+    if (findAddressOwner(lab, state, to, current)?.name === current.name) return { hops, end: current };
+    const next = findNextHop(lab, state, current, to);
     if (!next)
       return {
         hops,
-        end: at,
-        open: `the lab file does not define how ${at.name} reaches ${to}; a setup script may add the route`,
-        ...(linkTowards(at, to) ? {} : { unrouted: { node: at.name, to } }),
+        end: current,
+        open: `the lab file does not define how ${current.name} reaches ${to}; a setup script may add the route`,
+        ...(findEgressLink(current, to) ? {} : { unrouted: { node: current.name, to } }),
       };
-    const { link, node, address, why } = next;
+    const { link, node, address, why: reason } = next;
     if ('remote' in link) {
       const outer = { kind: link.kind, src: link.local, dst: link.remote };
-      const inside = follow(lab, { active: undefined, vip: undefined }, at, link.remote, { ...packet, outer });
+      const tunnelPath = tracePacket(lab, { active: undefined, vip: undefined }, current, link.remote, {
+        ...packet,
+        outer,
+      });
       hops.push(
-        ...inside.hops.map((hop, i) => (i === 0 ? { ...hop, why: `${why}, through ${link.name}; ${hop.why}` } : hop)),
+        ...tunnelPath.hops.map((hop, i) =>
+          i === 0 ? { ...hop, why: `${reason}, through ${link.name}; ${hop.why}` } : hop,
+        ),
       );
-      if (inside.open !== undefined || inside.hops.length === 0) return { ...inside, hops, open: inside.open ?? '' };
-      at = inside.end;
+      if (tunnelPath.open !== undefined || tunnelPath.hops.length === 0)
+        return { ...tunnelPath, hops, open: tunnelPath.open ?? '' };
+      current = tunnelPath.end;
       continue;
     }
-    const segment = segmentOf(at, link);
-    const arriving = arrivingAt(node, segment, address);
-    const mac = virtualMac(lab, address) ?? arriving?.mac ?? '';
+    const segment = getLinkSegment(current, link);
+    const ingress = findIngressLink(node, segment, address);
+    const mac = findVirtualMac(lab, address) ?? ingress?.mac ?? '';
     hops.push({
-      from: { node: at.name, link: link.name, mac: link.mac },
-      to: { node: node.name, link: arriving?.name ?? '', mac },
+      from: { node: current.name, link: link.name, mac: link.mac },
+      to: { node: node.name, link: ingress?.name ?? '', mac },
       segment,
-      bridged: arriving && segmentOf(node, arriving) !== segment ? bridgesOn(lab, segment) : [],
+      bridged: ingress && getLinkSegment(node, ingress) !== segment ? findBridgeNodes(lab, segment) : [],
       packet,
-      why,
+      why: reason,
     });
-    at = node;
+    current = node;
   }
-  return { hops, end: at, open: `routing loop at ${at.name} on the path to ${to}` };
+  return { hops, end: current, open: `routing loop at ${current.name} on the path to ${to}` };
 }
 
 /** Returns the node that has an address. Among several candidates, prefers the active director, then the first. */
-export function holderOf(lab: Lab, { active, vip }: RoutingState, address: string, near: LabNode): LabNode | undefined {
+export function findAddressOwner(
+  lab: Lab,
+  { active, vip }: RoutingState,
+  address: string,
+  sender: LabNode,
+): LabNode | undefined {
   if (address === vip && active) return active;
   // A local address wins, even if another subnet reuses it.
-  if (hasAddress(near, address)) return near;
-  const own = nodeAt(lab, address) ?? lab.nodes.find((n) => n.lips.some((l) => l.address === address));
-  if (own) return own;
-  const held = holdersOf(lab, address);
-  const moved = held.length > 1 && active && held.some((n) => n.name === active.name) ? active : held[0];
-  const outside = lab.snat.find((s) => s.to === address);
-  return moved ?? lab.nodes.find((n) => n.name === outside?.director);
+  if (hasAddress(sender, address)) return sender;
+  const owner = findNodeByAddress(lab, address) ?? lab.nodes.find((n) => n.lips.some((l) => l.address === address));
+  if (owner) return owner;
+  const holders = findAddressOwners(lab, address);
+  const holder = holders.length > 1 && active && holders.some((n) => n.name === active.name) ? active : holders[0];
+  const snatRule = lab.snat.find((s) => s.to === address);
+  return holder ?? lab.nodes.find((n) => n.name === snatRule?.director);
 }
 
 interface NextHop {
@@ -129,71 +140,83 @@ interface NextHop {
   readonly why: string;
 }
 
-function nextOf(lab: Lab, standing: RoutingState, at: LabNode, to: string): NextHop | undefined {
-  const near = linkTo(at, to);
-  const announced = near ? undefined : byProtocol(lab, standing, at, to);
+function findNextHop(lab: Lab, state: RoutingState, current: LabNode, to: string): NextHop | undefined {
+  const connectedLink = findSubnetLink(current, to);
+  const announced = connectedLink ? undefined : findDynamicNextHop(lab, state, current, to);
   if (announced) return announced;
-  const route = near ? undefined : routeTo(at, to);
-  const link = near ?? linkTowards(at, to);
+  const route = connectedLink ? undefined : findRoute(current, to);
+  const link = connectedLink ?? findEgressLink(current, to);
   if (!link) return undefined;
   const address = route?.via ?? to;
-  const node = holderOf(lab, standing, address, at);
-  if (!node || node.name === at.name) return undefined;
-  const asks = familyOf(address) === 4 ? 'ARP' : 'neighbour discovery';
-  const holds =
-    'remote' in link ? `${node.name} is the remote end of the tunnel` : `${node.name} answers ${asks} for ${address}`;
-  if (near) return { node, link, address, why: `${to} is directly connected; ${holds}` };
-  const why =
+  const node = findAddressOwner(lab, state, address, current);
+  if (!node || node.name === current.name) return undefined;
+  const resolution = getAddressFamily(address) === 4 ? 'ARP' : 'neighbour discovery';
+  const delivery =
+    'remote' in link
+      ? `${node.name} is the remote end of the tunnel`
+      : `${node.name} answers ${resolution} for ${address}`;
+  if (connectedLink) return { node, link, address, why: `${to} is directly connected; ${delivery}` };
+  const reason =
     route?.via === undefined
-      ? `the route to ${route?.to} uses ${link.name}; ${holds}`
-      : `the route to ${route.to} is via ${address}; ${holds}`;
-  return { node, link, address, why };
+      ? `the route to ${route?.to} uses ${link.name}; ${delivery}`
+      : `the route to ${route.to} is via ${address}; ${delivery}`;
+  return { node, link, address, why: reason };
 }
 
 /** Returns the next hop to a VIP on a router that learns it through OSPF or BGP. */
-function byProtocol(lab: Lab, { active, vip }: RoutingState, at: LabNode, to: string): NextHop | undefined {
+function findDynamicNextHop(
+  lab: Lab,
+  { active, vip }: RoutingState,
+  current: LabNode,
+  to: string,
+): NextHop | undefined {
   if (to !== vip || !active) return undefined;
-  const domain = domainsIn(lab).find((d) => d.routers.includes(at.name) && d.members.includes(active.name));
+  const domain = getRoutingDomains(lab).find(
+    (d) => d.routers.includes(current.name) && d.members.includes(active.name),
+  );
   if (!domain) return undefined;
-  const shared = at.interfaces.find(
+  const shared = current.interfaces.find(
     (i) => domain.segments.includes(i.segment) && active.interfaces.some((o) => o.segment === i.segment),
   );
-  const link = shared && linksOf(at).find((l) => l.addresses.length > 0 && segmentOf(at, l) === shared.segment);
+  const link =
+    shared && getLinks(current).find((l) => l.addresses.length > 0 && getLinkSegment(current, l) === shared.segment);
   if (!link || !shared) return undefined;
-  const family = familyOf(to);
-  const theirs = arrivingAt(active, shared.segment, undefined);
-  const address = theirs?.addresses.find((a) => familyOf(a.address) === family)?.address ?? '';
+  const family = getAddressFamily(to);
+  const directorLink = findIngressLink(active, shared.segment, undefined);
+  const address = directorLink?.addresses.find((a) => getAddressFamily(a.address) === family)?.address ?? '';
   let protocol = 'BGP';
   if (!('as' in domain)) protocol = domain.family === 4 ? 'OSPF' : 'OSPFv3';
   const others = domain.members.filter((m) => m !== active.name);
-  const one = others.length === 0 ? '' : `; the router picks one of ${domain.members.join(', ')} by hash`;
-  return { node: active, link, address, why: `${active.name} announces ${to} via ${protocol}${one}` };
+  const ecmpNote = others.length === 0 ? '' : `; the router picks one of ${domain.members.join(', ')} by hash`;
+  return { node: active, link, address, why: `${active.name} announces ${to} via ${protocol}${ecmpNote}` };
 }
 
 /**
  * Returns the link on which a node receives a frame for `address`, preferring one on the segment with a matching
  * subnet. For a node that is only reachable through bridges, matches by subnet alone.
  */
-function arrivingAt(node: LabNode, segment: string, address: string | undefined): Link | undefined {
-  const there = linksOf(node).filter((l) => segmentOf(node, l) === segment);
-  const near = address === undefined ? undefined : linkTo({ ...node, ...split(node, there) }, address);
-  const any = there.find((l) => l.addresses.length > 0) ?? there.at(-1);
-  return near ?? any ?? (address === undefined ? undefined : linkTo(node, address));
+function findIngressLink(node: LabNode, segment: string, address: string | undefined): Link | undefined {
+  const segmentLinks = getLinks(node).filter((l) => getLinkSegment(node, l) === segment);
+  const subnetMatch =
+    address === undefined ? undefined : findSubnetLink({ ...node, ...partitionLinks(node, segmentLinks) }, address);
+  const fallback = segmentLinks.find((l) => l.addresses.length > 0) ?? segmentLinks.at(-1);
+  return subnetMatch ?? fallback ?? (address === undefined ? undefined : findSubnetLink(node, address));
 }
 
 /** Returns the nodes that bridge a segment to others. */
-function bridgesOn(lab: Lab, segment: string): readonly string[] {
+function findBridgeNodes(lab: Lab, segment: string): readonly string[] {
   return lab.nodes
     .filter((node) =>
       node.devices.some(
         (d) =>
-          d.kind === 'bridge' && linksOf(node).some((l) => d.over.includes(l.name) && segmentOf(node, l) === segment),
+          d.kind === 'bridge' &&
+          getLinks(node).some((l) => d.over.includes(l.name) && getLinkSegment(node, l) === segment),
       ),
     )
     .map((node) => node.name);
 }
 
-function split(node: LabNode, links: readonly Link[]): Pick<LabNode, 'interfaces' | 'devices'> {
+function partitionLinks(node: LabNode, links: readonly Link[]): Pick<LabNode, 'interfaces' | 'devices'> {
   return {
     interfaces: node.interfaces.filter((i) => links.includes(i)),
     devices: node.devices.filter((d) => links.includes(d)),
@@ -201,7 +224,7 @@ function split(node: LabNode, links: readonly Link[]): Pick<LabNode, 'interfaces
 }
 
 /** Returns the virtual MAC for a VRRP address, if its instance uses one. */
-function virtualMac(lab: Lab, address: string): string | undefined {
+function findVirtualMac(lab: Lab, address: string): string | undefined {
   const instance = lab.vrrp.find((v) => v.vmac !== undefined && v.addresses.some((a) => a.address === address));
-  return instance && virtualMacs(instance)[familyOf(address) === 4 ? 0 : 1];
+  return instance && getVirtualMacs(instance)[getAddressFamily(address) === 4 ? 0 : 1];
 }

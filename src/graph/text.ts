@@ -1,23 +1,24 @@
 import stringWidth from 'fast-string-width';
-import { padded } from '../columns.ts';
-import { mapStrings, visibleLine } from '../visible.ts';
+import { padToWidth } from '../columns.ts';
+import { escapeToSingleLine, mapStrings } from '../visible.ts';
 import type { Graph } from './graph.ts';
 
 /** Spaces between columns. */
 const GAP = 3;
 
 /** Renders the title, topology diagram, node notes and packet paths as text. */
-export function graphText(raw: Graph): string {
-  const graph = mapStrings(raw, visibleLine);
-  const out = [graph.title, '', drawingText(graph)];
-  const noted = graph.columns.filter((c) => c.notes.length > 0);
-  if (noted.length > 0) out.push('', ...noted.flatMap((c) => c.notes.map((n) => `${c.name}: ${n}`)));
-  for (const p of graph.paths) out.push('', p.head, `  request  ${p.request}`, `  reply    ${p.reply}`);
-  return out.join('\n');
+export function renderGraphText(raw: Graph): string {
+  const graph = mapStrings(raw, escapeToSingleLine);
+  const lines = [graph.title, '', renderTopologyDiagram(graph)];
+  const columnsWithNotes = graph.columns.filter((c) => c.notes.length > 0);
+  if (columnsWithNotes.length > 0)
+    lines.push('', ...columnsWithNotes.flatMap((c) => c.notes.map((n) => `${c.name}: ${n}`)));
+  for (const p of graph.paths) lines.push('', p.head, `  request  ${p.request}`, `  reply    ${p.reply}`);
+  return lines.join('\n');
 }
 
 /** Draws segments as horizontal lines with the nodes attached. */
-export function drawingText({ columns, rows }: Pick<Graph, 'columns' | 'rows'>): string {
+export function renderTopologyDiagram({ columns, rows }: Pick<Graph, 'columns' | 'rows'>): string {
   const left = Math.max(...rows.flatMap((r) => [r.segment, ...r.subnets].map((t) => stringWidth(t)))) + 2;
   const widths = columns.map((c, i) =>
     Math.max(
@@ -26,10 +27,10 @@ export function drawingText({ columns, rows }: Pick<Graph, 'columns' | 'rows'>):
       ...rows.flatMap((r) => (r.ends[i] ?? []).map((t) => stringWidth(t) + 2)),
     ),
   );
-  const last = columns.map((_, i) => rows.findLastIndex((r) => r.ends[i] !== undefined));
+  const lastRowIndexes = columns.map((_, i) => rows.findLastIndex((r) => r.ends[i] !== undefined));
   const line = (head: string, cells: readonly string[], fill = ' ') =>
-    `${padded(head, left, fill)}${cells.map((c, i) => padded(c, (widths[i] ?? 0) + GAP, fill)).join('')}`.trimEnd();
-  const out = [
+    `${padToWidth(head, left, fill)}${cells.map((c, i) => padToWidth(c, (widths[i] ?? 0) + GAP, fill)).join('')}`.trimEnd();
+  const lines = [
     line(
       '',
       columns.map((c) => c.name),
@@ -44,20 +45,20 @@ export function drawingText({ columns, rows }: Pick<Graph, 'columns' | 'rows'>):
     ),
   ];
   rows.forEach((row, r) => {
-    const wire = columns.map((_, i) => {
+    const junctions = columns.map((_, i) => {
       if (row.ends[i]) return '●';
-      return (last[i] ?? -1) > r ? '┼' : '─';
+      return (lastRowIndexes[i] ?? -1) > r ? '┼' : '─';
     });
-    out.push(line(`${row.segment} `, wire, '─'));
+    lines.push(line(`${row.segment} `, junctions, '─'));
     const height = Math.max(row.subnets.length, ...row.ends.map((e) => e?.length ?? 0), 1);
     for (let k = 0; k < height; k++) {
       const cells = columns.map((_, i) => {
-        const on = (last[i] ?? -1) > r ? '│' : ' ';
+        const stem = (lastRowIndexes[i] ?? -1) > r ? '│' : ' ';
         const text = row.ends[i]?.[k];
-        return text === undefined ? on : `${on} ${text}`;
+        return text === undefined ? stem : `${stem} ${text}`;
       });
-      out.push(line(row.subnets[k] ?? '', cells));
+      lines.push(line(row.subnets[k] ?? '', cells));
     }
   });
-  return out.join('\n');
+  return lines.join('\n');
 }

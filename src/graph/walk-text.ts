@@ -1,37 +1,44 @@
 import stringWidth from 'fast-string-width';
-import { padded } from '../columns.ts';
-import { mapStrings, visibleLine } from '../visible.ts';
+import { padToWidth } from '../columns.ts';
+import { escapeToSingleLine, mapStrings } from '../visible.ts';
 import type { PacketWalkthrough } from './packet-path.ts';
 import type { Hop, HopEndpoint, PacketAddresses } from './route.ts';
 
 /** Renders a packet's path as a sequence diagram, followed by a description of each hop. */
-export function walkText(raw: PacketWalkthrough): string {
-  const walk = mapStrings(raw, visibleLine);
-  const alike = walk.similarNodes.length > 0 ? [`  the same to ${walk.similarNodes.join(', ')}`] : [];
-  return [walk.title, ...alike, '', ...picture(walk), '', ...words(walk)].join('\n');
+export function renderWalkthrough(raw: PacketWalkthrough): string {
+  const walkthrough = mapStrings(raw, escapeToSingleLine);
+  const similar = walkthrough.similarNodes.length > 0 ? [`  the same to ${walkthrough.similarNodes.join(', ')}`] : [];
+  return [
+    walkthrough.title,
+    ...similar,
+    '',
+    ...drawSequenceDiagram(walkthrough),
+    '',
+    ...describeHops(walkthrough),
+  ].join('\n');
 }
 
 /** Formats a packet as `src → dst`, with its tunnel header if any. */
-function packetText({ src, dst, outer }: PacketAddresses): string {
+function formatPacket({ src, dst, outer }: PacketAddresses): string {
   return `${src} → ${dst}${outer ? `, in ${outer.kind} ${outer.src} → ${outer.dst}` : ''}`;
 }
 
 /** Draws nodes as columns, in the order the packet visits them, and hops as arrows. */
-function picture({ legs }: PacketWalkthrough): readonly string[] {
+function drawSequenceDiagram({ legs }: PacketWalkthrough): readonly string[] {
   const hops = legs.flatMap((leg) => leg.hops);
   const nodes = [...new Set(hops.flatMap((h) => [h.from.node, h.to.node]))];
   const widths = nodes.map((name) => Math.max(stringWidth(name), 8) + 4);
   const starts = widths.map((_, i) => widths.slice(0, i).reduce((sum, w) => sum + w, 0));
-  const line = nodes.map((name, i) => padded(name, widths[i] ?? 0)).join('');
+  const line = nodes.map((name, i) => padToWidth(name, widths[i] ?? 0)).join('');
   return [
     line.trimEnd(),
-    ...hops.map((hop, i) => `${arrow(hop, i + 1, nodes, starts, widths)}  ${packetText(hop.packet)}`),
+    ...hops.map((hop, i) => `${drawArrow(hop, i + 1, nodes, starts, widths)}  ${formatPacket(hop.packet)}`),
   ];
 }
 
-function arrow(
+function drawArrow(
   hop: Hop,
-  number: number,
+  hopNumber: number,
   nodes: readonly string[],
   starts: readonly number[],
   widths: readonly number[],
@@ -42,25 +49,25 @@ function arrow(
   );
   const [left, right] = [Math.min(from, to), Math.max(from, to)];
   for (let i = left + 1; i < right; i++) cells[i] = starts.includes(i) ? '┼' : '─';
-  const label = ` ${number} `;
-  const at = left + Math.max(1, Math.floor((right - left - label.length) / 2));
-  for (const [i, c] of [...label].entries()) cells[at + i] = c;
+  const label = ` ${hopNumber} `;
+  const labelStart = left + Math.max(1, Math.floor((right - left - label.length) / 2));
+  for (const [i, c] of [...label].entries()) cells[labelStart + i] = c;
   if (to > from) cells[right - 1] = '▶';
   else cells[left + 1] = '◀';
   return cells.join('');
 }
 
-function words({ legs }: PacketWalkthrough): readonly string[] {
-  let number = 0;
+function describeHops({ legs }: PacketWalkthrough): readonly string[] {
+  let hopNumber = 0;
   return legs.flatMap((leg) => [
     `${leg.name}: ${leg.action}`,
     ...leg.hops.flatMap((hop) => {
-      number += 1;
+      hopNumber += 1;
       const bridged = hop.bridged.length > 0 ? `, bridged by ${hop.bridged.join(', ')}` : '';
-      const where = ` on ${hop.segment}${bridged}`;
+      const location = ` on ${hop.segment}${bridged}`;
       return [
-        `  ${number}  ${endText(hop.from)} → ${endText(hop.to)}${where}`,
-        `     packet  ${packetText(hop.packet)}`,
+        `  ${hopNumber}  ${formatEndpoint(hop.from)} → ${formatEndpoint(hop.to)}${location}`,
+        `     packet  ${formatPacket(hop.packet)}`,
         `     why     ${hop.why}`,
       ];
     }),
@@ -71,6 +78,6 @@ function words({ legs }: PacketWalkthrough): readonly string[] {
   ]);
 }
 
-function endText({ node, link, mac }: HopEndpoint): string {
+function formatEndpoint({ node, link, mac }: HopEndpoint): string {
   return `${node} ${[link, mac === '' ? '' : `(${mac})`].filter((t) => t !== '').join(' ')}`.trimEnd();
 }

@@ -2,10 +2,10 @@ import { ok } from '../result.ts';
 import type { ConfigFileSource } from './files.ts';
 import type { ImportNotes } from './notes.ts';
 import type { ConfigStatement, Omission } from './syntax-tree.ts';
-import { tokensOf, withoutComment } from './words.ts';
+import { stripConfigComment, tokenizeConfigLine } from './words.ts';
 
 /** Wraps a file source so that the given statements are commented out and reported. */
-export function omitting(
+export function withOmissions(
   files: ConfigFileSource,
   omissions: readonly Omission[],
   notes: ImportNotes,
@@ -14,33 +14,46 @@ export function omitting(
   return {
     ...files,
     take: (file) => {
-      const own = omissions.filter(({ at }) => at.place.file === file.local);
-      const taken = files.take(file);
-      return taken.ok && own.length > 0 ? ok(commented(taken.value, own, notes)) : taken;
+      const fileOmissions = omissions.filter(({ at: statement }) => statement.place.file === file.local);
+      const result = files.take(file);
+      return result.ok && fileOmissions.length > 0 ? ok(commentOut(result.value, fileOmissions, notes)) : result;
     },
   };
 }
 
-function commented(bytes: Buffer, omissions: readonly Omission[], notes: ImportNotes): Buffer {
+function commentOut(bytes: Buffer, omissions: readonly Omission[], notes: ImportNotes): Buffer {
   // latin1 round-trips arbitrary bytes.
   const lines = bytes.toString('latin1').split('\n');
-  const given = [...lines];
+  const originalLines = [...lines];
   /** Keyed by reason, then by line number. */
-  const done = new Map<string, Map<number, ConfigStatement>>();
+  const commentedByReason = new Map<string, Map<number, ConfigStatement>>();
   for (const omission of omissions) {
-    const { at, text } = omission;
-    const all = [at, ...(omission.with ?? []).filter(({ place }) => place.file === at.place.file)];
-    const tail = all.length === 1 ? tailOf(given[at.place.line - 1] ?? '', at) : undefined;
-    if (tail !== undefined) lines[at.place.line - 1] = tail;
-    else if (!all.every((each) => isAlone(given.slice(each.place.line - 1, each.until), each))) continue;
-    else for (const { place, until } of all) for (let i = place.line - 1; i < until; i++) lines[i] = `#${given[i]}`;
-    const same = done.get(text) ?? new Map<number, ConfigStatement>();
-    done.set(text, same.set(at.place.line, at));
+    const { at: statement, text } = omission;
+    const statements = [
+      statement,
+      ...(omission.with ?? []).filter(({ place: location }) => location.file === statement.place.file),
+    ];
+    const editedLine =
+      statements.length === 1
+        ? commentOutAfterBrace(originalLines[statement.place.line - 1] ?? '', statement)
+        : undefined;
+    if (editedLine !== undefined) lines[statement.place.line - 1] = editedLine;
+    else if (
+      !statements.every((current) =>
+        occupiesEntireLines(originalLines.slice(current.place.line - 1, current.until), current),
+      )
+    )
+      continue;
+    else
+      for (const { place: location, until: endLine } of statements)
+        for (let i = location.line - 1; i < endLine; i++) lines[i] = `#${originalLines[i]}`;
+    const byLine = commentedByReason.get(text) ?? new Map<number, ConfigStatement>();
+    commentedByReason.set(text, byLine.set(statement.place.line, statement));
   }
-  for (const [text, same] of done) {
-    const [first] = same.values();
-    const more = same.size === 1 ? '' : ` (and ${same.size - 1} more in this file)`;
-    notes.lose(first?.place, `"${first?.words.join(' ')}"${more} is commented out in the lab's copy: ${text}`);
+  for (const [text, byLine] of commentedByReason) {
+    const [first] = byLine.values();
+    const countSuffix = byLine.size === 1 ? '' : ` (and ${byLine.size - 1} more in this file)`;
+    notes.lose(first?.place, `"${first?.words.join(' ')}"${countSuffix} is commented out in the lab's copy: ${text}`);
   }
   return Buffer.from(lines.join('\n'), 'latin1');
 }
@@ -49,26 +62,30 @@ function commented(bytes: Buffer, omissions: readonly Omission[], notes: ImportN
  * Comments out a statement that follows an opening brace on a latin1 line, as in `authentication { // a C-style
  * comment`. Returns undefined if anything else follows the brace.
  */
-function tailOf(line: string, { words, place, until, block }: ConfigStatement): string | undefined {
-  const plain = withoutComment(line);
-  const at = plain.lastIndexOf('{') + 1;
-  if (at === 0 || block || until !== place.line || /["']/.test(plain.slice(at))) return undefined;
-  const behind = tokensOf(plain.slice(at)).tokens.map((t) =>
+function commentOutAfterBrace(
+  line: string,
+  { words: tokens, place: location, until: endLine, block }: ConfigStatement,
+): string | undefined {
+  const code = stripConfigComment(line);
+  const start = code.lastIndexOf('{') + 1;
+  if (start === 0 || block || endLine !== location.line || /["']/.test(code.slice(start))) return undefined;
+  const trailingTokens = tokenizeConfigLine(code.slice(start)).tokens.map((t) =>
     'word' in t ? Buffer.from(t.word, 'latin1').toString() : t.brace,
   );
-  return behind.join(' ') === words.join(' ') ? `${line.slice(0, at)}#${line.slice(at)}` : undefined;
+  return trailingTokens.join(' ') === tokens.join(' ') ? `${line.slice(0, start)}#${line.slice(start)}` : undefined;
 }
 
 /** Returns whether these latin1 lines contain only the statement and its block. */
-function isAlone(lines: readonly string[], { words }: ConfigStatement): boolean {
-  const tokens = lines.flatMap((line) => tokensOf(withoutComment(line)).tokens);
+function occupiesEntireLines(lines: readonly string[], { words }: ConfigStatement): boolean {
+  const tokens = lines.flatMap((line) => tokenizeConfigLine(stripConfigComment(line)).tokens);
   const [first] = tokens;
   if (words[0] === '}') return tokens.length === 1;
   let depth = 0;
-  const closings = tokens.filter((token, i) => {
+  const earlyClosings = tokens.filter((token, i) => {
     if ('brace' in token) depth += token.brace === '{' ? 1 : -1;
     return 'brace' in token && depth === 0 && i < tokens.length - 1;
   });
-  const begins = first !== undefined && 'word' in first && Buffer.from(first.word, 'latin1').toString() === words[0];
-  return begins && depth === 0 && closings.length === 0;
+  const startsWithKeyword =
+    first !== undefined && 'word' in first && Buffer.from(first.word, 'latin1').toString() === words[0];
+  return startsWithKeyword && depth === 0 && earlyClosings.length === 0;
 }

@@ -1,14 +1,14 @@
 import { existsSync, statSync } from 'node:fs';
 import { basename, join, normalize, resolve } from 'node:path';
-import { megabytes, takeFile } from '../lab/take.ts';
+import { formatFileSize, readFileSafely } from '../lab/take.ts';
 import { getCopyMode } from '../permissions.ts';
 import type { DirectorConfig } from './conf.ts';
-import { HOME_OF_CONF, localOf, realFolder } from './files.ts';
+import { KEEPALIVED_CONF_DIR, resolveConfigFolder, toLocalConfigPath } from './files.ts';
 import type { CopiedFiles } from './given.ts';
-import { isAbsent } from './health.ts';
+import { isProgramMissing } from './health.ts';
 import { IMPORT_LIMITS } from './limits.ts';
 import type { ImportNotes } from './notes.ts';
-import { soughtBy } from './read-director.ts';
+import { findWatchedProcess } from './read-director.ts';
 import type { PreprocessedConfig } from './reader.ts';
 
 /** A file that the import writes next to the lab file. */
@@ -46,13 +46,15 @@ export function takeCopies(
   notes: ImportNotes,
 ): Taken {
   const [main, ...included] = conf.files;
-  const folder = realFolder(director.file);
+  const folder = resolveConfigFolder(director.file);
   const files: Record<string, string> = {};
   const written: Written[] = [];
   let remainingBytes = MAX_TOTAL_BYTES;
   const addCopy = (nodePath: string, original: string, bytes: Buffer, mode: number): string => {
     remainingBytes -= bytes.length;
-    const relativePath = nodePath.slice(nodePath.startsWith(`${HOME_OF_CONF}/`) ? HOME_OF_CONF.length + 1 : 1);
+    const relativePath = nodePath.slice(
+      nodePath.startsWith(`${KEEPALIVED_CONF_DIR}/`) ? KEEPALIVED_CONF_DIR.length + 1 : 1,
+    );
     const path = join(targetFolder, relativePath);
     if (!written.some((w) => w.path === path)) written.push({ path, original, bytes, mode: getCopyMode(mode) });
     return `./${path}`;
@@ -63,32 +65,32 @@ export function takeCopies(
     files[nodePath] = addCopy(nodePath, original, bytes, mode);
   };
   const keepalived = main
-    ? addCopy(join(HOME_OF_CONF, 'keepalived.conf'), main.local, main.bytes, getConfigMode(main.local))
+    ? addCopy(join(KEEPALIVED_CONF_DIR, 'keepalived.conf'), main.local, main.bytes, getConfigMode(main.local))
     : '';
   for (const file of included) addNodeFile(file.there, file.local, file.bytes, getConfigMode(file.local));
   const programs = new Map<string, string | undefined>();
-  for (const { path, at } of director.programs) {
+  for (const { path, at: statement } of director.programs) {
     if (!path?.startsWith('/') || programs.has(path)) continue;
-    const localPath = [localOf(path, folder), join(folder, path), join(folder, basename(path))]
+    const localPath = [toLocalConfigPath(path, folder), join(folder, path), join(folder, basename(path))]
       .map((p) => resolve(p))
       .find((p) => (allowOutside || p.startsWith(`${folder}/`)) && existsSync(p));
     if (localPath === undefined) continue;
-    const script = takeFile(localPath, { within: allowOutside ? undefined : folder, most: IMPORT_LIMITS.bytes });
+    const script = readFileSafely(localPath, { within: allowOutside ? undefined : folder, most: IMPORT_LIMITS.bytes });
     if (!script.ok) {
-      notes.lose(at.place, `the program ${path} ${script.error}; it is not copied`);
+      notes.lose(statement.place, `the program ${path} ${script.error}; it is not copied`);
       continue;
     }
     addNodeFile(path, localPath, script.value.bytes, script.value.mode);
-    programs.set(path, soughtBy(script.value.bytes.toString('utf8')));
+    programs.set(path, findWatchedProcess(script.value.bytes.toString('utf8')));
   }
   if (remainingBytes < 0)
     notes.wrongFile(
       director.file,
-      `has more than ${megabytes(MAX_TOTAL_BYTES)} including its scripts and included files, which is the limit for lab import`,
+      `has more than ${formatFileSize(MAX_TOTAL_BYTES)} including its scripts and included files, which is the limit for lab import`,
     );
-  for (const { path, at } of director.programs.filter((p) => isAbsent(p, new Set(programs.keys()))))
+  for (const { path, at: statement } of director.programs.filter((p) => isProgramMissing(p, new Set(programs.keys()))))
     notes.lose(
-      at.place,
+      statement.place,
       `the program ${path} is not in the configuration's folder, so keepalived will not find it in the lab`,
     );
   return { copies: { keepalived, files }, written, programs };

@@ -1,4 +1,4 @@
 /** Converts an alias such as eth0:1 to its device name. */
-export function plainDevice(name: string): string {
+export function stripDeviceAlias(name: string): string {
   return name.replace(/:.*$/, '');
 }

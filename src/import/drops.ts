@@ -1,52 +1,62 @@
-import { type GeneratedLine, type ImportExclusions, type ImportInput, keyOf, serviceWords } from './given.ts';
-import { failingCheck } from './health.ts';
-import { duplicates } from './omissions.ts';
-import { isLocalAlone, isUnconfigured } from './parties.ts';
-import { tunnelOf } from './tunnels.ts';
+import {
+  describeVirtualServer,
+  type GeneratedLine,
+  getOriginKey,
+  type ImportExclusions,
+  type ImportInput,
+} from './given.ts';
+import { findFailingHealthCheck } from './health.ts';
+import { findDuplicateServers } from './omissions.ts';
+import { isLocalOnlyService, isUnconfiguredPeer } from './parties.ts';
+import { getCommonTunnel } from './tunnels.ts';
 
 /** Finds the instances and services that cannot be imported at all, with the reason for each. */
-export function firstDropped(given: ImportInput): ImportExclusions {
-  const dropped = new Map<string, { place: GeneratedLine['place']; text: string }>();
-  for (const { name, instance } of given.shared) {
-    const why =
+export function findInitialExclusions(input: ImportInput): ImportExclusions {
+  const exclusions = new Map<string, { place: GeneratedLine['place']; text: string }>();
+  for (const { name, instance } of input.shared) {
+    const reason =
       instance.beyond ??
       (instance.vips.length === 0 ? { place: instance.place, text: 'it has no virtual addresses' } : undefined);
-    if (why)
-      dropped.set(keyOf({ kind: 'instance', name }), {
-        place: why.place,
-        text: `instance "${instance.name}" was not imported: ${why.text}`,
+    if (reason)
+      exclusions.set(getOriginKey({ kind: 'instance', name }), {
+        place: reason.place,
+        text: `instance "${instance.name}" was not imported: ${reason.text}`,
       });
   }
-  const lost = given.shared.filter((s) => dropped.has(keyOf({ kind: 'instance', name: s.name })));
-  const directors = given.parties.filter((p) => !isUnconfigured(p, given.parties)).map((p) => p.director);
-  for (const { name, virtual } of given.services) {
-    const mover = lost.find((s) => s.instance.vips.some((v) => v.address.text === virtual.vip.text));
-    const [odd] = [...virtual.unsupported, ...duplicates(virtual)];
-    const why =
-      virtual.beyond ??
-      (odd && { place: odd.at.place, text: odd.text }) ??
-      (isLocalAlone(directors, virtual)
+  const excludedInstances = input.shared.filter((s) =>
+    exclusions.has(getOriginKey({ kind: 'instance', name: s.name })),
+  );
+  const directors = input.parties.filter((p) => !isUnconfiguredPeer(p, input.parties)).map((p) => p.director);
+  for (const { name, virtual: service } of input.services) {
+    const excludedOwner = excludedInstances.find((s) =>
+      s.instance.vips.some((v) => v.address.text === service.vip.text),
+    );
+    const [unsupported] = [...service.unsupported, ...findDuplicateServers(service)];
+    const reason =
+      service.beyond ??
+      (unsupported && { place: unsupported.at.place, text: unsupported.text }) ??
+      (isLocalOnlyService(directors, service)
         ? {
-            place: virtual.place,
+            place: service.place,
             text: 'each director forwards it to a different single server, probably itself, but a lab requires the same real servers on all directors',
           }
         : undefined) ??
-      failingCheck(virtual, given.programs) ??
-      (mover && {
-        place: virtual.place,
-        text: `its VIP belongs to instance "${mover.instance.name}", which was not imported`,
+      findFailingHealthCheck(service, input.programs) ??
+      (excludedOwner && {
+        place: service.place,
+        text: `its VIP belongs to instance "${excludedOwner.instance.name}", which was not imported`,
       }) ??
-      (tunnelOf(virtual) === 'unknown'
+      (getCommonTunnel(service) === 'unknown'
         ? {
-            place: virtual.place,
+            place: service.place,
             text: 'a lab file supports one tunnel type per service: ipip, gre, or gue on port 6080',
           }
         : undefined);
-    if (why)
-      dropped.set(keyOf({ kind: 'service', name }), {
-        place: why.place,
-        text: `${serviceWords(virtual)} was not imported: ${why.text}`,
+    if (reason)
+      exclusions.set(getOriginKey({ kind: 'service', name }), {
+        place: reason.place,
+        text: `${describeVirtualServer(service)} was not imported: ${reason.text}`,
       });
   }
-  return dropped;
+  return exclusions;
 }

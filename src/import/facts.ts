@@ -1,9 +1,9 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { takeFile } from '../lab/take.ts';
+import { readFileSafely } from '../lab/take.ts';
 import { type Address, isLinkLocal, isLoopback, parseAddress, parseSubnet } from '../net/cidr.ts';
 import { IMPORT_LIMITS } from './limits.ts';
-import { type FirewallMark, marksIn } from './marks.ts';
+import { type FirewallMark, parseFirewallMarks } from './marks.ts';
 import type { ImportNotes } from './notes.ts';
 
 /** A machine's addresses, routes and firewall marks. */
@@ -15,45 +15,48 @@ export interface MachineFacts {
 }
 
 /** File name parts that describe the content rather than the machine. */
-const CONTENT =
+const CONTENT_SUFFIX =
   /^(ip|ip4|ip6|4|6|a|r|j|addr|addrs|address|addresses|route|routes|show|list|json|txt|out|log|iptables|ip6tables|save|nft|nftables|ruleset|rules|firewall|mangle|sh|conf)$/;
 
 /**
  * Reads a folder of `ip addr` and `ip route` output (text or JSON) and firewall rules. Each file or subfolder name
  * starts with the machine's name: `lb1.txt`, `lb1-addr.json`, `lb1/route`.
  */
-export function readFacts(folder: string, notes: ImportNotes): readonly MachineFacts[] {
+export function readMachineFacts(folder: string, notes: ImportNotes): readonly MachineFacts[] {
   const machines = new Map<
     string,
     { addresses: MachineFacts['addresses'][number][]; routes: MachineFacts['routes'][number][]; marks: FirewallMark[] }
   >();
-  for (const { machine, file } of filesIn(folder, notes)) {
-    const taken = takeFile(file, { within: undefined, most: IMPORT_LIMITS.bytes });
-    if (taken.ok) notes.addInput(file, taken.value.bytes.toString());
-    if (!taken.ok) {
-      notes.wrongFile(file, taken.error);
+  for (const { machine, file } of listFactFiles(folder, notes)) {
+    const result = readFileSafely(file, { within: undefined, most: IMPORT_LIMITS.bytes });
+    if (result.ok) notes.addInput(file, result.value.bytes.toString());
+    if (!result.ok) {
+      notes.wrongFile(file, result.error);
       continue;
     }
-    const own = machines.get(machine) ?? { addresses: [], routes: [], marks: [] };
-    machines.set(machine, own);
-    const text = taken.value.bytes.toString('utf8');
-    const marks = marksIn(text, (line, why) => notes.lose({ file, line }, why));
-    own.marks.push(...marks);
-    const found = /^\s*\[/.test(text) ? readJson(text) : readPlain(text);
-    if (marks.length + (found?.addresses.length ?? 0) + (found?.routes.length ?? 0) === 0)
+    const facts = machines.get(machine) ?? { addresses: [], routes: [], marks: [] };
+    machines.set(machine, facts);
+    const text = result.value.bytes.toString('utf8');
+    const marks = parseFirewallMarks(text, (line, reason) => notes.lose({ file, line }, reason));
+    facts.marks.push(...marks);
+    const parsed = /^\s*\[/.test(text) ? parseIpJson(text) : parseIpText(text);
+    if (marks.length + (parsed?.addresses.length ?? 0) + (parsed?.routes.length ?? 0) === 0)
       notes.lose(
         { file, line: 1 },
         'this file contains no addresses, gateway routes or destination-based firewall marks (expected the output of ip addr, ip route, iptables-save or nft list ruleset)',
       );
-    own.addresses.push(
-      ...(found?.addresses ?? []).filter((f) => !own.addresses.some((o) => o.address.text === f.address.text)),
+    facts.addresses.push(
+      ...(parsed?.addresses ?? []).filter((f) => !facts.addresses.some((o) => o.address.text === f.address.text)),
     );
-    own.routes.push(...(found?.routes ?? []));
+    facts.routes.push(...(parsed?.routes ?? []));
   }
-  return [...machines].map(([name, found]) => ({ name, ...found }));
+  return [...machines].map(([name, parsed]) => ({ name, ...parsed }));
 }
 
-function filesIn(folder: string, notes: ImportNotes): readonly { readonly machine: string; readonly file: string }[] {
+function listFactFiles(
+  folder: string,
+  notes: ImportNotes,
+): readonly { readonly machine: string; readonly file: string }[] {
   try {
     return readdirSync(folder, { withFileTypes: true })
       .slice(0, IMPORT_LIMITS.files)
@@ -63,7 +66,7 @@ function filesIn(folder: string, notes: ImportNotes): readonly { readonly machin
           ? readdirSync(join(folder, entry.name))
               .slice(0, IMPORT_LIMITS.files)
               .map((name) => ({ machine: entry.name, file: join(folder, entry.name, name) }))
-          : [{ machine: machineOf(entry.name), file: join(folder, entry.name) }],
+          : [{ machine: getMachineName(entry.name), file: join(folder, entry.name) }],
       );
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
@@ -78,10 +81,10 @@ function describeFolderError(code: string | undefined): string {
   return 'cannot be read';
 }
 
-function machineOf(name: string): string {
+function getMachineName(name: string): string {
   const parts = name.split(/([-_.])/);
   let end = parts.length;
-  while (end > 2 && CONTENT.test(parts[end - 1] ?? '')) end -= 2;
+  while (end > 2 && CONTENT_SUFFIX.test(parts[end - 1] ?? '')) end -= 2;
   return parts.slice(0, end).join('');
 }
 
@@ -92,7 +95,7 @@ function isUsable(address: Address, dev: string): boolean {
 }
 
 /** Reads `ip addr`, `ip -o addr`, `ip -br addr` and `ip route` (ip-address(8), ip-route(8)). */
-function readPlain(text: string): NetworkFacts {
+function parseIpText(text: string): NetworkFacts {
   const addresses: MachineFacts['addresses'][number][] = [];
   const routes: MachineFacts['routes'][number][] = [];
   let dev = '';
@@ -100,12 +103,12 @@ function readPlain(text: string): NetworkFacts {
     const head = /^\d+: ([^\s:@]+)(?:@\S+)?:?\s/.exec(line);
     const brief = /^([A-Za-z][^\s@]*)(?:@\S+)?\s+(?:UP|DOWN|UNKNOWN)\s+(.*)$/.exec(line);
     if (head?.[1]) dev = head[1];
-    const texts = brief ? (brief[2] ?? '').split(/\s+/) : [...line.matchAll(/\binet6? (\S+)/g)].map((m) => m[1] ?? '');
-    for (const each of texts) {
-      const subnet = parseSubnet(each);
-      const on = brief?.[1] ?? dev;
-      if (subnet && isUsable(subnet.address, on))
-        addresses.push({ address: subnet.address, prefix: subnet.prefix, dev: on });
+    const cidrs = brief ? (brief[2] ?? '').split(/\s+/) : [...line.matchAll(/\binet6? (\S+)/g)].map((m) => m[1] ?? '');
+    for (const cidr of cidrs) {
+      const subnet = parseSubnet(cidr);
+      const device = brief?.[1] ?? dev;
+      if (subnet && isUsable(subnet.address, device))
+        addresses.push({ address: subnet.address, prefix: subnet.prefix, dev: device });
     }
     const [, to, via] = /^(default|[0-9a-f.:]+(?:\/\d+)?) via (\S+)/.exec(line.trim()) ?? [];
     const gateway = parseAddress(via ?? '');
@@ -115,14 +118,14 @@ function readPlain(text: string): NetworkFacts {
 }
 
 /** Reads `ip -j addr` and `ip -j route`. */
-function readJson(text: string): NetworkFacts | undefined {
+function parseIpJson(text: string): NetworkFacts | undefined {
   let rows: unknown;
   try {
     rows = JSON.parse(text);
   } catch {
     return undefined;
   }
-  const found = {
+  const parsed = {
     addresses: [] as MachineFacts['addresses'][number][],
     routes: [] as MachineFacts['routes'][number][],
   };
@@ -133,10 +136,10 @@ function readJson(text: string): NetworkFacts | undefined {
       const subnet = parseSubnet(`${String(local)}/${String(prefixlen)}`);
       const dev = String(ifname).split('@')[0] ?? '';
       if (subnet && isUsable(subnet.address, dev))
-        found.addresses.push({ address: subnet.address, prefix: subnet.prefix, dev });
+        parsed.addresses.push({ address: subnet.address, prefix: subnet.prefix, dev });
     }
     const via = parseAddress(typeof gateway === 'string' ? gateway : '');
-    if (typeof dst === 'string' && via && !isLinkLocal(via)) found.routes.push({ to: dst, via });
+    if (typeof dst === 'string' && via && !isLinkLocal(via)) parsed.routes.push({ to: dst, via });
   }
-  return found;
+  return parsed;
 }

@@ -1,13 +1,13 @@
 import { readdirSync, realpathSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import { takeFile } from '../lab/take.ts';
+import { readFileSafely } from '../lab/take.ts';
 import type { LabNode } from '../model/node.ts';
 import { fail, ok, type Result } from '../result.ts';
 import { IMPORT_LIMITS } from './limits.ts';
-import { shownPath } from './source-location.ts';
+import { toDisplayPath } from './source-location.ts';
 
 /** keepalived's configuration folder on the original machine. It maps to the folder of the imported file. */
-export const HOME_OF_CONF = '/etc/keepalived';
+export const KEEPALIVED_CONF_DIR = '/etc/keepalived';
 
 /** A configuration file's path on this machine and on the original machine. */
 export interface ConfigFilePath {
@@ -26,39 +26,49 @@ export interface ConfigFileSource {
 }
 
 /** Reads from the folder of the main configuration file, or from anywhere with `allowOutside`. */
-export function filesBeside(main: string, { allowOutside }: { readonly allowOutside: boolean }): ConfigFileSource {
-  const folder = realFolder(main);
+export function createDiskFileSource(
+  main: string,
+  { allowOutside }: { readonly allowOutside: boolean },
+): ConfigFileSource {
+  const folder = resolveConfigFolder(main);
   return {
     find: (path) => {
-      const wild = /[*?[{]/.test(basename(path));
-      return expand(localOf(path, folder)).map((local) => ({
+      const hasWildcard = /[*?[{]/.test(basename(path));
+      return expandGlob(toLocalConfigPath(path, folder)).map((local) => ({
         local,
-        there: wild ? join(dirname(path), basename(local)) : path,
+        there: hasWildcard ? join(dirname(path), basename(local)) : path,
       }));
     },
-    take: ({ local }) => {
-      const taken = takeFile(local, { within: allowOutside ? undefined : folder, most: IMPORT_LIMITS.bytes });
-      return taken.ok ? ok(taken.value.bytes) : fail(outsideWords(taken.error));
+    take: ({ local: localPath }) => {
+      const result = readFileSafely(localPath, {
+        within: allowOutside ? undefined : folder,
+        most: IMPORT_LIMITS.bytes,
+      });
+      return result.ok ? ok(result.value.bytes) : fail(rewordOutsideError(result.error));
     },
-    missing: (path) => `file not found at ${shownPath(localOf(path, folder))}; copy it there to import it`,
+    missing: (path) =>
+      `file not found at ${toDisplayPath(toLocalConfigPath(path, folder))}; copy it there to import it`,
   };
 }
 
 /** Reads from a director's custom keepalived.conf and `files`. `folder` contains the lab file. */
-export function filesOf(
+export function createNodeFileSource(
   { keepalived, files }: Pick<LabNode, 'keepalived' | 'files'>,
   folder: string,
 ): ConfigFileSource {
-  const held = { ...files, ...(keepalived ? { [join(HOME_OF_CONF, 'keepalived.conf')]: keepalived } : {}) };
+  const nodeFiles = { ...files, ...(keepalived ? { [join(KEEPALIVED_CONF_DIR, 'keepalived.conf')]: keepalived } : {}) };
   return {
     find: (path) => {
-      const pattern = patternOf(basename(path));
-      return Object.entries(held)
-        .filter(([there]) => there === path || (dirname(there) === dirname(path) && pattern?.test(basename(there))))
-        .map(([there, file]) => ({ there, local: join(folder, file.path) }));
+      const pattern = compileGlob(basename(path));
+      return Object.entries(nodeFiles)
+        .filter(
+          ([originalPath]) =>
+            originalPath === path || (dirname(originalPath) === dirname(path) && pattern?.test(basename(originalPath))),
+        )
+        .map(([originalPath, file]) => ({ there: originalPath, local: join(folder, file.path) }));
     },
-    take: ({ there }) => {
-      const file = Object.hasOwn(held, there) ? held[there] : undefined;
+    take: ({ there: originalPath }) => {
+      const file = Object.hasOwn(nodeFiles, originalPath) ? nodeFiles[originalPath] : undefined;
       return file ? ok(Buffer.from(file.base64, 'base64')) : fail('does not exist');
     },
     missing: (path) => `the lab does not provide ${path} to the node`,
@@ -66,12 +76,14 @@ export function filesOf(
 }
 
 /** Maps a path under /etc/keepalived to the local configuration folder. Other paths are unchanged. */
-export function localOf(path: string, folder: string): string {
-  return path.startsWith(`${HOME_OF_CONF}/`) ? resolve(folder, path.slice(HOME_OF_CONF.length + 1)) : path;
+export function toLocalConfigPath(path: string, folder: string): string {
+  return path.startsWith(`${KEEPALIVED_CONF_DIR}/`)
+    ? resolve(folder, path.slice(KEEPALIVED_CONF_DIR.length + 1))
+    : path;
 }
 
 /** Returns a file's folder with symlinks resolved, or unresolved if it does not exist. */
-export function realFolder(file: string): string {
+export function resolveConfigFolder(file: string): string {
   try {
     return realpathSync(dirname(resolve(file)));
   } catch {
@@ -79,17 +91,17 @@ export function realFolder(file: string): string {
   }
 }
 
-function outsideWords(why: string): string {
-  return why.startsWith('is outside the lab')
+function rewordOutsideError(reason: string): string {
+  return reason.startsWith('is outside the lab')
     ? 'is outside the configuration folder; use --allow-outside to permit this'
-    : why;
+    : reason;
 }
 
 /** Expands wildcards in the last path component, in shell order. */
-function expand(path: string): readonly string[] {
+function expandGlob(path: string): readonly string[] {
   const [folder, name] = [dirname(path), basename(path)];
   if (!/[*?[{]/.test(name)) return exists(path) ? [path] : [];
-  const pattern = patternOf(name);
+  const pattern = compileGlob(name);
   const matches = (entry: string) => pattern?.test(entry) === true;
   try {
     return readdirSync(folder, { withFileTypes: true })
@@ -113,19 +125,19 @@ function exists(path: string): boolean {
  * Compiles a glob(7) pattern for one path component. Returns undefined if it is invalid. The text after each star is
  * matched atomically at its first occurrence, to avoid catastrophic backtracking.
  */
-function patternOf(glob: string): RegExp | undefined {
+function compileGlob(glob: string): RegExp | undefined {
   const parts = glob.match(/\*+|\?|\[[^\]]+\]|\{[^{}]*\}|[^*?[{]+|./g) ?? [];
-  const plain = (text: string) => text.replaceAll(/[.+^$()|[\]{}\\*?]/g, '\\$&');
-  const one = (part: string) => {
+  const escapeLiteral = (text: string) => text.replaceAll(/[.+^$()|[\]{}\\*?]/g, '\\$&');
+  const translatePart = (part: string) => {
     if (part === '?') return '[^/]';
     if (/^\[.+\]$/.test(part)) return `[${part.slice(1, -1).replace(/^!/, '^').replaceAll('\\', '\\\\')}]`;
-    if (/^\{.*\}$/.test(part)) return `(?:${part.slice(1, -1).split(',').map(plain).join('|')})`;
-    return plain(part);
+    if (/^\{.*\}$/.test(part)) return `(?:${part.slice(1, -1).split(',').map(escapeLiteral).join('|')})`;
+    return escapeLiteral(part);
   };
   const pieces = [''];
   for (const part of parts)
     if (part.startsWith('*')) pieces.push('');
-    else pieces.push(`${pieces.pop() ?? ''}${one(part)}`);
+    else pieces.push(`${pieces.pop() ?? ''}${translatePart(part)}`);
   const [first = '', ...others] = pieces;
   const end = others.pop();
   const middle = others.map((piece, i) => `(?=([^/]*?${piece}))\\${i + 1}`).join('');

@@ -53,11 +53,15 @@ export type ImportExclusions = ReadonlyMap<
 >;
 
 /** Returns the key of an entry or of its part. */
-export function keyOf({ kind, name, part }: LineOrigin): string {
+export function getOriginKey({ kind, name, part }: LineOrigin): string {
   return `${kind}:${name}${part === undefined ? '' : `.${part}`}`;
 }
 
 /** Describes a service for messages, such as `service tcp 10.0.0.100:80`. */
-export function serviceWords({ vip, port, protocol }: Pick<VirtualServerConfig, 'vip' | 'port' | 'protocol'>): string {
+export function describeVirtualServer({
+  vip,
+  port,
+  protocol,
+}: Pick<VirtualServerConfig, 'vip' | 'port' | 'protocol'>): string {
   return `service ${protocol} ${vip.family === 6 ? `[${vip.text}]` : vip.text}:${port}`;
 }

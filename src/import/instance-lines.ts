@@ -1,12 +1,12 @@
-import { OWNER } from '../model/vrrp.ts';
+import { VRRP_OWNER_PRIORITY } from '../model/vrrp.ts';
 import type { ImportInput, LineOrigin, NamedVirtualServer } from './given.ts';
-import { isThere, quotedText } from './health.ts';
-import { type ImportNotes, placeText } from './notes.ts';
-import { bestMember, type SharedVrrpInstance } from './parties.ts';
+import { isProgramAvailable, quoteYamlScalar } from './health.ts';
+import { formatConfigLocation, type ImportNotes } from './notes.ts';
+import { findHighestPriorityMember, type SharedVrrpInstance } from './parties.ts';
 import type { Sheet } from './sheet.ts';
-import { programOf } from './statements.ts';
-import { addressText, quotedIf6, weightText } from './texts.ts';
-import { timeText } from './time-format.ts';
+import { getCommandProgram } from './statements.ts';
+import { formatYamlAddress, formatYamlWeight, quoteIfIpv6 } from './texts.ts';
+import { formatLabDuration } from './time-format.ts';
 import type { InferredTopology } from './topology.ts';
 
 /** The multicast group of VRRP (RFC 3768 §5.2.2). */
@@ -26,7 +26,7 @@ export function sayInstance(sheet: Sheet, of: Read, shared: SharedVrrpInstance):
   const at = (part: string) => ({ ...origin, part });
   const [first] = members;
   const wire = wireOfDevice(of, first?.party, instance.device);
-  sheet.say(`  # ${placeText(instance.place)}`, origin);
+  sheet.say(`  # ${formatConfigLocation(instance.place)}`, origin);
   sheet.say(`  ${name}:`, origin, { place: instance.place, guesses: members.flatMap((m) => m.guess ?? []) });
   sheet.say(`    on: ${wire ?? 'unknown'}`, origin);
   sheet.say(`    id: ${instance.id}`, origin);
@@ -35,7 +35,7 @@ export function sayInstance(sheet: Sheet, of: Read, shared: SharedVrrpInstance):
   // Of both families, the first address decides that of the adverts, if the version is said.
   if (instance.version === 3 || (families.size > 1 && advertised?.address.family === 6))
     sheet.say('    version: 3', origin);
-  sheet.say(`    advert: ${timeText(instance.advert)}`, origin);
+  sheet.say(`    advert: ${formatLabDuration(instance.advert)}`, origin);
   sheet.part(
     at('password'),
     instance.password === undefined ? undefined : `    password: ${JSON.stringify(instance.password)}`,
@@ -47,7 +47,7 @@ export function sayInstance(sheet: Sheet, of: Read, shared: SharedVrrpInstance):
     (v) => v.prefix !== undefined || !moves.some((s) => s.virtual.vip.text === v.address.text),
   );
   const texts = plain.map((v) =>
-    v.prefix === undefined ? addressText(v.address) : quotedIf6(`${v.address.text}/${v.prefix}`),
+    v.prefix === undefined ? formatYamlAddress(v.address) : quoteIfIpv6(`${v.address.text}/${v.prefix}`),
   );
   const isFirst = (s: NamedVirtualServer) => s.virtual.vip.family === advertised?.address.family;
   const named = [...moves.filter(isFirst), ...moves.filter((s) => !isFirst(s))].map((s) => s.name);
@@ -56,15 +56,21 @@ export function sayInstance(sheet: Sheet, of: Read, shared: SharedVrrpInstance):
   else if (instance.group !== undefined && instance.group !== STANDARD_GROUP)
     sheet.say(`    group: ${instance.group}`, origin);
   // State MASTER and priority 255 clear nopreempt, and state MASTER preempt_delay: the best director takes the addresses back.
-  const best = bestMember(shared);
-  if (!instance.preempt && !best?.instance.master && best?.priority !== OWNER) sheet.say('    preempt: false', origin);
+  const best = findHighestPriorityMember(shared);
+  if (!instance.preempt && !best?.instance.master && best?.priority !== VRRP_OWNER_PRIORITY)
+    sheet.say('    preempt: false', origin);
   else if (instance.preemptDelay > 0 && !best?.instance.master)
-    sheet.part(at('preempt'), `    preempt: ${timeText(instance.preemptDelay)}`, instance.place);
+    sheet.part(at('preempt'), `    preempt: ${formatLabDuration(instance.preemptDelay)}`, instance.place);
   const startup = Math.max(...members.map((m) => m.instance.startupDelay));
-  if (startup > 0) sheet.part(at('startup'), `    startup: ${timeText(startup)}`, instance.place);
-  if (instance.refresh > 0) sheet.part(at('refresh'), `    refresh: ${timeText(instance.refresh)}`, instance.place);
+  if (startup > 0) sheet.part(at('startup'), `    startup: ${formatLabDuration(startup)}`, instance.place);
+  if (instance.refresh > 0)
+    sheet.part(at('refresh'), `    refresh: ${formatLabDuration(instance.refresh)}`, instance.place);
   if (instance.sync !== undefined)
-    sheet.part(at('sync'), `    sync: ${quotedText(instance.sync.replaceAll(/[^A-Za-z0-9_-]/g, '_'))}`, instance.place);
+    sheet.part(
+      at('sync'),
+      `    sync: ${quoteYamlScalar(instance.sync.replaceAll(/[^A-Za-z0-9_-]/g, '_'))}`,
+      instance.place,
+    );
   if (instance.syncDaemon) sheet.part(at('syncdaemon'), '    syncdaemon: true', instance.place);
   if (instance.vmac) sheet.say(`    vmac: ${instance.vmac === 'all' ? 'true' : 'xmit_base'}`, origin);
   if (instance.promote) sheet.part(at('promote'), '    promote: true', instance.place);
@@ -73,9 +79,9 @@ export function sayInstance(sheet: Sheet, of: Read, shared: SharedVrrpInstance):
   sayTracks(sheet, of, shared);
 }
 
-function wireOfDevice({ net }: Read, party: string | undefined, device: string | undefined): string | undefined {
+function wireOfDevice({ net }: Read, director: string | undefined, device: string | undefined): string | undefined {
   const plain = (device ?? 'eth0').replace(/:.*$/, '');
-  return net.wires.find((w) => w.devices.get(party ?? '') === plain)?.name;
+  return net.wires.find((w) => w.devices.get(director ?? '') === plain)?.name;
 }
 
 function sayTracks(sheet: Sheet, of: Read, { name, instance, members }: SharedVrrpInstance): void {
@@ -87,16 +93,16 @@ function sayTracks(sheet: Sheet, of: Read, { name, instance, members }: SharedVr
       const wire = wireOfDevice(of, members[0]?.party, t.name);
       return wire === undefined
         ? []
-        : [{ part, place: t.place, text: `{ segment: ${wire}${weightText(t.weight ?? 0)} }` }];
+        : [{ part, place: t.place, text: `{ segment: ${wire}${formatYamlWeight(t.weight ?? 0)} }` }];
     }
     const script = scripts?.get(t.name);
-    const lose = (why: string) => of.notes.lose(t.place, `tracked script "${t.name}" ${why}`);
+    const lose = (reason: string) => of.notes.lose(t.place, `tracked script "${t.name}" ${reason}`);
     if (!script) {
       lose('is not defined');
       return [];
     }
-    if (!isThere(script.command, of.programs)) {
-      lose(`runs ${programOf(script.command)}, which a node does not have; put it beside the configuration`);
+    if (!isProgramAvailable(script.command, of.programs)) {
+      lose(`runs ${getCommandProgram(script.command)}, which a node does not have; put it beside the configuration`);
       return [];
     }
     const times = (['rise', 'fall'] as const).map((w) => (script[w] > 1 ? `, ${w}: ${script[w]}` : '')).join('');
@@ -104,7 +110,7 @@ function sayTracks(sheet: Sheet, of: Read, { name, instance, members }: SharedVr
       {
         part,
         place: t.place,
-        text: `{ script: ${quotedText(script.command)}, interval: ${timeText(script.every)}${times}${weightText(t.weight ?? script.weight)} }`,
+        text: `{ script: ${quoteYamlScalar(script.command)}, interval: ${formatLabDuration(script.every)}${times}${formatYamlWeight(t.weight ?? script.weight)} }`,
       },
     ];
   });

@@ -1,4 +1,4 @@
-import { nearest } from '../nearest.ts';
+import { findClosestMatch } from '../nearest.ts';
 import type { ImportNotes } from './notes.ts';
 import type { ConfigStatement } from './syntax-tree.ts';
 
@@ -13,7 +13,7 @@ interface BlockKeywords {
   readonly unjudged: readonly string[];
 }
 
-function list(text: string): readonly string[] {
+function splitKeywords(text: string): readonly string[] {
   return text.trim().split(/\s+/);
 }
 
@@ -23,57 +23,66 @@ const NOTIFY = 'notify notify_master notify_backup notify_fault notify_stop';
  * Combines a checker's specific keywords with the common ones, and with the connection options if it opens a
  * connection.
  */
-function checker(connects: boolean, own: Partial<BlockKeywords>): BlockKeywords {
+function buildCheckerKeywords(connects: boolean, specific: Partial<BlockKeywords>): BlockKeywords {
   return {
     carried: [
-      ...list(`retry delay_before_retry delay_loop warmup ${connects ? 'connect_port connect_timeout' : ''}`),
-      ...(own.carried ?? []),
+      ...splitKeywords(`retry delay_before_retry delay_loop warmup ${connects ? 'connect_port connect_timeout' : ''}`),
+      ...(specific.carried ?? []),
     ],
-    plain: ['log_all_failures', ...(own.plain ?? [])],
+    plain: ['log_all_failures', ...(specific.plain ?? [])],
     unjudged: [
-      ...list(`alpha ${connects ? 'connect_ip bindto bind_port bind_if fwmark' : ''}`),
-      ...(own.unjudged ?? []),
+      ...splitKeywords(`alpha ${connects ? 'connect_ip bindto bind_port bind_if fwmark' : ''}`),
+      ...(specific.unjudged ?? []),
     ],
   };
 }
 
-const WEB = 'virtualhost http_protocol enable_sni fast_recovery';
+const HTTP_KEYWORDS = 'virtualhost http_protocol enable_sni fast_recovery';
 
 const CHECKERS: Readonly<Record<string, BlockKeywords>> = {
-  TCP_CHECK: checker(true, {}),
-  PING_CHECK: checker(true, {}),
-  HTTP_GET: checker(true, { carried: ['url', 'nb_get_retry'], plain: list(WEB) }),
-  SSL_GET: checker(true, { carried: ['url', 'nb_get_retry'], plain: list(`${WEB} tls_compliant`) }),
-  MISC_CHECK: checker(false, { carried: list('misc_path misc_timeout misc_dynamic'), plain: ['user'] }),
-  DNS_CHECK: checker(true, { carried: ['type', 'name'] }),
-  UDP_CHECK: checker(true, { unjudged: list('payload require_reply min_reply_length max_reply_length') }),
-  SMTP_CHECK: checker(true, { plain: ['helo_name'], unjudged: ['host'] }),
+  TCP_CHECK: buildCheckerKeywords(true, {}),
+  PING_CHECK: buildCheckerKeywords(true, {}),
+  HTTP_GET: buildCheckerKeywords(true, { carried: ['url', 'nb_get_retry'], plain: splitKeywords(HTTP_KEYWORDS) }),
+  SSL_GET: buildCheckerKeywords(true, {
+    carried: ['url', 'nb_get_retry'],
+    plain: splitKeywords(`${HTTP_KEYWORDS} tls_compliant`),
+  }),
+  MISC_CHECK: buildCheckerKeywords(false, {
+    carried: splitKeywords('misc_path misc_timeout misc_dynamic'),
+    plain: ['user'],
+  }),
+  DNS_CHECK: buildCheckerKeywords(true, { carried: ['type', 'name'] }),
+  UDP_CHECK: buildCheckerKeywords(true, {
+    unjudged: splitKeywords('payload require_reply min_reply_length max_reply_length'),
+  }),
+  SMTP_CHECK: buildCheckerKeywords(true, { plain: ['helo_name'], unjudged: ['host'] }),
   FILE_CHECK: { carried: [], plain: [], unjudged: ['track_file', 'weight'] },
   BFD_CHECK: { carried: [], plain: [], unjudged: ['name', 'alpha'] },
 };
 
 /** Keywords specific to DPVS's keepalived. Such a configuration is parsed but not run. */
-const OF_DPVS = list('local_address_group laddr_group_name syn_proxy dpdk_interface');
+const DPVS_KEYWORDS = splitKeywords('local_address_group laddr_group_name syn_proxy dpdk_interface');
 /** DPVS keywords that a lab file cannot express (tools/keepalived/keepalived/check/check_parser.c, DPVS 1.10.2). */
-const UNSAID_OF_DPVS = list(`
+const UNSUPPORTED_DPVS_KEYWORDS = splitKeywords(`
   deny_address_group daddr_group_name allow_address_group waddr_group_name establish_timeout proxy_protocol quic
   expire_quiescent_conn hash_target bps limit_proportion`);
 
 const BLOCKS: Readonly<Record<string, BlockKeywords>> = {
   ...CHECKERS,
   the_configuration: {
-    carried: list(
+    carried: splitKeywords(
       'global_defs vrrp_instance vrrp_script vrrp_sync_group virtual_server virtual_server_group static_ipaddress',
     ),
-    plain: list('SSL garp_group interface_up_down_delays linkbeat_interfaces child_wait_time'),
-    unjudged: list(`static_routes static_rules bfd_instance vrrp_track_process track_file vrrp_track_file track_group
+    plain: splitKeywords('SSL garp_group interface_up_down_delays linkbeat_interfaces child_wait_time'),
+    unjudged:
+      splitKeywords(`static_routes static_rules bfd_instance vrrp_track_process track_file vrrp_track_file track_group
       net_namespace net_namespace_ipvs namespace_with_ipsets use_pid_dir instance linkbeat_use_polling`),
   },
   global_defs: {
-    carried: list(
+    carried: splitKeywords(
       'vrrp_mcast_group4 vrrp_version lvs_sync_daemon lvs_timeouts vrrp_garp_master_refresh vrrp_startup_delay default_interface',
     ),
-    plain: list(`
+    plain: splitKeywords(`
       notification_email notification_email_from smtp_server smtp_helo_name smtp_connect_timeout smtp_alert
       smtp_alert_vrrp smtp_alert_checker no_email_faults no_checker_emails checker_log_all_failures router_id
       process_names process_name vrrp_process_name checker_process_name lvs_process_name bfd_process_name
@@ -100,89 +109,106 @@ const BLOCKS: Readonly<Record<string, BlockKeywords>> = {
       umask random_seed reload_check_config reload_time_file reload_repeat reload_file include_check config_save_dir
       tmp_config_directory data_use_instance json_version iproute_usr_dir iproute_etc_dir state_dump_file
       stats_dump_file json_dump_file`),
-    unjudged: list(`vrrp_strict vrrp_mcast_group6 dynamic_interfaces startup_script shutdown_script nftables_ipvs
+    unjudged:
+      splitKeywords(`vrrp_strict vrrp_mcast_group6 dynamic_interfaces startup_script shutdown_script nftables_ipvs
       nftables_ipvs_priority nftables_ipvs_start_fwmark vrrp_down_timer_adverts disable_local_igmp
       vmac_prefix vmac_addr_prefix`),
   },
   vrrp_instance: {
-    carried: list(`
+    carried: splitKeywords(`
       state interface virtual_router_id priority advert_int authentication virtual_ipaddress
       virtual_ipaddress_excluded unicast_src_ip mcast_src_ip unicast_peer nopreempt preempt_delay garp_master_refresh
       track_script track_interface version lvs_sync_daemon_interface use_vmac vmac_xmit_base use_ipvlan mcast_dst_ip
       promote_secondaries`),
-    plain: list(`${NOTIFY} notify_deleted notify_master_rx_lower_pri notify_priority_changes smtp_alert debug preempt
+    plain:
+      splitKeywords(`${NOTIFY} notify_deleted notify_master_rx_lower_pri notify_priority_changes smtp_alert debug preempt
       garp_master_delay garp_master_repeat garp_master_refresh_repeat garp_lower_prio_delay garp_lower_prio_repeat
       garp_extra_if vmac_garp_intvl native_ipv6 dont_track_primary accept skip_check_adv_addr check_unicast_src
       owner_ignore_adverts unicast_ttl unicast_fault_no_peer old_unicast_checksum v3_checksum_as_v2 kernel_rx_buf_size
       linkbeat_use_polling timer_expired_backup thread_timer_expired`),
-    unjudged: list(`virtual_routes virtual_rules track_file track_process track_bfd track_src_ip no_accept strict_mode
+    unjudged:
+      splitKeywords(`virtual_routes virtual_rules track_file track_process track_bfd track_src_ip no_accept strict_mode
       down_timer_adverts use_vmac_addr vrf lower_prio_no_advert higher_prio_send_advert no_virtual_ipaddress`),
   },
   authentication: { carried: ['auth_type', 'auth_pass'], plain: [], unjudged: [] },
   vrrp_sync_group: {
     carried: ['group'],
-    plain: list(`${NOTIFY} notify_priority_changes smtp_alert`),
-    unjudged: list(
+    plain: splitKeywords(`${NOTIFY} notify_priority_changes smtp_alert`),
+    unjudged: splitKeywords(
       'track_interface track_script track_file track_process track_bfd global_tracking sync_group_tracking_weight',
     ),
   },
   vrrp_script: {
-    carried: list('script interval weight rise fall'),
+    carried: splitKeywords('script interval weight rise fall'),
     plain: ['timeout', 'user'],
     unjudged: ['init_fail'],
   },
   virtual_server: {
-    carried: list(`
+    carried: splitKeywords(`
       lvs_sched lb_algo lvs_method lb_kind persistence_timeout persistence_granularity protocol delay_loop quorum
       quorum_up quorum_down persistence_engine alpha omega ha_suspend sorry_server real_server inhibit_on_failure sh-port mh-port flag-1 flag-2 flag-3 sh-fallback
       mh-fallback ops connect_timeout retry delay_before_retry warmup`),
-    plain: list('smtp_alert snmp_name virtualhost weight'),
-    unjudged: list('hysteresis sorry_server_inhibit sorry_server_lvs_method ip_family hashed'),
+    plain: splitKeywords('smtp_alert snmp_name virtualhost weight'),
+    unjudged: splitKeywords('hysteresis sorry_server_inhibit sorry_server_lvs_method ip_family hashed'),
   },
   real_server: {
     carried: [
-      ...list('weight lvs_method inhibit_on_failure uthreshold lthreshold connect_timeout retry delay_before_retry'),
+      ...splitKeywords(
+        'weight lvs_method inhibit_on_failure uthreshold lthreshold connect_timeout retry delay_before_retry',
+      ),
       ...['delay_loop', 'warmup', ...Object.keys(CHECKERS)],
     ],
-    plain: list('smtp_alert snmp_name virtualhost notify_up notify_down'),
+    plain: splitKeywords('smtp_alert snmp_name virtualhost notify_up notify_down'),
     unjudged: ['alpha'],
   },
 };
 
 const RETRIES = { nb_get_retry: 'retry', nb_sock_retry: 'retry' };
 /** For each block, the replacements for obsolete keywords and for keywords that belong in another block. */
-const CALLED: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+const REPLACEMENTS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   real_server: { lb_kind: 'lvs_method' },
   ...Object.fromEntries(Object.keys(CHECKERS).map((name) => [name, RETRIES])),
 };
 
 /** Blocks in which each keyword must be on a separate line. */
-const LINES = [...Object.keys(CHECKERS), 'real_server', 'virtual_server', 'vrrp_instance', 'vrrp_script'];
+const ONE_KEYWORD_PER_LINE = [
+  ...Object.keys(CHECKERS),
+  'real_server',
+  'virtual_server',
+  'vrrp_instance',
+  'vrrp_script',
+];
 
 /** Reports the keywords in a block that the lab does not verify or that keepalived does not accept there. */
-export function reportWords(block: string, statements: readonly ConfigStatement[], notes: ImportNotes): void {
-  const words = BLOCKS[block];
-  if (!words) return;
-  const known = [...words.carried, ...words.plain, ...words.unjudged];
-  for (const at of statements) {
-    const [word = ''] = at.words;
-    const second = LINES.includes(block) ? at.words.slice(2).find((w) => known.includes(w)) : undefined;
-    if (second !== undefined)
+export function reportUnsupportedKeywords(
+  block: string,
+  statements: readonly ConfigStatement[],
+  notes: ImportNotes,
+): void {
+  const keywords = BLOCKS[block];
+  if (!keywords) return;
+  const known = [...keywords.carried, ...keywords.plain, ...keywords.unjudged];
+  for (const statement of statements) {
+    const [keyword = ''] = statement.words;
+    const extraKeyword = ONE_KEYWORD_PER_LINE.includes(block)
+      ? statement.words.slice(2).find((w) => known.includes(w))
+      : undefined;
+    if (extraKeyword !== undefined)
       notes.refuse(
         'second',
-        at.place,
-        `"${second}" is on the same line as ${word}; keepalived reads one keyword per line and ignores it`,
+        statement.place,
+        `"${extraKeyword}" is on the same line as ${keyword}; keepalived reads one keyword per line and ignores it`,
       );
-    if (words.unjudged.includes(word))
-      notes.lose(at.place, `${word} remains in the configuration, but the lab does not model or verify it`);
-    if (UNSAID_OF_DPVS.includes(word))
-      notes.lose(at.place, `${word} is specific to DPVS's keepalived and has no lab file equivalent`);
-    if ([...known, ...OF_DPVS, ...UNSAID_OF_DPVS].includes(word)) continue;
-    const meant = CALLED[block]?.[word] ?? nearest(word, known);
-    const text = `unknown keyword "${word}" in ${block.replaceAll('_configuration', ' configuration')}${meant === undefined ? '' : `; did you mean "${meant}"?`}`;
-    notes.complaints.push({ at, text });
+    if (keywords.unjudged.includes(keyword))
+      notes.lose(statement.place, `${keyword} remains in the configuration, but the lab does not model or verify it`);
+    if (UNSUPPORTED_DPVS_KEYWORDS.includes(keyword))
+      notes.lose(statement.place, `${keyword} is specific to DPVS's keepalived and has no lab file equivalent`);
+    if ([...known, ...DPVS_KEYWORDS, ...UNSUPPORTED_DPVS_KEYWORDS].includes(keyword)) continue;
+    const suggestion = REPLACEMENTS[block]?.[keyword] ?? findClosestMatch(keyword, known);
+    const text = `unknown keyword "${keyword}" in ${block.replaceAll('_configuration', ' configuration')}${suggestion === undefined ? '' : `; did you mean "${suggestion}"?`}`;
+    notes.complaints.push({ at: statement, text });
     // Without a close match, the keyword may belong to another keepalived version.
-    if (meant === undefined) notes.lose(at.place, text);
-    else notes.refuse('unknown', at.place, text);
+    if (suggestion === undefined) notes.lose(statement.place, text);
+    else notes.refuse('unknown', statement.place, text);
   }
 }

@@ -23,6 +23,6 @@ export const IMPORT_LIMITS = {
 } as const;
 
 /** Returns the message for an exceeded limit. */
-export function beyond(most: number, what: string): string {
-  return `more than ${most.toLocaleString('en')} ${what}, which is the limit for lab import`;
+export function describeImportLimit(max: number, unit: string): string {
+  return `more than ${max.toLocaleString('en')} ${unit}, which is the limit for lab import`;
 }

@@ -1,35 +1,48 @@
-import { entryWords } from '../drivers/entry.ts';
+import { formatTableEntryKey } from '../drivers/entry.ts';
 import { drivers } from '../drivers/index.ts';
-import { servedAs } from '../lab/resolve-app.ts';
+import { toServedProtocol } from '../lab/resolve-app.ts';
 import type { ConnectionLimit } from '../model/service.ts';
 import { MODES } from '../model/words.ts';
-import { modes, routesBack } from '../modes/index.ts';
-import { type Address, contains, isLoopback } from '../net/cidr.ts';
+import { modes, requiresDirectorAsGateway } from '../modes/index.ts';
+import { type Address, isLoopback, subnetContains } from '../net/cidr.ts';
 import type { VirtualServerConfig } from './conf.ts';
 import {
+  describeVirtualServer,
   type GeneratedLine,
   type ImportExclusions,
   type ImportInput,
   type LineOrigin,
   type NamedVirtualServer,
-  serviceWords,
 } from './given.ts';
-import { appOfChecks, healthOf, portsAsked, quotedText } from './health.ts';
+import { formatImportedHealth, inferAppFromCheckers, listHealthCheckPorts, quoteYamlScalar } from './health.ts';
 import { sayInstance } from './instance-lines.ts';
-import { type ImportNotes, placeText } from './notes.ts';
-import { bestMember, heldBy, type ImportedDirector, isUnconfigured, type SharedVrrpInstance } from './parties.ts';
+import { formatConfigLocation, type ImportNotes } from './notes.ts';
+import {
+  findHighestPriorityMember,
+  findProbeAddress,
+  type ImportedDirector,
+  isUnconfiguredPeer,
+  type SharedVrrpInstance,
+} from './parties.ts';
 import { LAB, Sheet } from './sheet.ts';
-import { addressText, cards, defaults, defaultsOf, guessed, mapKey } from './texts.ts';
-import { timeText } from './time-format.ts';
+import {
+  buildDefaultRoutes,
+  describeGuessedAddresses,
+  formatDefaultRoutes,
+  formatYamlAddress,
+  formatYamlInterfaces,
+  formatYamlRouteKey,
+} from './texts.ts';
+import { formatLabDuration } from './time-format.ts';
 import {
   type AddressAssignment,
+  formatYamlSubnet,
   type InferredServer,
   type InferredTopology,
-  quotedSubnet,
-  topologyOf,
+  inferTopology,
 } from './topology.ts';
-import { tunnelOf } from './tunnels.ts';
-import { subnetText } from './wires.ts';
+import { getCommonTunnel } from './tunnels.ts';
+import { formatInferredSubnet } from './wires.ts';
 
 /** Where directors answer a client that asks them instead of a service. */
 const HELD_PORT = '80/tcp';
@@ -42,12 +55,12 @@ function limitText({ upper, lower }: ConnectionLimit): string {
 /** Returns the port of a service's sorry server, as a node's own list has it. */
 function sorryPorts(service: VirtualServerConfig): readonly string[] {
   const { sorry, protocol } = service;
-  return sorry ? [`${sorry.port}/${servedAs(appOfChecks(service) ?? 'http', protocol)}`] : [];
+  return sorry ? [`${sorry.port}/${toServedProtocol(inferAppFromCheckers(service) ?? 'http', protocol)}`] : [];
 }
 
 /** Returns a service's name in a director's table. */
 function entryOf({ mark, vip, port, protocol }: VirtualServerConfig): string {
-  return entryWords(
+  return formatTableEntryKey(
     mark === undefined
       ? { protocol, address: vip.text, port }
       : { protocol: 'fwm', address: String(mark), port: 0, family: vip.family },
@@ -85,10 +98,10 @@ class Writer {
       this.#services.length > 0
         ? undefined
         : this.#shared.flatMap((shared) => {
-            const address = heldBy(shared);
+            const address = findProbeAddress(shared);
             return address ? [{ shared, address }] : [];
           })[0];
-    this.#net = topologyOf(given, this.#services, this.#held?.address);
+    this.#net = inferTopology(given, this.#services, this.#held?.address);
   }
 
   lines(): readonly GeneratedLine[] {
@@ -99,7 +112,7 @@ class Writer {
     this.#sheet.say('');
     this.#sheet.say('segments:');
     for (const wire of this.#net.wires) {
-      const subnets = wire.subnets.map(quotedSubnet);
+      const subnets = wire.subnets.map(formatYamlSubnet);
       this.#sheet.say(`  ${wire.name}: ${subnets.length === 1 ? subnets[0] : `[${subnets.join(', ')}]`}`, LAB, {
         guesses: wire.guesses,
       });
@@ -110,10 +123,13 @@ class Writer {
     if (timeouts && this.#services.length > 0) {
       const { tcp, fin, udp } = timeouts;
       this.#sheet.say('');
-      this.#sheet.say(`timeouts: { tcp: ${timeText(tcp)}, fin: ${timeText(fin)}, udp: ${timeText(udp)} }`, {
-        kind: 'lab',
-        name: 'timeouts',
-      });
+      this.#sheet.say(
+        `timeouts: { tcp: ${formatLabDuration(tcp)}, fin: ${formatLabDuration(fin)}, udp: ${formatLabDuration(udp)} }`,
+        {
+          kind: 'lab',
+          name: 'timeouts',
+        },
+      );
     }
     if (this.#services.length > 0) {
       this.#sheet.say('');
@@ -138,28 +154,28 @@ class Writer {
     const gates = router.filter((p) => p.wire === client[0]?.wire);
     if (client.length > 0)
       this.#sheet.say(
-        `  client: { kind: client, ${[cards(client), ...(gates.length > 0 ? [`routes: { ${defaults(gates)} }`] : [])].join(', ')} }`,
+        `  client: { kind: client, ${[formatYamlInterfaces(client), ...(gates.length > 0 ? [`routes: { ${formatDefaultRoutes(gates)} }`] : [])].join(', ')} }`,
         LAB,
-        { guesses: guessed(client, 'the client’s address') },
+        { guesses: describeGuessedAddresses(client, 'the client’s address') },
       );
     if (router.length > 0)
-      this.#sheet.say(`  gw: { kind: switch, ${cards(router)} }`, LAB, {
-        guesses: guessed(router, 'the router’s address'),
+      this.#sheet.say(`  gw: { kind: switch, ${formatYamlInterfaces(router)} }`, LAB, {
+        guesses: describeGuessedAddresses(router, 'the router’s address'),
       });
     for (const [i, { front, back, via }] of this.#net.inner.entries()) {
-      const subnets = back.map((p) => subnetText(p.subnet)).join(' and ');
+      const subnets = back.map((p) => formatInferredSubnet(p.subnet)).join(' and ');
       this.#sheet.say(
-        `  inner${i === 0 ? '' : i + 1}: { kind: switch, ${cards([front, ...back])}, routes: { ${defaults([{ address: via }])} } }`,
+        `  inner${i === 0 ? '' : i + 1}: { kind: switch, ${formatYamlInterfaces([front, ...back])}, routes: { ${formatDefaultRoutes([{ address: via }])} } }`,
         LAB,
         {
           guesses: [
             `${subnets} is behind a router, whose gateway is ${via.text}: no instance has an address there`,
-            ...guessed([front, ...back], 'this router’s address'),
+            ...describeGuessedAddresses([front, ...back], 'this router’s address'),
           ],
         },
       );
     }
-    for (const party of this.#given.parties) this.#director(party);
+    for (const director of this.#given.parties) this.#director(director);
     const written = new Set<InferredServer>();
     for (const [, server] of this.#net.servers) {
       if (written.has(server) || this.#net.directors.has(server.name)) continue;
@@ -168,49 +184,51 @@ class Writer {
     }
   }
 
-  #director(party: ImportedDirector): void {
-    const { name, generated, machine } = party;
+  #director(director: ImportedDirector): void {
+    const { name, generated, machine } = director;
     const origin: LineOrigin = { kind: 'director', name };
     const placed = this.#net.directors.get(name) ?? [];
-    const stranger = isUnconfigured(party, this.#given.parties);
-    const why = stranger ? [`${name} has no configuration here: the lab generates one`] : [];
-    this.#sheet.say(`  ${name}:`, origin, { guesses: [...why, ...guessed(placed, `${name}’s address`)] });
+    const stranger = isUnconfiguredPeer(director, this.#given.parties);
+    const reason = stranger ? [`${name} has no configuration here: the lab generates one`] : [];
+    this.#sheet.say(`  ${name}:`, origin, {
+      guesses: [...reason, ...describeGuessedAddresses(placed, `${name}’s address`)],
+    });
     this.#sheet.say('    kind: director', origin);
     for (const wire of this.#net.wires) {
       const own = placed.filter((p) => p.wire === wire);
-      if (own.length > 0) this.#sheet.say(`    ${cards(own)}`, origin);
+      if (own.length > 0) this.#sheet.say(`    ${formatYamlInterfaces(own)}`, origin);
     }
     const named = this.#net.wires.flatMap((w) => {
       const device = w.devices.get(name);
-      return device !== undefined && placed.some((p) => p.wire === w) ? [`${w.name}: ${quotedText(device)}`] : [];
+      return device !== undefined && placed.some((p) => p.wire === w) ? [`${w.name}: ${quoteYamlScalar(device)}`] : [];
     });
     if (!generated && named.length > 0)
       this.#sheet.part({ ...origin, part: 'cards' }, `    interface_names: { ${named.join(', ')} }`);
     const routes = [
-      ...defaultsOf(placed, this.#net.router),
+      ...buildDefaultRoutes(placed, this.#net.router),
       ...this.#net.inner.flatMap(({ front, back }) =>
-        back.map((p) => `${mapKey(subnetText(p.subnet))}: ${addressText(front.address)}`),
+        back.map((p) => `${formatYamlRouteKey(formatInferredSubnet(p.subnet))}: ${formatYamlAddress(front.address)}`),
       ),
       ...(machine?.routes ?? [])
-        .filter((r) => r.to !== 'default' && placed.some((p) => contains(p.subnet, r.via)))
-        .map((r) => `${mapKey(r.to)}: ${addressText(r.via)}`),
+        .filter((r) => r.to !== 'default' && placed.some((p) => subnetContains(p.subnet, r.via)))
+        .map((r) => `${formatYamlRouteKey(r.to)}: ${formatYamlAddress(r.via)}`),
     ];
     if (routes.length > 0)
       this.#sheet.part({ ...origin, part: 'routes' }, `    routes: { ${[...new Set(routes)].join(', ')} }`);
     const lips = this.#net.lips.get(name) ?? [];
-    if (lips.length > 0) this.#sheet.say(`    lips: [${lips.map(addressText).join(', ')}]`, origin);
-    const own = this.#services.flatMap(({ virtual }) =>
-      virtual.sorry && isLoopback(virtual.sorry.address) ? sorryPorts(virtual) : [],
+    if (lips.length > 0) this.#sheet.say(`    lips: [${lips.map(formatYamlAddress).join(', ')}]`, origin);
+    const own = this.#services.flatMap(({ virtual: config }) =>
+      config.sorry && isLoopback(config.sorry.address) ? sorryPorts(config) : [],
     );
     if (this.#held?.shared.members.some((m) => m.party === name)) own.push(HELD_PORT);
     if (own.length > 0) this.#sheet.part({ ...origin, part: 'serve' }, `    serve: [${[...new Set(own)].join(', ')}]`);
     const copies = this.#given.copies.get(name);
     if (!copies || generated) return;
-    this.#sheet.say(`    keepalived: ${quotedText(copies.keepalived)}`, origin);
+    this.#sheet.say(`    keepalived: ${quoteYamlScalar(copies.keepalived)}`, origin);
     const files = Object.entries(copies.files);
     if (files.length > 0) this.#sheet.say('    files:', origin);
     for (const [to, from] of files)
-      this.#sheet.part({ ...origin, part: `files:${to}` }, `      ${quotedText(to)}: ${quotedText(from)}`);
+      this.#sheet.part({ ...origin, part: `files:${to}` }, `      ${quoteYamlScalar(to)}: ${quoteYamlScalar(from)}`);
   }
 
   #server(server: InferredServer): void {
@@ -228,7 +246,7 @@ class Writer {
     const holds = isReal || ofSorry.some((s) => modes[s.virtual.mode].wire.target === 'vip');
     const words = [
       `kind: ${holds ? 'realserver' : 'host'}`,
-      cards(server.placed),
+      formatYamlInterfaces(server.placed),
       ...(routes.length > 0 ? [`routes: { ${routes.join(', ')} }`] : []),
       ...(serve.size > 0 ? [`serve: [${[...serve].join(', ')}]`] : []),
     ];
@@ -237,16 +255,16 @@ class Writer {
 
   /** Returns the ports of a real server that only health checks connect to. */
   #checked(server: InferredServer): readonly string[] {
-    return this.#services.flatMap(({ virtual }) =>
-      virtual.reals
+    return this.#services.flatMap(({ virtual: config }) =>
+      config.reals
         .filter((r) => server.placed.some((p) => p.address.text === r.address.text))
-        .flatMap((r) => portsAsked(virtual, r)),
+        .flatMap((r) => listHealthCheckPorts(config, r)),
     );
   }
 
   /** Returns the directors' addresses, those of masters first. */
   #mastersFirst(): readonly AddressAssignment[] {
-    const masters = this.#shared.flatMap((s) => bestMember(s)?.party ?? []);
+    const masters = this.#shared.flatMap((s) => findHighestPriorityMember(s)?.party ?? []);
     return [...new Set([...masters, ...this.#net.directors.keys()])].flatMap((d) => this.#net.directors.get(d) ?? []);
   }
 
@@ -260,37 +278,37 @@ class Writer {
     for (const { subnet, address } of server.placed) {
       const key = address.family === 4 ? 'default' : '"::/0"';
       if (routes.has(key)) continue;
-      const real = machine?.routes.find((r) => r.to === 'default' && contains(subnet, r.via))?.via;
+      const realServer = machine?.routes.find((r) => r.to === 'default' && subnetContains(subnet, r.via))?.via;
       const moved = this.#shared
         .flatMap((s) => s.instance.vips.map((v) => v.address))
-        .filter((v) => contains(subnet, v));
+        .filter((v) => subnetContains(subnet, v));
       const plain = moved.find((v) => !this.#services.some((s) => s.virtual.vip.text === v.text)) ?? moved[0];
       const director = this.#mastersFirst().find((p) => p.subnet === subnet)?.address;
       const router = this.#net.router.find((p) => p.subnet === subnet)?.address;
       const inner = this.#net.inner.flatMap((i) => i.back).find((p) => p.subnet === subnet)?.address;
       const known = [...moved, ...(director ? [director] : []), ...(router ? [router] : [])].find(
-        (a) => a.text === real?.text,
+        (a) => a.text === realServer?.text,
       );
       // So do those to a LIP on another subnet.
       const used = MODES.filter((m) => server.modes.has(m));
       const lips = used.some((m) => modes[m].needsLips) ? [...this.#net.lips.values()].flat() : [];
       const nat =
-        used.some((m) => routesBack(modes[m].wire)) ||
-        lips.some((l) => l.family === address.family && !contains(subnet, l));
+        used.some((m) => requiresDirectorAsGateway(modes[m].wire)) ||
+        lips.some((l) => l.family === address.family && !subnetContains(subnet, l));
       const straight = used.find((m) => modes[m].wire.reply === 'others');
       const chosen = known ?? (nat ? (plain ?? inner ?? director) : straight ? router : undefined);
       if (!chosen) continue;
       if (nat && !known && !plain && !inner && this.#given.parties.length > 1) {
         this.#bound.add(server);
         guess.push(
-          `${server.name}’s gateway is a director’s own address, which does not move: no instance has an address in ${quotedSubnet(subnet)}`,
+          `${server.name}’s gateway is a director’s own address, which does not move: no instance has an address in ${formatYamlSubnet(subnet)}`,
         );
       }
       if (nat && straight && !known)
         guess.push(
           `${server.name} is a real server of NAT and of ${straight.toUpperCase()}: its replies go by the director`,
         );
-      routes.set(key, addressText(chosen));
+      routes.set(key, formatYamlAddress(chosen));
     }
     return { routes: [...routes].map(([to, via]) => `${to}: ${via}`), guess };
   }
@@ -298,48 +316,48 @@ class Writer {
   #service({ name, virtual: v }: NamedVirtualServer): void {
     const origin: LineOrigin = { kind: 'service', name };
     const at = (part: string) => ({ ...origin, part });
-    this.#sheet.say(`  # ${placeText(v.place)}`, origin);
+    this.#sheet.say(`  # ${formatConfigLocation(v.place)}`, origin);
     this.#sheet.say(`  ${name}:`, origin, { place: v.place });
-    this.#sheet.say(`    vip: ${addressText(v.vip)}`, origin);
+    this.#sheet.say(`    vip: ${formatYamlAddress(v.vip)}`, origin);
     this.#sheet.say(`    port: ${v.port}`, origin);
     if (v.mark !== undefined) this.#sheet.say(`    mark: ${v.mark}`, origin);
-    if (v.protocol !== 'tcp') this.#sheet.say(`    protocol: ${quotedText(v.protocol)}`, origin);
-    this.#sheet.say(`    mode: ${quotedText(v.mode)}`, origin);
-    this.#sheet.say(`    scheduler: ${quotedText(v.scheduler)}`, origin);
-    const app = appOfChecks(v);
+    if (v.protocol !== 'tcp') this.#sheet.say(`    protocol: ${quoteYamlScalar(v.protocol)}`, origin);
+    this.#sheet.say(`    mode: ${quoteYamlScalar(v.mode)}`, origin);
+    this.#sheet.say(`    scheduler: ${quoteYamlScalar(v.scheduler)}`, origin);
+    const app = inferAppFromCheckers(v);
     if (app) this.#sheet.say(`    app: ${app}`, origin);
     if (v.hashesPort) this.#sheet.say('    hash: port', origin);
     if (v.fallsBack) this.#sheet.part(at('fallback'), '    fallback: true', v.place);
     if (v.persistence) {
-      const { time, mask } = v.persistence;
+      const { time: timeoutMs, mask } = v.persistence;
       this.#sheet.say(
-        `    persistence: ${mask === undefined ? timeText(time) : `{ time: ${timeText(time)}, mask: ${mask} }`}`,
+        `    persistence: ${mask === undefined ? formatLabDuration(timeoutMs) : `{ time: ${formatLabDuration(timeoutMs)}, mask: ${mask} }`}`,
         origin,
       );
     }
-    const tunnel = tunnelOf(v);
+    const tunnel = getCommonTunnel(v);
     if (typeof tunnel === 'object')
       this.#sheet.say(
         `    tunnel: ${tunnel.checksum ? `{ kind: ${tunnel.kind}, checksum: true }` : tunnel.kind}`,
         origin,
       );
     if (v.ops) this.#sheet.part(at('ops'), '    ops: true', v.place);
-    const reals = v.reals.map((r) => {
+    const realServers = v.reals.map((r) => {
       const server = this.#net.servers.get(r.address.text);
       const several = (server?.placed.length ?? 0) > 1;
       const twin = v.reals.some((o) => o !== r && this.#net.servers.get(o.address.text) === server);
       const more = [
-        ...(r.mode === v.mode ? [] : [`mode: ${quotedText(r.mode)}`]),
+        ...(r.mode === v.mode ? [] : [`mode: ${quoteYamlScalar(r.mode)}`]),
         ...(twin || r.port === v.port ? [] : [`port: ${r.port}`]),
-        ...(several ? [`address: ${addressText(r.address)}`] : []),
+        ...(several ? [`address: ${formatYamlAddress(r.address)}`] : []),
         ...(r.limit ? [`limit: ${limitText(r.limit)}`] : []),
       ];
       return `${server?.name ?? 'unknown'}${twin ? `:${r.port}` : ''}: ${more.length === 0 ? r.weight : `{ weight: ${r.weight}, ${more.join(', ')} }`}`;
     });
-    this.#sheet.say(`    reals: { ${reals.join(', ')} }`, origin);
+    this.#sheet.say(`    reals: { ${realServers.join(', ')} }`, origin);
     const health = this.#sheet.isDropped({ kind: 'service', name, part: 'health' })
       ? undefined
-      : healthOf(v, this.#notes);
+      : formatImportedHealth(v, this.#notes);
     if (!health) {
       for (const [what, place] of [
         ['quorum', v.quorum && v.place],
@@ -347,7 +365,8 @@ class Writer {
         ['ha_suspend', v.suspends],
         ['sorry_server', v.sorry?.place],
       ] as const)
-        if (place) this.#notes.lose(place, `${what} of ${serviceWords(v)}: a lab says it beside a health check only`);
+        if (place)
+          this.#notes.lose(place, `${what} of ${describeVirtualServer(v)}: a lab says it beside a health check only`);
       return;
     }
     this.#sheet.part(at('health'), `    health: ${health}`, v.reals[0]?.checkers[0]?.at.place);
@@ -355,8 +374,8 @@ class Writer {
       const { weight, up, down } = v.quorum;
       const words = [
         `weight: ${weight}`,
-        ...(up === undefined ? [] : [`up: ${quotedText(up)}`]),
-        ...(down === undefined ? [] : [`down: ${quotedText(down)}`]),
+        ...(up === undefined ? [] : [`up: ${quoteYamlScalar(up)}`]),
+        ...(down === undefined ? [] : [`down: ${quoteYamlScalar(down)}`]),
       ];
       this.#sheet.part(at('quorum'), `    quorum: { ${words.join(', ')} }`, v.place);
     }
@@ -364,23 +383,23 @@ class Writer {
     if (v.omega && v.quorum?.down !== undefined) this.#sheet.part(at('omega'), '    omega: true', v.place);
     if (v.suspends) this.#sheet.part(at('suspend'), '    suspend: true', v.suspends);
     if (!v.sorry) return;
-    const { address, place } = v.sorry;
-    const sorry = isLoopback(address) ? addressText(address) : this.#net.servers.get(address.text)?.name;
-    if (sorry !== undefined) this.#sheet.part(at('sorry'), `    sorry: ${sorry}`, place);
+    const { address, place: location } = v.sorry;
+    const sorry = isLoopback(address) ? formatYamlAddress(address) : this.#net.servers.get(address.text)?.name;
+    if (sorry !== undefined) this.#sheet.part(at('sorry'), `    sorry: ${sorry}`, location);
   }
 
   /** Says which services the directors' own configurations have that the lab does not. */
   #untested(): void {
-    const { services, parties, copies } = this.#given;
+    const { services, parties: directors, copies } = this.#given;
     if (copies.size === 0) return;
-    const lost = services.filter((s) => !this.#services.includes(s)).map(({ virtual }) => entryOf(virtual));
-    const marks = parties.filter((p) => copies.has(p.name)).flatMap((p) => p.director.marks.map((m) => `fwm ${m}`));
+    const lost = services.filter((s) => !this.#services.includes(s)).map(({ virtual: config }) => entryOf(config));
+    const marks = directors.filter((p) => copies.has(p.name)).flatMap((p) => p.director.marks.map((m) => `fwm ${m}`));
     const entries = [...new Set([...lost, ...marks])].filter(
       (e) => !this.#services.some((s) => entryOf(s.virtual) === e),
     );
     if (entries.length === 0) return;
     this.#sheet.say('');
-    this.#sheet.say(`untested: [${entries.map(quotedText).join(', ')}]`);
+    this.#sheet.say(`untested: [${entries.map(quoteYamlScalar).join(', ')}]`);
   }
 
   /** Says the steps where more than contracts is to be tested: the master lost, or who is master where no service is. */
@@ -398,7 +417,7 @@ class Writer {
       this.#sayFirst(shared);
     for (const { name } of this.#services) this.#sheet.say(`  - contract: ${name}`, { kind: 'service', name });
     for (const s of alone)
-      this.#sheet.say(`  - check: { master: ${bestMember(s)?.party}, of: ${s.name} }`, {
+      this.#sheet.say(`  - check: { master: ${findHighestPriorityMember(s)?.party}, of: ${s.name} }`, {
         kind: 'instance',
         name: s.name,
       });
@@ -412,22 +431,25 @@ class Writer {
     const step = { kind: 'lab', name: 'the scenario', part: 'fault' } as const;
     if (this.#held)
       this.#sheet.say(
-        `  - fault: { inject: "kill:${bestMember(this.#held.shared)?.party}", vip: ${addressText(this.#held.address)} }`,
+        `  - fault: { inject: "kill:${findHighestPriorityMember(this.#held.shared)?.party}", vip: ${formatYamlAddress(this.#held.address)} }`,
         step,
       );
     if (shared && moved)
-      this.#sheet.say(`  - fault: { inject: "kill:${bestMember(shared)?.party}", service: ${moved.name} }`, step);
+      this.#sheet.say(
+        `  - fault: { inject: "kill:${findHighestPriorityMember(shared)?.party}", service: ${moved.name} }`,
+        step,
+      );
   }
 
   /**
    * Says the steps that make the best director master where the first one stays it: real servers reply through that director alone.
    */
   #sayFirst({ name, instance, members }: SharedVrrpInstance): void {
-    const best = bestMember({ name, instance, members });
+    const best = findHighestPriorityMember({ name, instance, members });
     if (!best || best.instance.master || instance.preempt) return;
     const origin: LineOrigin = { kind: 'instance', name };
-    for (const { party } of members.filter((m) => m !== best))
-      this.#sheet.say(`  - run: { on: ${party}, command: "svc stop keepalived && svc start keepalived" }`, origin);
+    for (const { party: director } of members.filter((m) => m !== best))
+      this.#sheet.say(`  - run: { on: ${director}, command: "svc stop keepalived && svc start keepalived" }`, origin);
     this.#sheet.say(`  - check: { master: ${best.party}, of: ${name} }`, origin);
   }
 

@@ -1,5 +1,5 @@
 import { DiagnosticCollector } from '../lab/diagnostic.ts';
-import { type ConfigLocation, shownPath } from './source-location.ts';
+import { type ConfigLocation, toDisplayPath } from './source-location.ts';
 import type { Omission } from './syntax-tree.ts';
 
 /** Explains a part of the configuration that the lab does not represent. */
@@ -9,8 +9,8 @@ export interface ImportWarning {
 }
 
 /** Formats `FILE:LINE`. */
-export function placeText({ file, line }: ConfigLocation): string {
-  return `${shownPath(file)}:${line}`;
+export function formatConfigLocation({ file, line }: ConfigLocation): string {
+  return `${toDisplayPath(file)}:${line}`;
 }
 
 /**
@@ -36,38 +36,38 @@ export class ImportNotes {
   }
 
   /** Adds an error at a specific line. */
-  wrong(place: ConfigLocation, message: string, source?: string): void {
+  wrong(location: ConfigLocation, message: string, source?: string): void {
     const trimmed = source?.trimEnd();
     const indent = trimmed === undefined ? 0 : trimmed.length - trimmed.trimStart().length;
     this.mistakes.add(() => ({
-      file: shownPath(place.file),
+      file: toDisplayPath(location.file),
       message,
-      place: { line: place.line, column: indent + 1, length: Math.max(1, (trimmed?.length ?? 1) - indent) },
+      place: { line: location.line, column: indent + 1, length: Math.max(1, (trimmed?.length ?? 1) - indent) },
       ...(trimmed ? { source: trimmed } : {}),
     }));
   }
 
   /** Adds an error about an entire file. */
   wrongFile(file: string, message: string): void {
-    this.mistakes.add(() => ({ file: shownPath(file), message }));
+    this.mistakes.add(() => ({ file: toDisplayPath(file), message }));
   }
 
   /** Records something that was not imported. Duplicates are ignored. */
-  lose(place: ConfigLocation | undefined, text: string): void {
-    const key = `${place ? placeText(place) : ''} ${text}`;
-    if (!this.#lost.has(key)) this.#lost.set(key, { place, text });
+  lose(location: ConfigLocation | undefined, text: string): void {
+    const key = `${location ? formatConfigLocation(location) : ''} ${text}`;
+    if (!this.#lost.has(key)) this.#lost.set(key, { place: location, text });
   }
 
   /** Records a keyword that keepalived does not accept. */
-  refuse(why: KeywordRejection, place: ConfigLocation, text: string): void {
-    this.lose(place, text);
-    this.refused.push({ why, place, text });
+  refuse(reason: KeywordRejection, location: ConfigLocation, text: string): void {
+    this.lose(location, text);
+    this.refused.push({ why: reason, place: location, text });
   }
 
   /** Returns the warnings, sorted by file and line. */
   lost(): readonly ImportWarning[] {
     const files = [...new Set([...this.#lost.values()].map((l) => l.place?.file))];
-    const rank = ({ place }: ImportWarning) => [files.indexOf(place?.file), place?.line ?? 0] as const;
+    const rank = ({ place: location }: ImportWarning) => [files.indexOf(location?.file), location?.line ?? 0] as const;
     return [...this.#lost.values()].sort((a, b) => {
       const [[fileA, lineA], [fileB, lineB]] = [rank(a), rank(b)];
       return fileA - fileB || lineA - lineB;

@@ -1,31 +1,35 @@
-import { modes, modesThat } from '../modes/index.ts';
+import { describeMatchingModes, modes } from '../modes/index.ts';
 import type { CheckerConfig, RealServerConfig, VirtualServerConfig } from './conf.ts';
 import type { ImportInput } from './given.ts';
-import { missing, unmet } from './health.ts';
+import { explainCheckerFailure, findUnusablePrograms } from './health.ts';
 import type { Omission } from './syntax-tree.ts';
 
 /**
  * Finds the statements that must be commented out for services to work in the lab: health checks that the lab's servers
  * cannot pass, unsupported features and references to missing programs.
  */
-export function omissionsIn({
-  parties,
+export function findOmissions({
+  parties: directors,
   programs,
-  sought,
+  sought: watchedProcesses,
 }: Pick<ImportInput, 'parties' | 'programs' | 'sought'>): readonly Omission[] {
-  const directors = parties.map((p) => p.director);
-  const services = directors.flatMap((d) => d.services);
-  const absent = missing(directors, programs, sought);
+  const configs = directors.map((p) => p.director);
+  const services = configs.flatMap((d) => d.services);
+  const unusable = findUnusablePrograms(configs, programs, watchedProcesses);
   return [
-    ...services.flatMap((service) => [...service.unsupported, ...duplicates(service), ...checks(service, programs)]),
-    ...absent
-      .filter(({ at }) => at.words[0] !== 'misc_path') // findCheckerOmissions removes the entire check.
-      .map(({ path, seeks, at, named }) => ({
-        ...{ at, with: named },
+    ...services.flatMap((service) => [
+      ...service.unsupported,
+      ...findDuplicateServers(service),
+      ...findCheckerOmissions(service, programs),
+    ]),
+    ...unusable
+      .filter(({ at: statement }) => statement.words[0] !== 'misc_path') // findCheckerOmissions removes the entire check.
+      .map(({ path, seeks: watchedProcess, at: statement, named: references }) => ({
+        ...{ at: statement, with: references },
         text:
-          seeks === undefined
+          watchedProcess === undefined
             ? `${path} was not found next to the configuration or in the node image`
-            : `it checks for ${seeks}, which does not run on the lab's directors`,
+            : `it checks for ${watchedProcess}, which does not run on the lab's directors`,
       })),
   ];
 }
@@ -34,25 +38,25 @@ export function omissionsIn({
 type ServerEndpoint = Pick<RealServerConfig, 'address' | 'port' | 'mode'>;
 
 /** Why a second real server at the same address is skipped. */
-export const DUPLICATES = `two real servers at the same address need different ports, which only ${modesThat((m) => m.mapsPorts, 'and')} support`;
+export const DUPLICATE_SERVER_REASON = `two real servers at the same address need different ports, which only ${describeMatchingModes((m) => m.mapsPorts, 'and')} support`;
 
 /** Returns whether two real servers would be indistinguishable in the lab. */
-export function isDuplicate(a: ServerEndpoint, b: ServerEndpoint): boolean {
-  const mapped = [a, b].every((r) => modes[r.mode].mapsPorts);
-  return a.address.text === b.address.text && (a.port === b.port || !mapped);
+export function isDuplicateServer(a: ServerEndpoint, b: ServerEndpoint): boolean {
+  const bothMapPorts = [a, b].every((r) => modes[r.mode].mapsPorts);
+  return a.address.text === b.address.text && (a.port === b.port || !bothMapPorts);
 }
 
 /** Finds the real servers that duplicate an earlier one in the same service. */
-export function duplicates({ reals }: VirtualServerConfig): readonly Omission[] {
-  return reals
-    .filter((real, i) => reals.findIndex((r) => isDuplicate(r, real)) < i)
-    .map(({ at, address }) => ({ at, text: `${DUPLICATES} (${address.text})` }));
+export function findDuplicateServers({ reals: realServers }: VirtualServerConfig): readonly Omission[] {
+  return realServers
+    .filter((realServer, i) => realServers.findIndex((r) => isDuplicateServer(r, realServer)) < i)
+    .map(({ at: statement, address }) => ({ at: statement, text: `${DUPLICATE_SERVER_REASON} (${address.text})` }));
 }
 
-function checks(service: VirtualServerConfig, programs: ReadonlySet<string>): readonly Omission[] {
-  return service.reals.flatMap((real) =>
-    real.checkers.flatMap((check: CheckerConfig): readonly Omission[] => {
-      const text = unmet(check, service, real, programs);
+function findCheckerOmissions(service: VirtualServerConfig, programs: ReadonlySet<string>): readonly Omission[] {
+  return service.reals.flatMap((realServer) =>
+    realServer.checkers.flatMap((check: CheckerConfig): readonly Omission[] => {
+      const text = explainCheckerFailure(check, service, realServer, programs);
       return text === undefined ? check.wants : [{ at: check.at, text }];
     }),
   );

@@ -2,22 +2,22 @@ import { basename } from 'node:path';
 import { drivers } from '../drivers/index.ts';
 import { type Address, parseAddress } from '../net/cidr.ts';
 import type { DirectorConfig, ReferencedProgram } from './conf.ts';
-import { reportWords } from './keywords.ts';
+import { reportUnsupportedKeywords } from './keywords.ts';
 import type { FirewallMark } from './marks.ts';
 import type { ImportNotes } from './notes.ts';
-import { marksNamed, readServices } from './read-service.ts';
-import { readInstance, readLips, readScripts, readSyncGroups, readVrrpGlobals } from './read-vrrp.ts';
+import { findReferencedMarks, readVirtualServers } from './read-service.ts';
+import { readLips, readSyncGroups, readVrrpGlobals, readVrrpInstance, readVrrpScripts } from './read-vrrp.ts';
 import type { PreprocessedConfig } from './reader.ts';
-import { all, heldIn, last, programOf, wordOf } from './statements.ts';
+import { findLastStatement, findStatements, getCommandProgram, readAddressBlock, readStringArg } from './statements.ts';
 import type { ConfigStatement } from './syntax-tree.ts';
-import { treeOf } from './tree.ts';
+import { parseConfigTree } from './tree.ts';
 
 /** Keywords whose argument is a program to run. `misc_path` is part of a health check. */
-const RUNS =
+const PROGRAM_KEYWORDS =
   /^(notify(_(master|backup|fault|stop|deleted|up|down))?|script|misc_path|quorum_(up|down)|(startup|shutdown)_script|.*notify_fifo_script)$/;
 
 /** Keywords that make keepalived enter a network namespace. */
-const NAMESPACES = ['net_namespace', 'net_namespace_ipvs', 'namespace_with_ipsets'] as const;
+const NAMESPACE_KEYWORDS = ['net_namespace', 'net_namespace_ipvs', 'namespace_with_ipsets'] as const;
 
 /** The machine's name in `@host` conditionals, and its firewall marks. */
 interface HostContext {
@@ -26,26 +26,35 @@ interface HostContext {
 }
 
 /** Reads a director's configuration. */
-export function readDirector(
+export function readDirectorConfig(
   conf: PreprocessedConfig,
   { host, marks }: HostContext,
   notes: ImportNotes,
 ): DirectorConfig {
-  const tree = treeOf(conf.lines, notes);
-  reportWords('the_configuration', tree, notes);
-  const globals = all(tree, 'global_defs').flatMap((s) => s.block ?? []);
-  reportWords('global_defs', globals, notes);
+  const tree = parseConfigTree(conf.lines, notes);
+  reportUnsupportedKeywords('the_configuration', tree, notes);
+  const globals = findStatements(tree, 'global_defs').flatMap((s) => s.block ?? []);
+  reportUnsupportedKeywords('global_defs', globals, notes);
   // Distributions ship a sample file that sets these to 0, which keepalived no longer accepts (global_parser.c).
-  for (const at of all(globals, 'vrrp_garp_interval', 'vrrp_gna_interval'))
-    if (Number(at.words[1]) === 0)
-      notes.complaints.push({ at, text: 'keepalived does not accept 0 here; omitting the line disables the interval' });
-  for (const at of [...all(tree, ...NAMESPACES), ...all(globals, ...NAMESPACES)])
-    notes.complaints.push({ at, text: 'a lab node already runs in its own network namespace and has no others' });
-  const strict = last(globals, 'vrrp_strict');
-  const loose = all(tree, 'vrrp_instance').some(
-    ({ block = [] }) => last(block, 'authentication') || wordOf(block, 'state') === 'MASTER',
+  for (const statement of findStatements(globals, 'vrrp_garp_interval', 'vrrp_gna_interval'))
+    if (Number(statement.words[1]) === 0)
+      notes.complaints.push({
+        at: statement,
+        text: 'keepalived does not accept 0 here; omitting the line disables the interval',
+      });
+  for (const statement of [
+    ...findStatements(tree, ...NAMESPACE_KEYWORDS),
+    ...findStatements(globals, ...NAMESPACE_KEYWORDS),
+  ])
+    notes.complaints.push({
+      at: statement,
+      text: 'a lab node already runs in its own network namespace and has no others',
+    });
+  const strict = findLastStatement(globals, 'vrrp_strict');
+  const violatesStrictMode = findStatements(tree, 'vrrp_instance').some(
+    ({ block = [] }) => findLastStatement(block, 'authentication') || readStringArg(block, 'state') === 'MASTER',
   );
-  if (strict && loose)
+  if (strict && violatesStrictMode)
     notes.complaints.push({
       at: strict,
       text: 'strict mode forbids authentication and state MASTER, but an instance uses one of them',
@@ -53,14 +62,14 @@ export function readDirector(
   const vrrp = readVrrpGlobals(globals, notes);
   const sync = readSyncGroups(tree, notes);
   const [file] = conf.files;
-  const timeouts = last(globals, 'lvs_timeouts')?.words ?? [];
-  const seconds = (name: string, standard: number) => {
-    const given = Number(timeouts[timeouts.indexOf(name) + 1]);
-    return 1000 * (timeouts.includes(name) && Number.isFinite(given) ? given : standard);
+  const timeouts = findLastStatement(globals, 'lvs_timeouts')?.words ?? [];
+  const readTimeoutMs = (name: string, defaultSeconds: number) => {
+    const configuredSeconds = Number(timeouts[timeouts.indexOf(name) + 1]);
+    return 1000 * (timeouts.includes(name) && Number.isFinite(configuredSeconds) ? configuredSeconds : defaultSeconds);
   };
-  const instances = all(tree, 'vrrp_instance').flatMap((s) => readInstance(s, vrrp, sync, notes) ?? []);
-  const services = readServices(tree, marks, notes);
-  const daemon = last(globals, 'lvs_sync_daemon');
+  const instances = findStatements(tree, 'vrrp_instance').flatMap((s) => readVrrpInstance(s, vrrp, sync, notes) ?? []);
+  const services = readVirtualServers(tree, marks, notes);
+  const daemon = findLastStatement(globals, 'lvs_sync_daemon');
   if (daemon && !instances.some((i) => i.syncDaemon))
     notes.lose(
       daemon.place,
@@ -71,85 +80,92 @@ export function readDirector(
     host,
     instances,
     services,
-    marks: marksNamed(tree).filter((mark) => !services.some((s) => s.mark === mark)),
-    scripts: readScripts(tree, notes),
-    statics: all(tree, 'static_ipaddress').flatMap((s) => heldIn(s.block ?? [], notes)),
-    gateways: gatewaysIn([tree, ...all(tree, 'vrrp_instance').map((s) => s.block ?? [])]),
+    marks: findReferencedMarks(tree).filter((mark) => !services.some((s) => s.mark === mark)),
+    scripts: readVrrpScripts(tree, notes),
+    statics: findStatements(tree, 'static_ipaddress').flatMap((s) => readAddressBlock(s.block ?? [], notes)),
+    gateways: findGateways([tree, ...findStatements(tree, 'vrrp_instance').map((s) => s.block ?? [])]),
     lips: readLips(tree),
     timeouts:
       timeouts.length > 0
-        ? { tcp: seconds('tcp', 900), fin: seconds('tcpfin', 120), udp: seconds('udp', 300) }
+        ? { tcp: readTimeoutMs('tcp', 900), fin: readTimeoutMs('tcpfin', 120), udp: readTimeoutMs('udp', 300) }
         : undefined,
-    programs: programsIn(tree),
+    programs: findReferencedPrograms(tree),
     readBy: Object.values(drivers)
       .flatMap((driver) => driver.ownKeepalived ?? [])
-      .find(({ statements }) => holds(tree, statements))?.name,
+      .find(({ statements }) => containsStatement(tree, statements))?.name,
   };
 }
 
 /** Returns the gateways of routes in blocks: `DESTINATION via [inet] GATEWAY ...`, or `gw` as in keepalived 1. */
-function gatewaysIn(blocks: readonly (readonly ConfigStatement[])[]): readonly Address[] {
+function findGateways(blocks: readonly (readonly ConfigStatement[])[]): readonly Address[] {
   return blocks
-    .flatMap((block) => all(block, 'static_routes', 'virtual_routes'))
+    .flatMap((block) => findStatements(block, 'static_routes', 'virtual_routes'))
     .flatMap((routes) => routes.block ?? [])
-    .flatMap(({ words }) =>
-      words.flatMap((word, i) => {
-        const next = words[i + 1] ?? '';
-        const gateway = /^inet6?$/.test(next) ? words[i + 2] : next;
-        return (word === 'via' || word === 'gw') && gateway ? (parseAddress(gateway) ?? []) : [];
+    .flatMap(({ words: tokens }) =>
+      tokens.flatMap((keyword, i) => {
+        const next = tokens[i + 1] ?? '';
+        const gateway = /^inet6?$/.test(next) ? tokens[i + 2] : next;
+        return (keyword === 'via' || keyword === 'gw') && gateway ? (parseAddress(gateway) ?? []) : [];
       }),
     );
 }
 
 /** Returns whether any statement, at any depth, starts with one of the prefixes. */
-function holds(tree: readonly ConfigStatement[], beginnings: readonly string[]): boolean {
+function containsStatement(tree: readonly ConfigStatement[], prefixes: readonly string[]): boolean {
   return tree.some(
-    ({ words, block = [] }) =>
-      beginnings.some((b) => `${words.join(' ')} `.startsWith(`${b} `)) || holds(block, beginnings),
+    ({ words: tokens, block = [] }) =>
+      prefixes.some((b) => `${tokens.join(' ')} `.startsWith(`${b} `)) || containsStatement(block, prefixes),
   );
 }
 
 /** Common shell idioms for testing whether a process is running. */
-const SEEKS = [
+const PROCESS_CHECK_PATTERNS = [
   /\b(?:killall(?= -(?:0|s 0)\b)|pidof|pgrep)(?: -\S+)*(?: 0)? ["']?([\w.-]*[A-Za-z][\w.-]*)/,
   /\bps\b[^|\n]* -C ?["']?([\w.-]+)/,
   /\bps\b[^|\n]*\|(?:[^|\n]*\|)*? *e?grep (?!-v)(?:-\S+ )*["']?\[?([\w.-]+)/,
 ];
 
 /** Returns the name of the process that a command or script tests for. */
-export function soughtBy(text: string): string | undefined {
-  return SEEKS.flatMap((seeks) => seeks.exec(text)?.[1] ?? [])[0];
+export function findWatchedProcess(text: string): string | undefined {
+  return PROCESS_CHECK_PATTERNS.flatMap((pattern) => pattern.exec(text)?.[1] ?? [])[0];
 }
 
 /** Maps each kind of tracker definition to the block in which instances refer to it. */
-const TRACKED: Readonly<Record<string, string>> = {
+const TRACK_BLOCKS: Readonly<Record<string, string>> = {
   vrrp_script: 'track_script',
   vrrp_track_process: 'track_process',
 };
 
 /** Finds every program that a configuration runs and every process that it tracks. */
-function programsIn(tree: readonly ConfigStatement[]): readonly ReferencedProgram[] {
-  const found: ReferencedProgram[] = [];
+function findReferencedPrograms(tree: readonly ConfigStatement[]): readonly ReferencedProgram[] {
+  const programs: ReferencedProgram[] = [];
   const tracks = new Map<string, ConfigStatement[]>();
   const walk = (statements: readonly ConfigStatement[], parent: ConfigStatement | undefined) => {
     for (const statement of statements) {
-      const { words, block } = statement;
-      const [word = ''] = words;
-      const process = word === 'vrrp_track_process' ? wordOf(block ?? [], 'process') : undefined;
-      if (process !== undefined) found.push({ seeks: basename(process), at: statement, named: [] });
-      const command = RUNS.test(word) ? words.slice(1).join(' ') : '';
-      const path = programOf(command);
+      const { words: tokens, block } = statement;
+      const [keyword = ''] = tokens;
+      const process = keyword === 'vrrp_track_process' ? readStringArg(block ?? [], 'process') : undefined;
+      if (process !== undefined) programs.push({ seeks: basename(process), at: statement, named: [] });
+      const command = PROGRAM_KEYWORDS.test(keyword) ? tokens.slice(1).join(' ') : '';
+      const path = getCommandProgram(command);
       const script = parent?.words[0] === 'vrrp_script' ? parent : undefined;
-      const seeks = script && soughtBy(command);
-      if (path !== '') found.push({ path, ...(seeks ? { seeks } : {}), at: script ?? statement, named: [] });
-      if (Object.values(TRACKED).includes(word)) tracks.set(word, [...(tracks.get(word) ?? []), ...(block ?? [])]);
+      const watchedProcess = script && findWatchedProcess(command);
+      if (path !== '')
+        programs.push({
+          path,
+          ...(watchedProcess ? { seeks: watchedProcess } : {}),
+          at: script ?? statement,
+          named: [],
+        });
+      if (Object.values(TRACK_BLOCKS).includes(keyword))
+        tracks.set(keyword, [...(tracks.get(keyword) ?? []), ...(block ?? [])]);
       if (block) walk(block, statement);
     }
   };
   walk(tree, undefined);
-  return found.map((program) => {
-    const [word = '', name] = program.at.words;
-    const named = tracks.get(TRACKED[word] ?? '')?.filter((t) => t.words[0] === name);
-    return named ? { ...program, named } : program;
+  return programs.map((program) => {
+    const [keyword = '', name] = program.at.words;
+    const references = tracks.get(TRACK_BLOCKS[keyword] ?? '')?.filter((t) => t.words[0] === name);
+    return references ? { ...program, named: references } : program;
   });
 }

@@ -1,35 +1,49 @@
-import { modeNamed } from '../drivers/methods.ts';
-import { found } from '../model/lookup.ts';
+import { findModeByMethodName } from '../drivers/methods.ts';
+import { requireDefined } from '../model/lookup.ts';
 import type { ConnectionLimit } from '../model/service.ts';
 import { type Mode, SCHEDULERS, type Scheduler } from '../model/words.ts';
 import { modes } from '../modes/index.ts';
-import { nearest } from '../nearest.ts';
-import { type Address, formatAddress, isLoopback, networkOf, parseAddress, parseSubnet } from '../net/cidr.ts';
+import { findClosestMatch } from '../nearest.ts';
+import { type Address, formatAddress, isLoopback, parseAddress, parseSubnet, toNetwork } from '../net/cidr.ts';
 import type { ImportedTunnel, RealServerConfig, VirtualServerConfig } from './conf.ts';
-import { reportWords } from './keywords.ts';
-import { beyond, IMPORT_LIMITS } from './limits.ts';
-import { type FirewallMark, type FirewallMarkPort, MARK_UNKNOWN, MARKS_ALL, portsMarked } from './marks.ts';
+import { reportUnsupportedKeywords } from './keywords.ts';
+import { describeImportLimit, IMPORT_LIMITS } from './limits.ts';
+import {
+  ALL_PORTS_MARK_REASON,
+  type FirewallMark,
+  type FirewallMarkPort,
+  resolveMarkedPorts,
+  UNKNOWN_MARK_REASON,
+} from './marks.ts';
 import type { ImportNotes } from './notes.ts';
 import { type CheckerDefaults, readCheckers } from './read-checker.ts';
 import type { ConfigLocation } from './source-location.ts';
-import { addressIn, all, isSet, last, numberOf, timeOf, wordOf } from './statements.ts';
+import {
+  findLastStatement,
+  findStatements,
+  isKeywordEnabled,
+  readAddressArg,
+  readDurationArgMs,
+  readNumberArg,
+  readStringArg,
+} from './statements.ts';
 import type { ConfigStatement, Omission } from './syntax-tree.ts';
-import { tunnelBy } from './tunnels.ts';
+import { parseTunnelOptions } from './tunnels.ts';
 
 /** keepalived's default health check interval and connection timeout. */
-const DELAY_LOOP = 60_000;
-const CONNECT_TIMEOUT = 5000;
+const DEFAULT_DELAY_LOOP_MS = 60_000;
+const DEFAULT_CONNECT_TIMEOUT_MS = 5000;
 /** Like the kernel, keepalived defaults to UDP (validate_check_config in check_data.c). */
-const NO_PROTOCOL = 'udp';
+const DEFAULT_PROTOCOL = 'udp';
 /** The keywords that set the forwarding method (keepalived.conf(5)). */
-const METHOD = ['lvs_method', 'lb_kind'];
-const STANDARD_MODE = found(modeNamed('NAT'), 'mode of lvs_method NAT');
+const METHOD_KEYWORDS = ['lvs_method', 'lb_kind'];
+const DEFAULT_MODE = requireDefined(findModeByMethodName('NAT'), 'mode of lvs_method NAT');
 /** Used when the scheduler is missing or unknown (lbalgo_handler in check/check_parser.c). */
-const STANDARD_SCHEDULER: Scheduler = 'wlc';
+const DEFAULT_SCHEDULER: Scheduler = 'wlc';
 /** A kernel scheduler that lab files do not support. */
-const UNSAID_SCHEDULER = 'twos';
+const UNSUPPORTED_SCHEDULER = 'twos';
 /** Used when persistence_timeout has no value. */
-const PERSISTENCE = 360_000;
+const DEFAULT_PERSISTENCE_MS = 360_000;
 
 /** A virtual server's address and port. `marked` is set if they come from a firewall rule. */
 interface ServiceEndpoint {
@@ -45,181 +59,195 @@ interface EndpointSources {
 }
 
 /** Reads all virtual servers, expanding groups and firewall marks into one service per endpoint. */
-export function readServices(
+export function readVirtualServers(
   tree: readonly ConfigStatement[],
   marks: readonly FirewallMark[],
   notes: ImportNotes,
 ): readonly VirtualServerConfig[] {
-  const names = { marks, groups: new Map(all(tree, 'virtual_server_group').map((g) => [g.words[1] ?? '', g])) };
-  const services = all(tree, 'virtual_server').flatMap((statement) => readVirtual(statement, names, notes));
-  const reals = new Set<string>();
-  const many = services.find(({ reals: own }) => {
-    for (const { address } of own) reals.add(address.text);
-    return reals.size > IMPORT_LIMITS.reals;
+  const sources = {
+    marks,
+    groups: new Map(findStatements(tree, 'virtual_server_group').map((g) => [g.words[1] ?? '', g])),
+  };
+  const services = findStatements(tree, 'virtual_server').flatMap((statement) =>
+    readVirtualServer(statement, sources, notes),
+  );
+  const serverAddresses = new Set<string>();
+  const firstOverLimit = services.find(({ reals: servers }) => {
+    for (const { address } of servers) serverAddresses.add(address.text);
+    return serverAddresses.size > IMPORT_LIMITS.reals;
   });
-  if (many) notes.wrong(many.place, beyond(IMPORT_LIMITS.reals, 'real servers'));
+  if (firstOverLimit) notes.wrong(firstOverLimit.place, describeImportLimit(IMPORT_LIMITS.reals, 'real servers'));
   const [first] = services.slice(IMPORT_LIMITS.services);
   if (first)
     notes.lose(
       first.place,
-      `this service and the following ones were not imported: ${beyond(IMPORT_LIMITS.services, 'services')}`,
+      `this service and the following ones were not imported: ${describeImportLimit(IMPORT_LIMITS.services, 'services')}`,
     );
   return services.slice(0, IMPORT_LIMITS.services);
 }
 
 /** Returns the firewall marks used by virtual servers and their groups. */
-export function marksNamed(tree: readonly ConfigStatement[]): readonly number[] {
-  const groups = all(tree, 'virtual_server_group').flatMap((g) => all(g.block ?? [], 'fwmark').map((s) => s.words[1]));
-  const own = all(tree, 'virtual_server').flatMap((s) => (s.words[1] === 'fwmark' ? [s.words[2]] : []));
-  return [...new Set([...own, ...groups].map(Number))].filter((mark) => mark > 0);
+export function findReferencedMarks(tree: readonly ConfigStatement[]): readonly number[] {
+  const groups = findStatements(tree, 'virtual_server_group').flatMap((g) =>
+    findStatements(g.block ?? [], 'fwmark').map((s) => s.words[1]),
+  );
+  const directMarks = findStatements(tree, 'virtual_server').flatMap((s) =>
+    s.words[1] === 'fwmark' ? [s.words[2]] : [],
+  );
+  return [...new Set([...directMarks, ...groups].map(Number))].filter((mark) => mark > 0);
 }
 
-function readVirtual(
+function readVirtualServer(
   statement: ConfigStatement,
-  names: EndpointSources,
+  sources: EndpointSources,
   notes: ImportNotes,
 ): readonly VirtualServerConfig[] {
-  const { place, block = [] } = statement;
-  const points = pointsOf(statement, names, notes);
-  if (points.length === 0) return [];
-  reportWords('virtual_server', block, notes);
-  const { mode, tunnel } = methodIn(block, notes) ?? { mode: STANDARD_MODE, tunnel: undefined };
-  const scheduler = schedulerIn(block, notes);
-  const persists = last(block, 'persistence_timeout');
-  const time =
-    persists &&
-    (persists.words[1] === undefined ? PERSISTENCE : (timeOf([persists], notes, 'persistence_timeout') ?? 0));
-  const granularity = wordOf(block, 'persistence_granularity');
-  const quorum = numberOf(block, notes, 'quorum');
-  const hysteresis = last(block, 'hysteresis');
-  const protocol = wordOf(block, 'protocol')?.toLowerCase();
-  if (protocol === undefined && points.some((p) => !p.marked))
+  const { place: location, block = [] } = statement;
+  const endpoints = resolveEndpoints(statement, sources, notes);
+  if (endpoints.length === 0) return [];
+  reportUnsupportedKeywords('virtual_server', block, notes);
+  const { mode, tunnel } = readForwardingMethod(block, notes) ?? { mode: DEFAULT_MODE, tunnel: undefined };
+  const scheduler = readScheduler(block, notes);
+  const persistenceStatement = findLastStatement(block, 'persistence_timeout');
+  const persistenceMs =
+    persistenceStatement &&
+    (persistenceStatement.words[1] === undefined
+      ? DEFAULT_PERSISTENCE_MS
+      : (readDurationArgMs([persistenceStatement], notes, 'persistence_timeout') ?? 0));
+  const granularity = readStringArg(block, 'persistence_granularity');
+  const quorum = readNumberArg(block, notes, 'quorum');
+  const hysteresis = findLastStatement(block, 'hysteresis');
+  const protocol = readStringArg(block, 'protocol')?.toLowerCase();
+  if (protocol === undefined && endpoints.some((p) => !p.marked))
     notes.lose(
-      place,
+      location,
       'this virtual_server has no protocol, so keepalived defaults to UDP; add protocol TCP if it is a TCP service',
     );
-  const [up, down] = (['quorum_up', 'quorum_down'] as const).map((w) => last(block, w)?.words[1]);
-  const sorry = last(block, 'sorry_server');
-  const sorryAt = sorry && addressIn(sorry.words[1], sorry, notes);
+  const [up, down] = (['quorum_up', 'quorum_down'] as const).map((w) => findLastStatement(block, w)?.words[1]);
+  const sorry = findLastStatement(block, 'sorry_server');
+  const sorryAddress = sorry && readAddressArg(sorry.words[1], sorry, notes);
   const defaults: Omit<CheckerDefaults, 'address'> = {
-    every: timeOf(block, notes, 'delay_loop') ?? DELAY_LOOP,
-    timeout: timeOf(block, notes, 'connect_timeout') ?? CONNECT_TIMEOUT,
-    retry: numberOf(block, notes, 'retry'),
-    pause: timeOf(block, notes, 'delay_before_retry'),
-    warmup: timeOf(block, notes, 'warmup'),
-    host: wordOf(block, 'virtualhost'),
+    every: readDurationArgMs(block, notes, 'delay_loop') ?? DEFAULT_DELAY_LOOP_MS,
+    timeout: readDurationArgMs(block, notes, 'connect_timeout') ?? DEFAULT_CONNECT_TIMEOUT_MS,
+    retry: readNumberArg(block, notes, 'retry'),
+    pause: readDurationArgMs(block, notes, 'delay_before_retry'),
+    warmup: readDurationArgMs(block, notes, 'warmup'),
+    host: readStringArg(block, 'virtualhost'),
   };
-  const inhibit = isSet(block, 'inhibit_on_failure');
-  const reals = all(block, 'real_server').flatMap((s) => readReal(s, { defaults, inhibit, mode, tunnel }, notes) ?? []);
+  const inhibit = isKeywordEnabled(block, 'inhibit_on_failure');
+  const realServers = findStatements(block, 'real_server').flatMap(
+    (s) => readRealServer(s, { defaults, inhibit, mode, tunnel }, notes) ?? [],
+  );
   // net/netfilter/ipvs/ip_vs_xmit.c, ip_vs_nat_xmit: "stopping DNAT to loopback address"
-  const deaf = sorryAt !== undefined && isLoopback(sorryAt) && modes[mode].wire.target === 'real';
-  if (sorry && deaf)
+  const isSorryUnreachable =
+    sorryAddress !== undefined && isLoopback(sorryAddress) && modes[mode].wire.target === 'real';
+  if (sorry && isSorryUnreachable)
     notes.lose(
       sorry.place,
-      `sorry_server ${sorryAt.text}: in ${mode.toUpperCase()} mode the kernel does not forward to a loopback address, so clients get no response`,
+      `sorry_server ${sorryAddress.text}: in ${mode.toUpperCase()} mode the kernel does not forward to a loopback address, so clients get no response`,
     );
   // In modes that do not map ports, keepalived uses the service port for the sorry server.
-  const direct = !modes[mode].mapsPorts;
-  return points.map(
+  const preservesPort = !modes[mode].mapsPorts;
+  return endpoints.map(
     ({ address, port, marked }): VirtualServerConfig => ({
-      place,
+      place: location,
       vip: address,
       port,
       mark: marked?.mark,
-      protocol: marked?.protocol ?? protocol ?? NO_PROTOCOL,
+      protocol: marked?.protocol ?? protocol ?? DEFAULT_PROTOCOL,
       mode,
       scheduler,
-      hashesPort: isSet(block, 'sh-port') || isSet(block, 'mh-port'),
-      fallsBack: isSet(block, 'sh-fallback') || isSet(block, 'mh-fallback'),
+      hashesPort: isKeywordEnabled(block, 'sh-port') || isKeywordEnabled(block, 'mh-port'),
+      fallsBack: isKeywordEnabled(block, 'sh-fallback') || isKeywordEnabled(block, 'mh-fallback'),
       persistence:
-        time === undefined || time === 0
+        persistenceMs === undefined || persistenceMs === 0
           ? undefined
-          : { time, mask: granularity === undefined ? undefined : bitsOf(granularity) },
-      ops: isSet(block, 'ops'),
-      reals: reals.map((real) => ({ ...real, port: real.written || port })),
+          : { time: persistenceMs, mask: granularity === undefined ? undefined : toPrefixLength(granularity) },
+      ops: isKeywordEnabled(block, 'ops'),
+      reals: realServers.map((realServer) => ({ ...realServer, port: realServer.written || port })),
       every: defaults.every,
       quorum:
         (quorum ?? 1) > 1 || up !== undefined || down !== undefined
           ? { weight: quorum ?? 1, ...(up === undefined ? {} : { up }), ...(down === undefined ? {} : { down }) }
           : undefined,
-      hysteresis: hysteresis && { weight: numberOf(block, notes, 'hysteresis') ?? 0, place: hysteresis.place },
-      alpha: isSet(block, 'alpha'),
-      omega: isSet(block, 'omega'),
+      hysteresis: hysteresis && { weight: readNumberArg(block, notes, 'hysteresis') ?? 0, place: hysteresis.place },
+      alpha: isKeywordEnabled(block, 'alpha'),
+      omega: isKeywordEnabled(block, 'omega'),
       // ha_suspend does not apply to fwmark services (validate_check_config in check/check_data.c).
-      suspends: points.some((p) => p.marked) ? undefined : last(block, 'ha_suspend')?.place,
+      suspends: endpoints.some((p) => p.marked) ? undefined : findLastStatement(block, 'ha_suspend')?.place,
       sorry:
-        sorry && sorryAt && !deaf
-          ? { address: sorryAt, port: direct ? port : Number(sorry.words[2] ?? port), place: sorry.place }
+        sorry && sorryAddress && !isSorryUnreachable
+          ? { address: sorryAddress, port: preservesPort ? port : Number(sorry.words[2] ?? port), place: sorry.place }
           : undefined,
-      unsupported: unsupportedIn(block),
-      beyond: beyondOf(block, reals),
+      unsupported: findUnsupportedStatements(block),
+      beyond: findImportBlocker(block, realServers),
     }),
   );
 }
 
 /** Returns the scheduler that keepalived would use. It only recognizes lower-case names. */
-function schedulerIn(block: readonly ConfigStatement[], notes: ImportNotes): string {
-  const said = last(block, 'lvs_sched', 'lb_algo');
-  const name = said?.words[1];
-  if (!said || name === undefined) return STANDARD_SCHEDULER;
-  if (name === UNSAID_SCHEDULER || SCHEDULERS.some((s) => s === name)) return name;
-  const meant = nearest(name.toLowerCase(), SCHEDULERS);
+function readScheduler(block: readonly ConfigStatement[], notes: ImportNotes): string {
+  const statement = findLastStatement(block, 'lvs_sched', 'lb_algo');
+  const name = statement?.words[1];
+  if (!statement || name === undefined) return DEFAULT_SCHEDULER;
+  if (name === UNSUPPORTED_SCHEDULER || SCHEDULERS.some((s) => s === name)) return name;
+  const suggestion = findClosestMatch(name.toLowerCase(), SCHEDULERS);
   notes.refuse(
     'unknown',
-    said.place,
-    `unknown scheduler "${name}", so keepalived uses ${STANDARD_SCHEDULER} instead${meant === undefined ? '' : `; did you mean "${meant}"?`}`,
+    statement.place,
+    `unknown scheduler "${name}", so keepalived uses ${DEFAULT_SCHEDULER} instead${suggestion === undefined ? '' : `; did you mean "${suggestion}"?`}`,
   );
-  return STANDARD_SCHEDULER;
+  return DEFAULT_SCHEDULER;
 }
 
 /** Finds anything that would make the director's table differ from the imported service. */
-function beyondOf(
+function findImportBlocker(
   block: readonly ConfigStatement[],
-  reals: readonly Pick<RealServerConfig, 'address' | 'at'>[],
+  realServers: readonly Pick<RealServerConfig, 'address' | 'at'>[],
 ): VirtualServerConfig['beyond'] {
-  const unknown = [block, ...reals.map((r) => r.at.block ?? [])]
-    .flatMap((b) => last(b, ...METHOD) ?? [])
-    .find(({ words: [, method] }) => method !== undefined && !modeNamed(method.toUpperCase()));
+  const unknown = [block, ...realServers.map((r) => r.at.block ?? [])]
+    .flatMap((b) => findLastStatement(b, ...METHOD_KEYWORDS) ?? [])
+    .find(({ words: [, method] }) => method !== undefined && !findModeByMethodName(method.toUpperCase()));
   if (unknown)
     return { place: unknown.place, text: `"${unknown.words.join(' ')}" does not specify a known forwarding method` };
-  const self = reals.find((r) => isLoopback(r.address));
+  const loopbackServer = realServers.find((r) => isLoopback(r.address));
   return (
-    self && {
-      place: self.at.place,
-      text: `real_server ${self.address.text} is the director itself, whose address is unknown; provide the output of ip addr with --facts`,
+    loopbackServer && {
+      place: loopbackServer.at.place,
+      text: `real_server ${loopbackServer.address.text} is the director itself, whose address is unknown; provide the output of ip addr with --facts`,
     }
   );
 }
 
 /** Tests would hit a lower limit: they open thousands of connections, and closed ones still count for two minutes. */
-const ENOUGH = 10_000;
-export const TOO_FEW = `closed connections still count for two minutes, so the lab's tests would exceed a limit below ${ENOUGH}`;
+const MIN_CONNECTION_LIMIT = 10_000;
+export const LIMIT_TOO_LOW_REASON = `closed connections still count for two minutes, so the lab's tests would exceed a limit below ${MIN_CONNECTION_LIMIT}`;
 
 /** Converts thresholds to a lab connection limit. Returns undefined if the upper one is 0 (unlimited) or too low. */
-export function limitOf(upper = 0, lower = 0): ConnectionLimit | undefined {
-  if (upper < ENOUGH) return undefined;
+export function toConnectionLimit(upper = 0, lower = 0): ConnectionLimit | undefined {
+  if (upper < MIN_CONNECTION_LIMIT) return undefined;
   return lower === 0 ? { upper } : { upper, lower };
 }
 
 /** Finds statements that the lab cannot use: numbered flags, persistence engines and limits that tests would exceed. */
-function unsupportedIn(block: readonly ConfigStatement[]): readonly Omission[] {
-  const limits = all(block, 'real_server').flatMap(({ block: real = [] }) => {
-    const stated = all(real, 'uthreshold', 'lthreshold');
-    return limitOf(Number(wordOf(real, 'uthreshold') ?? 0)) ? [] : stated;
+function findUnsupportedStatements(block: readonly ConfigStatement[]): readonly Omission[] {
+  const limits = findStatements(block, 'real_server').flatMap(({ block: realServer = [] }) => {
+    const thresholds = findStatements(realServer, 'uthreshold', 'lthreshold');
+    return toConnectionLimit(Number(readStringArg(realServer, 'uthreshold') ?? 0)) ? [] : thresholds;
   });
   return [
-    ...all(block, 'flag-1', 'flag-2', 'flag-3').map((at) => ({
-      at,
-      text: `${at.words[0]}: lab files do not support this flag yet`,
+    ...findStatements(block, 'flag-1', 'flag-2', 'flag-3').map((statement) => ({
+      at: statement,
+      text: `${statement.words[0]}: lab files do not support this flag yet`,
     })),
     // ip_vs_sip_fill_param in the kernel's ip_vs_pe_sip.c: a datagram without a Call-ID has no real server.
-    ...all(block, 'persistence_engine').map((at) => ({
-      at,
-      text: `${at.words.join(' ')}: the director would forward only SIP messages, which the lab's clients do not send`,
+    ...findStatements(block, 'persistence_engine').map((statement) => ({
+      at: statement,
+      text: `${statement.words.join(' ')}: the director would forward only SIP messages, which the lab's clients do not send`,
     })),
-    ...limits.map((at) => ({
-      at,
-      text: `${at.words[0]}: ${TOO_FEW}`,
+    ...limits.map((statement) => ({
+      at: statement,
+      text: `${statement.words[0]}: ${LIMIT_TOO_LOW_REASON}`,
     })),
   ];
 }
@@ -236,151 +264,167 @@ interface InheritedSettings {
  * Returns the forwarding method and tunnel that keepalived would use (keepalived.conf(5), lvs_method). It only
  * recognizes upper-case names.
  */
-function methodIn(
+function readForwardingMethod(
   block: readonly ConfigStatement[],
   notes: ImportNotes,
 ): Pick<InheritedSettings, 'mode' | 'tunnel'> | undefined {
-  const said = last(block, ...METHOD);
-  const [, method, ...words] = said?.words ?? [];
-  if (!said || method === undefined) return undefined;
-  const capitals = method.toUpperCase();
-  if (method !== capitals && modeNamed(capitals))
+  const statement = findLastStatement(block, ...METHOD_KEYWORDS);
+  const [, method, ...tokens] = statement?.words ?? [];
+  if (!statement || method === undefined) return undefined;
+  const upperCase = method.toUpperCase();
+  if (method !== upperCase && findModeByMethodName(upperCase))
     notes.refuse(
       'unknown',
-      said.place,
-      `unknown forwarding method "${method}", so keepalived uses ${STANDARD_MODE.toUpperCase()} instead; did you mean "${capitals}"?`,
+      statement.place,
+      `unknown forwarding method "${method}", so keepalived uses ${DEFAULT_MODE.toUpperCase()} instead; did you mean "${upperCase}"?`,
     );
-  const after = (word: string) => (words.includes(word) ? words[words.indexOf(word) + 1] : undefined);
-  const checksum = words.find((w) => w.endsWith('csum'));
+  const valueAfter = (word: string) => (tokens.includes(word) ? tokens[tokens.indexOf(word) + 1] : undefined);
+  const checksum = tokens.find((w) => w.endsWith('csum'));
   return {
-    mode: modeNamed(method) ?? STANDARD_MODE,
-    tunnel: tunnelBy(after('type'), after('port'), checksum),
+    mode: findModeByMethodName(method) ?? DEFAULT_MODE,
+    tunnel: parseTunnelOptions(valueAfter('type'), valueAfter('port'), checksum),
   };
 }
 
-function readReal(
+function readRealServer(
   statement: ConfigStatement,
   { defaults, inhibit, mode, tunnel }: InheritedSettings,
   notes: ImportNotes,
 ): Omit<RealServerConfig, 'port'> | undefined {
-  const { words, block = [] } = statement;
-  const address = addressIn(words[1], statement, notes);
+  const { words: tokens, block = [] } = statement;
+  const address = readAddressArg(tokens[1], statement, notes);
   if (!address) return undefined;
-  reportWords('real_server', block, notes);
-  const own: CheckerDefaults = {
-    every: timeOf(block, notes, 'delay_loop') ?? defaults.every,
-    timeout: timeOf(block, notes, 'connect_timeout') ?? defaults.timeout,
-    retry: numberOf(block, notes, 'retry') ?? defaults.retry,
-    pause: timeOf(block, notes, 'delay_before_retry') ?? defaults.pause,
-    warmup: timeOf(block, notes, 'warmup') ?? defaults.warmup,
-    host: wordOf(block, 'virtualhost') ?? defaults.host,
+  reportUnsupportedKeywords('real_server', block, notes);
+  const checkerDefaults: CheckerDefaults = {
+    every: readDurationArgMs(block, notes, 'delay_loop') ?? defaults.every,
+    timeout: readDurationArgMs(block, notes, 'connect_timeout') ?? defaults.timeout,
+    retry: readNumberArg(block, notes, 'retry') ?? defaults.retry,
+    pause: readDurationArgMs(block, notes, 'delay_before_retry') ?? defaults.pause,
+    warmup: readDurationArgMs(block, notes, 'warmup') ?? defaults.warmup,
+    host: readStringArg(block, 'virtualhost') ?? defaults.host,
     address: address.text,
   };
   return {
     at: statement,
     address,
-    written: words[2] === undefined ? undefined : Number(words[2]),
-    ...(methodIn(block, notes) ?? { mode, tunnel }),
-    weight: numberOf(block, notes, 'weight') ?? 1,
-    limit: limitOf(numberOf(block, notes, 'uthreshold'), numberOf(block, notes, 'lthreshold')),
-    inhibit: inhibit || isSet(block, 'inhibit_on_failure'),
-    checkers: readCheckers(block, own, notes),
+    written: tokens[2] === undefined ? undefined : Number(tokens[2]),
+    ...(readForwardingMethod(block, notes) ?? { mode, tunnel }),
+    weight: readNumberArg(block, notes, 'weight') ?? 1,
+    limit: toConnectionLimit(readNumberArg(block, notes, 'uthreshold'), readNumberArg(block, notes, 'lthreshold')),
+    inhibit: inhibit || isKeywordEnabled(block, 'inhibit_on_failure'),
+    checkers: readCheckers(block, checkerDefaults, notes),
   };
 }
 
 /** Returns the addresses and ports of a virtual server: its own, or those of its group or firewall mark. */
-function pointsOf(
+function resolveEndpoints(
   statement: ConfigStatement,
   { groups, marks }: EndpointSources,
   notes: ImportNotes,
 ): readonly ServiceEndpoint[] {
-  const { words, place, block = [] } = statement;
-  const [, first = '', second] = words;
-  if (first === 'fwmark') return pointsMarked(Number(second), { place, block }, marks, notes);
+  const { words: tokens, place: location, block = [] } = statement;
+  const [, first = '', second] = tokens;
+  if (first === 'fwmark') return resolveMarkEndpoints(Number(second), { place: location, block }, marks, notes);
   if (first === 'match') {
-    notes.lose(place, 'virtual_server match was not imported: define it under snat in the lab file');
+    notes.lose(location, 'virtual_server match was not imported: define it under snat in the lab file');
     return [];
   }
-  if (first !== 'group') return pointsIn([first, second], statement, notes);
+  if (first !== 'group') return parseEndpoints([first, second], statement, notes);
   const group = groups.get(second ?? '');
   if (!group) {
-    notes.lose(place, `virtual_server_group "${second ?? ''}" is not defined; the service was not imported`);
+    notes.lose(location, `virtual_server_group "${second ?? ''}" is not defined; the service was not imported`);
     return [];
   }
   return (group.block ?? []).flatMap((s) =>
     s.words[0] === 'fwmark'
-      ? pointsMarked(Number(s.words[1]), { place: s.place, block }, marks, notes)
-      : pointsIn(s.words, s, notes),
+      ? resolveMarkEndpoints(Number(s.words[1]), { place: s.place, block }, marks, notes)
+      : parseEndpoints(s.words, s, notes),
   );
 }
 
 /** Resolves a firewall mark to endpoints, taking the default port and protocol from the service's block. */
-function pointsMarked(
+function resolveMarkEndpoints(
   mark: number,
   { place, block }: { readonly place: ConfigLocation; readonly block: readonly ConfigStatement[] },
   marks: readonly FirewallMark[],
   notes: ImportNotes,
 ): readonly ServiceEndpoint[] {
-  const reals = all(block, 'real_server');
-  const checked = reals.flatMap((real) =>
-    (real.block ?? []).flatMap((check) => wordOf(check.block ?? [], 'connect_port')),
+  const realServers = findStatements(block, 'real_server');
+  const checkPorts = realServers.flatMap((realServer) =>
+    (realServer.block ?? []).flatMap((check) => readStringArg(check.block ?? [], 'connect_port')),
   );
-  const port = [...reals.map((real) => real.words[2]), ...checked].map(Number).find((p) => p > 0);
-  const points = portsMarked(marks, mark, { port, protocol: wordOf(block, 'protocol')?.toLowerCase() });
-  const whole = marks.filter((m) => m.mark === mark && m.port === undefined);
-  if (points.length === 0)
-    notes.lose(place, `fwmark ${mark} was not imported: ${whole.length > 0 ? MARKS_ALL : MARK_UNKNOWN}`);
-  else if (whole.length > 0)
-    notes.lose(place, `fwmark ${mark} covers all ports of ${whole[0]?.vip.text}; the lab uses only port ${port}`);
-  return points.map((marked) => ({ address: marked.vip, port: marked.port, marked }));
+  const port = [...realServers.map((realServer) => realServer.words[2]), ...checkPorts].map(Number).find((p) => p > 0);
+  const endpoints = resolveMarkedPorts(marks, mark, {
+    port,
+    protocol: readStringArg(block, 'protocol')?.toLowerCase(),
+  });
+  const allPortMarks = marks.filter((m) => m.mark === mark && m.port === undefined);
+  if (endpoints.length === 0)
+    notes.lose(
+      place,
+      `fwmark ${mark} was not imported: ${allPortMarks.length > 0 ? ALL_PORTS_MARK_REASON : UNKNOWN_MARK_REASON}`,
+    );
+  else if (allPortMarks.length > 0)
+    notes.lose(
+      place,
+      `fwmark ${mark} covers all ports of ${allPortMarks[0]?.vip.text}; the lab uses only port ${port}`,
+    );
+  return endpoints.map((marked) => ({ address: marked.vip, port: marked.port, marked }));
 }
 
 /**
  * Parses `ADDRESS [PORT]`, where the address may be a range: `A.B.C.D-E`, `A.B.C.D-E.F.G.H` or `A.B.C.D/N`. Like
  * keepalived, warns about an invalid statement and skips it.
  */
-function pointsIn(
-  words: readonly (string | undefined)[],
-  at: ConfigStatement,
+function parseEndpoints(
+  tokens: readonly (string | undefined)[],
+  statement: ConfigStatement,
   notes: ImportNotes,
 ): readonly ServiceEndpoint[] {
-  const { place } = at;
-  const [text = '', port = '0'] = words;
+  const { place: location } = statement;
+  const [text = '', port = '0'] = tokens;
   const single = parseAddress(text);
-  const refuse = (why: string): readonly ServiceEndpoint[] => {
-    notes.lose(place, why);
-    notes.complaints.push({ at, text: why });
+  const reject = (reason: string): readonly ServiceEndpoint[] => {
+    notes.lose(location, reason);
+    notes.complaints.push({ at: statement, text: reason });
     return [];
   };
   if (!/^\d+$/.test(port) || Number(port) > 65535)
-    return refuse(`"${port}" is not a port; the service was not imported`);
-  const points = (addresses: readonly Address[]) => addresses.map((address) => ({ address, port: Number(port) }));
-  if (single) return points([single]);
-  const range = rangeOf(text);
-  if (range === undefined) return refuse(`"${text}" is not an address; the service was not imported`);
+    return reject(`"${port}" is not a port; the service was not imported`);
+  const toEndpoints = (addresses: readonly Address[]) => addresses.map((address) => ({ address, port: Number(port) }));
+  if (single) return toEndpoints([single]);
+  const range = parseAddressRange(text);
+  if (range === undefined) return reject(`"${text}" is not an address; the service was not imported`);
   if (range.last - range.first >= BigInt(IMPORT_LIMITS.range) || range.last < range.first) {
-    notes.lose(place, `range ${text} was not imported: ${beyond(IMPORT_LIMITS.range, 'addresses in one range')}`);
+    notes.lose(
+      location,
+      `range ${text} was not imported: ${describeImportLimit(IMPORT_LIMITS.range, 'addresses in one range')}`,
+    );
     return [];
   }
   const addresses: Address[] = [];
   for (let value = range.first; value <= range.last; value++)
     addresses.push({ value, family: range.family, text: formatAddress(value, range.family) });
-  return points(addresses);
+  return toEndpoints(addresses);
 }
 
-function rangeOf(text: string): { readonly first: bigint; readonly last: bigint; readonly family: 4 | 6 } | undefined {
+function parseAddressRange(
+  text: string,
+): { readonly first: bigint; readonly last: bigint; readonly family: 4 | 6 } | undefined {
   const subnet = parseSubnet(text);
   if (subnet) {
-    const { value, family } = networkOf(subnet).address;
+    const { value, family } = toNetwork(subnet).address;
     return { first: value, last: value + (1n << BigInt((family === 4 ? 32 : 128) - subnet.prefix)) - 1n, family };
   }
   const dash = text.lastIndexOf('-');
   const from = parseAddress(text.slice(0, dash));
   if (dash < 0 || !from) return undefined;
   const to = text.slice(dash + 1);
-  const whole = parseAddress(to);
-  if (whole)
-    return whole.family === from.family ? { first: from.value, last: whole.value, family: from.family } : undefined;
+  const endAddress = parseAddress(to);
+  if (endAddress)
+    return endAddress.family === from.family
+      ? { first: from.value, last: endAddress.value, family: from.family }
+      : undefined;
   const [bits, base] = from.family === 4 ? [8n, 10] : [16n, 16];
   const end = Number.parseInt(to, base);
   if (!/^[0-9a-f]+$/i.test(to) || end >= 2 ** Number(bits)) return undefined;
@@ -388,7 +432,7 @@ function rangeOf(text: string): { readonly first: bigint; readonly last: bigint;
 }
 
 /** Converts a netmask to a prefix length. IPv6 masks are already written as a length. */
-function bitsOf(mask: string): number | undefined {
+function toPrefixLength(mask: string): number | undefined {
   const netmask = parseAddress(mask);
   if (netmask) return netmask.value.toString(2).replaceAll('0', '').length;
   const bits = Number(mask);

@@ -1,13 +1,19 @@
 import { dirname, isAbsolute, join } from 'node:path';
-import { omitting } from './comment-out.ts';
-import { type ConfigFilePath, type ConfigFileSource, filesBeside, HOME_OF_CONF } from './files.ts';
-import { calling } from './hosts.ts';
-import { beyond, IMPORT_LIMITS } from './limits.ts';
+import { withOmissions } from './comment-out.ts';
+import { type ConfigFilePath, type ConfigFileSource, createDiskFileSource, KEEPALIVED_CONF_DIR } from './files.ts';
+import { withRenamedHosts } from './hosts.ts';
+import { describeImportLimit, IMPORT_LIMITS } from './limits.ts';
 import type { ImportNotes } from './notes.ts';
-import { type ConfigLocation, shownPath } from './source-location.ts';
+import { type ConfigLocation, toDisplayPath } from './source-location.ts';
 import type { Omission } from './syntax-tree.ts';
-import { type ConfigVariables, definitionIn, loneUse, repetitionIn, substituted } from './variables.ts';
-import { trimmed, withoutComment } from './words.ts';
+import {
+  type ConfigVariables,
+  expandConfigVariables,
+  parseRepetition,
+  parseStandaloneVariable,
+  parseVariableDefinition,
+} from './variables.ts';
+import { stripConfigComment, trimAsciiWhitespace } from './words.ts';
 
 /** A non-empty line with comments removed and parameters expanded. */
 export interface ConfigLine {
@@ -48,25 +54,25 @@ type WorkItem =
 const INCLUDE = /^include[rmwba]?\s+(\S.*)$/;
 
 /** Reads a keepalived.conf with its includes, conditions, parameters and repetitions (keepalived.conf(5)). */
-export function readConf(
+export function preprocessConfig(
   file: string,
-  { allowOutside, host, omissions, called = new Map() }: PreprocessOptions,
+  { allowOutside, host, omissions, called: renames = new Map() }: PreprocessOptions,
   notes: ImportNotes,
 ): PreprocessedConfig {
-  const files = calling(filesBeside(file, { allowOutside }), called);
-  return readConfFrom(omitting(files, omissions, notes), file, host, notes);
+  const files = withRenamedHosts(createDiskFileSource(file, { allowOutside }), renames);
+  return preprocessConfigFrom(withOmissions(files, omissions, notes), file, host, notes);
 }
 
 /** Like `preprocessConfig`, but reads from the given file source. `host` is the config-id. */
-export function readConfFrom(
+export function preprocessConfigFrom(
   files: ConfigFileSource,
-  local: string,
+  localPath: string,
   host: string | undefined,
   notes: ImportNotes,
 ): PreprocessedConfig {
-  const reader = new Preprocessor(files, host, notes);
-  reader.file({ local, there: join(HOME_OF_CONF, 'keepalived.conf') }, []);
-  return { lines: reader.lines, files: reader.files, hosts: [...reader.hosts] };
+  const preprocessor = new Preprocessor(files, host, notes);
+  preprocessor.file({ local: localPath, there: join(KEEPALIVED_CONF_DIR, 'keepalived.conf') }, []);
+  return { lines: preprocessor.lines, files: preprocessor.files, hosts: [...preprocessor.hosts] };
 }
 
 class Preprocessor {
@@ -88,138 +94,153 @@ class Preprocessor {
   }
 
   /** Reads a file. `includeChain` lists the include statements that led to it. */
-  file({ local, there }: ConfigFilePath, via: readonly ConfigLocation[]): void {
-    const from = via.at(-1);
-    const tell = (message: string) =>
-      from === undefined
-        ? this.#notes.wrongFile(local, message)
-        : this.#notes.wrong(from, `${shownPath(local)} ${message}`);
+  file({ local: localPath, there: originalPath }: ConfigFilePath, includeChain: readonly ConfigLocation[]): void {
+    const includedFrom = includeChain.at(-1);
+    const reportError = (message: string) =>
+      includedFrom === undefined
+        ? this.#notes.wrongFile(localPath, message)
+        : this.#notes.wrong(includedFrom, `${toDisplayPath(localPath)} ${message}`);
     if (this.files.length >= IMPORT_LIMITS.files) {
-      this.#stop(from, beyond(IMPORT_LIMITS.files, 'included files'));
+      this.#stop(includedFrom, describeImportLimit(IMPORT_LIMITS.files, 'included files'));
       return;
     }
-    const taken = this.#files.take({ local, there });
-    const text = taken.ok ? textOf(taken.value) : undefined;
-    if (!taken.ok || text === undefined) {
-      tell(taken.ok ? 'is a binary file, not a configuration' : taken.error);
+    const result = this.#files.take({ local: localPath, there: originalPath });
+    const text = result.ok ? decodeText(result.value) : undefined;
+    if (!result.ok || text === undefined) {
+      reportError(result.ok ? 'is a binary file, not a configuration' : result.error);
       return;
     }
-    this.files.push({ local, there, bytes: taken.value });
-    this.#notes.addInput(local, text);
-    const above = this.#variables.get('_PWD');
-    this.#variables.set('_PWD', dirname(there));
-    this.#text(text, local, there, via);
-    if (above !== undefined) this.#variables.set('_PWD', above);
+    this.files.push({ local: localPath, there: originalPath, bytes: result.value });
+    this.#notes.addInput(localPath, text);
+    const parentDir = this.#variables.get('_PWD');
+    this.#variables.set('_PWD', dirname(originalPath));
+    this.#text(text, localPath, originalPath, includeChain);
+    if (parentDir !== undefined) this.#variables.set('_PWD', parentDir);
   }
 
-  #stop(place: ConfigLocation | undefined, message: string): void {
-    if (!this.#full) this.#notes.wrong(place ?? { file: this.files[0]?.local ?? '', line: 1 }, message);
+  #stop(location: ConfigLocation | undefined, message: string): void {
+    if (!this.#full) this.#notes.wrong(location ?? { file: this.files[0]?.local ?? '', line: 1 }, message);
     this.#full = true;
   }
 
-  #text(text: string, local: string, there: string, via: readonly ConfigLocation[]): void {
+  #text(text: string, localPath: string, originalPath: string, includeChain: readonly ConfigLocation[]): void {
     const raw = text.split(/\r?\n/);
     for (let n = 0; n < raw.length && !this.#full; n++) {
-      const place = { file: local, line: n + 1 };
-      let line = trimmed(withoutComment(raw[n] ?? ''));
+      const location = { file: localPath, line: n + 1 };
+      let line = trimAsciiWhitespace(stripConfigComment(raw[n] ?? ''));
       // A trailing backslash continues a definition on the next line.
       while (line.endsWith('\\') && n + 1 < raw.length && line.length <= IMPORT_LIMITS.line)
-        line = `${line.slice(0, -1).trimEnd()}\n${trimmed(withoutComment(raw[++n] ?? ''))}`;
-      if (line.length > IMPORT_LIMITS.line) this.#stop(place, beyond(IMPORT_LIMITS.line, 'characters in one line'));
-      else if (line !== '') this.#all(line, place, there, via);
+        line = `${line.slice(0, -1).trimEnd()}\n${trimAsciiWhitespace(stripConfigComment(raw[++n] ?? ''))}`;
+      if (line.length > IMPORT_LIMITS.line)
+        this.#stop(location, describeImportLimit(IMPORT_LIMITS.line, 'characters in one line'));
+      else if (line !== '') this.#all(line, location, originalPath, includeChain);
     }
   }
 
   /** Processes a line and all the lines it expands to. */
-  #all(text: string, place: ConfigLocation, there: string, via: readonly ConfigLocation[]): void {
-    const queue: WorkItem[] = [{ text, place }];
+  #all(text: string, location: ConfigLocation, originalPath: string, includeChain: readonly ConfigLocation[]): void {
+    const queue: WorkItem[] = [{ text, place: location }];
     while (queue.length > 0 && !this.#full) {
       const item = queue.pop();
       if (item === undefined) return;
       if ('set' in item) for (const [name, value] of item.set) this.#variables.set(name, value);
-      else for (const next of this.#one(trimmed(item.text), place, there, via).toReversed()) queue.push(next);
+      else
+        for (const next of this.#one(trimAsciiWhitespace(item.text), location, originalPath, includeChain).toReversed())
+          queue.push(next);
       if (queue.length > IMPORT_LIMITS.lines)
-        this.#stop(place, beyond(IMPORT_LIMITS.lines, 'lines after expanding repetitions'));
+        this.#stop(location, describeImportLimit(IMPORT_LIMITS.lines, 'lines after expanding repetitions'));
     }
   }
 
   /** Processes one line and returns its expansion, if any. */
-  #one(text: string, place: ConfigLocation, there: string, via: readonly ConfigLocation[]): WorkItem[] {
+  #one(
+    text: string,
+    location: ConfigLocation,
+    originalPath: string,
+    includeChain: readonly ConfigLocation[],
+  ): WorkItem[] {
     if (text === '') return [];
-    const [, not, host, rest = ''] = /^@(\^?)([^\s]*)\s*(.*)$/s.exec(text) ?? [];
+    const [, negation, host, rest = ''] = /^@(\^?)([^\s]*)\s*(.*)$/s.exec(text) ?? [];
     if (host !== undefined) {
       this.hosts.add(host);
-      const holds = (host === this.#host) !== (not === '^');
-      return holds ? [{ text: rest, place }] : [];
+      const applies = (host === this.#host) !== (negation === '^');
+      return applies ? [{ text: rest, place: location }] : [];
     }
-    const definition = definitionIn(text);
+    const definition = parseVariableDefinition(text);
     if (definition) {
       this.#variables.set(definition.name, definition.value.trim());
       return [];
     }
-    const repeated = repetitionIn(text);
+    const repeated = parseRepetition(text);
     if (repeated === 'invalid') {
-      this.#notes.wrong(place, 'expected ~SEQ(NAME, FIRST, STEP, LAST) or ~LST(NAME, VALUE, VALUE)', text);
+      this.#notes.wrong(location, 'expected ~SEQ(NAME, FIRST, STEP, LAST) or ~LST(NAME, VALUE, VALUE)', text);
       return [];
     }
-    if (repeated) return repeated.rounds.flatMap((set) => [{ set }, { text: repeated.rest, place }]);
-    const lone = this.#variables.get(loneUse(text) ?? '');
-    if (lone !== undefined) {
-      if (lone.length > IMPORT_LIMITS.line) this.#stop(place, beyond(IMPORT_LIMITS.line, 'characters in one line'));
+    if (repeated) return repeated.rounds.flatMap((set) => [{ set }, { text: repeated.rest, place: location }]);
+    const standaloneValue = this.#variables.get(parseStandaloneVariable(text) ?? '');
+    if (standaloneValue !== undefined) {
+      if (standaloneValue.length > IMPORT_LIMITS.line)
+        this.#stop(location, describeImportLimit(IMPORT_LIMITS.line, 'characters in one line'));
       // Count every expansion as a line so that a self-referencing parameter cannot loop forever.
-      this.#count(place);
-      return lone.split('\n').map((line) => ({ text: line, place }));
+      this.#count(location);
+      return standaloneValue.split('\n').map((line) => ({ text: line, place: location }));
     }
-    const replaced = substituted(text, this.#variables);
+    const replaced = expandConfigVariables(text, this.#variables);
     if (replaced === undefined) {
-      this.#stop(place, 'a parameter refers to itself, or the expanded line is too long');
+      this.#stop(location, 'a parameter refers to itself, or the expanded line is too long');
       return [];
     }
     if (replaced !== text && (replaced.includes('\n') || /^[@~$]/.test(replaced)))
-      return replaced.split('\n').map((line) => ({ text: line, place }));
+      return replaced.split('\n').map((line) => ({ text: line, place: location }));
     const [, pattern] = INCLUDE.exec(replaced) ?? [];
-    if (pattern !== undefined) this.#include(pattern.replace(/^(["'])(.*)\1$/, '$2'), place, there, via);
+    if (pattern !== undefined)
+      this.#include(pattern.replace(/^(["'])(.*)\1$/, '$2'), location, originalPath, includeChain);
     else {
-      this.#count(place, replaced.length);
-      this.lines.push({ text: replaced, place });
+      this.#count(location, replaced.length);
+      this.lines.push({ text: replaced, place: location });
     }
     return [];
   }
 
   #lines = 0;
   #characters = 0;
-  #count(place: ConfigLocation, characters = 0): void {
+  #count(location: ConfigLocation, characters = 0): void {
     this.#characters += characters;
-    if (++this.#lines > IMPORT_LIMITS.lines) this.#stop(place, beyond(IMPORT_LIMITS.lines, 'lines'));
+    if (++this.#lines > IMPORT_LIMITS.lines) this.#stop(location, describeImportLimit(IMPORT_LIMITS.lines, 'lines'));
     else if (this.#characters > IMPORT_LIMITS.characters)
-      this.#stop(place, beyond(IMPORT_LIMITS.characters, 'characters after expanding variables'));
+      this.#stop(location, describeImportLimit(IMPORT_LIMITS.characters, 'characters after expanding variables'));
   }
 
-  #include(pattern: string, place: ConfigLocation, there: string, via: readonly ConfigLocation[]): void {
-    const onTheMachine = isAbsolute(pattern) ? pattern : join(dirname(there), pattern);
-    const found = this.#files.find(onTheMachine);
-    if (found.length === 0) {
-      this.#notes.lose(place, `include ${pattern}: ${this.#files.missing(onTheMachine)}`);
+  #include(
+    pattern: string,
+    location: ConfigLocation,
+    originalPath: string,
+    includeChain: readonly ConfigLocation[],
+  ): void {
+    const absolutePattern = isAbsolute(pattern) ? pattern : join(dirname(originalPath), pattern);
+    const matches = this.#files.find(absolutePattern);
+    if (matches.length === 0) {
+      this.#notes.lose(location, `include ${pattern}: ${this.#files.missing(absolutePattern)}`);
       return;
     }
-    for (const file of found) {
-      const way = [...via.map((p) => p.file), place.file];
-      if (way.includes(file.local)) {
+    for (const file of matches) {
+      const ancestors = [...includeChain.map((p) => p.file), location.file];
+      if (ancestors.includes(file.local)) {
         this.#notes.wrong(
-          place,
-          `${shownPath(file.local)} includes itself: ${[...way, file.local].map(shownPath).join(' → ')}`,
+          location,
+          `${toDisplayPath(file.local)} includes itself: ${[...ancestors, file.local].map(toDisplayPath).join(' → ')}`,
         );
         return;
       }
-      if (via.length >= IMPORT_LIMITS.includes) {
-        this.#stop(place, beyond(IMPORT_LIMITS.includes, 'nested includes'));
+      if (includeChain.length >= IMPORT_LIMITS.includes) {
+        this.#stop(location, describeImportLimit(IMPORT_LIMITS.includes, 'nested includes'));
         return;
       }
-      this.file(file, [...via, place]);
+      this.file(file, [...includeChain, location]);
     }
   }
 }
 
-function textOf(bytes: Buffer): string | undefined {
+function decodeText(bytes: Buffer): string | undefined {
   return bytes.includes(0) ? undefined : bytes.toString('utf8');
 }

@@ -19,36 +19,36 @@ const OPTIONS: Readonly<Record<string, string>> = { TCP: '-t', UDP: '-u', SCTP: 
  * Converts text to ipvsadm commands by stripping prompts, expanding script variables and translating `ipvsadm -Ln`
  * rows. Assignments and headers are dropped.
  */
-export function ruleLines(text: string): readonly RuleLine[] {
+export function normalizeRuleLines(text: string): readonly RuleLine[] {
   const values = new Map<string, string>();
   let service = '';
   return text.split('\n').flatMap((raw, i): readonly RuleLine[] => {
-    const plain = raw.trim().replace(PROMPT, '').replace(SUDO, '');
-    const [, name, , value] = VARIABLE.exec(plain) ?? [];
+    const command = raw.trim().replace(PROMPT, '').replace(SUDO, '');
+    const [, name, , value] = VARIABLE.exec(command) ?? [];
     if (name !== undefined && value !== undefined) {
       values.set(name, value);
       return [];
     }
-    if (/^(IP Virtual Server version |Prot LocalAddress|-> RemoteAddress|#!)/.test(plain)) return [];
-    const [, protocol, at, scheduler, flags = ''] = SERVICE.exec(plain) ?? [];
+    if (/^(IP Virtual Server version |Prot LocalAddress|-> RemoteAddress|#!)/.test(command)) return [];
+    const [, protocol, endpoint, scheduler, flags = ''] = SERVICE.exec(command) ?? [];
     if (protocol !== undefined) {
-      service = `${OPTIONS[protocol]} ${at}`;
-      return [{ line: i + 1, text: `-A ${service} -s ${scheduler}${flagsOf(flags)}` }];
+      service = `${OPTIONS[protocol]} ${endpoint}`;
+      return [{ line: i + 1, text: `-A ${service} -s ${scheduler}${toServiceOptions(flags)}` }];
     }
-    const [, address, method, weight] = SERVER.exec(`${plain} `) ?? [];
+    const [, address, method, weight] = SERVER.exec(`${command} `) ?? [];
     if (address !== undefined) return [{ line: i + 1, text: `-a ${service} -r ${address} ${method} -w ${weight}` }];
-    const known = plain.replace(/\$(?:(\w+)|\{(\w+)\})/g, (whole, a, b) => values.get(a ?? b) ?? whole);
-    return [{ line: i + 1, text: known }];
+    const expanded = command.replace(/\$(?:(\w+)|\{(\w+)\})/g, (match, a, b) => values.get(a ?? b) ?? match);
+    return [{ line: i + 1, text: expanded }];
   });
 }
 
 /** Converts the flags at the end of a service row to ipvsadm options. */
-function flagsOf(text: string): string {
-  const [, time] = /\bpersistent (\d+)/.exec(text) ?? [];
+function toServiceOptions(text: string): string {
+  const [, timeoutSeconds] = /\bpersistent (\d+)/.exec(text) ?? [];
   const [, mask] = /\bmask (\S+)/.exec(text) ?? [];
   const [, flags] = /\(([\w,-]+)\)/.exec(text) ?? [];
   return [
-    ...(time === undefined ? [] : [` -p ${time}`]),
+    ...(timeoutSeconds === undefined ? [] : [` -p ${timeoutSeconds}`]),
     ...(mask === undefined ? [] : [` -M ${mask}`]),
     ...(flags === undefined ? [] : [` -b ${flags}`]),
     ...(/\bops\b/.test(text) ? [' -o'] : []),

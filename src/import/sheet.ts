@@ -1,4 +1,4 @@
-import { type GeneratedLine, type ImportExclusions, keyOf, type LineOrigin } from './given.ts';
+import { type GeneratedLine, getOriginKey, type ImportExclusions, type LineOrigin } from './given.ts';
 
 /** Where lines come from that belong to no entry. */
 export const LAB: LineOrigin = { kind: 'lab', name: 'lab' };
@@ -18,7 +18,7 @@ export class Sheet {
 
   /** Returns whether an entry, or a part of it, was dropped. */
   isDropped(origin: LineOrigin): boolean {
-    return this.#dropped.has(keyOf(origin));
+    return this.#dropped.has(getOriginKey(origin));
   }
 
   say(text: string, origin: LineOrigin = LAB, more: Partial<Pick<GeneratedLine, 'place' | 'guesses'>> = {}): void {

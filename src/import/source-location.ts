@@ -7,7 +7,7 @@ export interface ConfigLocation {
 }
 
 /** Returns the path relative to the working directory if the file is inside it. */
-export function shownPath(file: string): string {
-  const way = relative('', file);
-  return way === '' || way.startsWith('..') ? file : way;
+export function toDisplayPath(file: string): string {
+  const relativePath = relative('', file);
+  return relativePath === '' || relativePath.startsWith('..') ? file : relativePath;
 }

@@ -4,31 +4,37 @@ import type { ImportNotes } from './notes.ts';
 import type { ConfigStatement } from './syntax-tree.ts';
 
 /** Finds the last statement with one of these keywords, which is the one that takes effect. */
-export function last(block: readonly ConfigStatement[], ...names: readonly string[]): ConfigStatement | undefined {
-  return block.findLast((s) => names.includes(s.words[0] ?? ''));
+export function findLastStatement(
+  block: readonly ConfigStatement[],
+  ...keywords: readonly string[]
+): ConfigStatement | undefined {
+  return block.findLast((s) => keywords.includes(s.words[0] ?? ''));
 }
 
 /** Finds all statements with one of these keywords. */
-export function all(block: readonly ConfigStatement[], ...names: readonly string[]): readonly ConfigStatement[] {
-  return block.filter((s) => names.includes(s.words[0] ?? ''));
+export function findStatements(
+  block: readonly ConfigStatement[],
+  ...keywords: readonly string[]
+): readonly ConfigStatement[] {
+  return block.filter((s) => keywords.includes(s.words[0] ?? ''));
 }
 
 /** Returns a keyword's first argument. */
-export function wordOf(block: readonly ConfigStatement[], ...names: readonly string[]): string | undefined {
-  return last(block, ...names)?.words[1];
+export function readStringArg(block: readonly ConfigStatement[], ...keywords: readonly string[]): string | undefined {
+  return findLastStatement(block, ...keywords)?.words[1];
 }
 
 /** Returns a keyword's numeric argument, and warns if it is not a number. */
-export function numberOf(
+export function readNumberArg(
   block: readonly ConfigStatement[],
   notes: ImportNotes,
-  ...names: readonly string[]
+  ...keywords: readonly string[]
 ): number | undefined {
-  const statement = last(block, ...names);
+  const statement = findLastStatement(block, ...keywords);
   if (!statement) return undefined;
-  const [, word = ''] = statement.words;
+  const [, token = ''] = statement.words;
   // keepalived treats non-ASCII whitespace as part of the token.
-  if (/^[\x21-\x7e]+$/.test(word) && Number.isFinite(Number(word))) return Number(word);
+  if (/^[\x21-\x7e]+$/.test(token) && Number.isFinite(Number(token))) return Number(token);
   const text = `ignored "${statement.words.join(' ')}": expected a number (keepalived also warns about this)`;
   notes.lose(statement.place, text);
   notes.complaints.push({ at: statement, text });
@@ -36,55 +42,57 @@ export function numberOf(
 }
 
 /** Reads an argument given in seconds and returns it in milliseconds. */
-export function timeOf(
+export function readDurationArgMs(
   block: readonly ConfigStatement[],
   notes: ImportNotes,
-  ...names: readonly string[]
+  ...keywords: readonly string[]
 ): number | undefined {
-  const seconds = numberOf(block, notes, ...names);
+  const seconds = readNumberArg(block, notes, ...keywords);
   return seconds === undefined ? undefined : Math.round(seconds * 1000);
 }
 
 /** Returns whether a keyword is present and not followed by off, false or no. */
-export function isSet(block: readonly ConfigStatement[], name: string): boolean {
-  const said = last(block, name);
-  return said !== undefined && !['off', 'false', 'no'].includes(said.words[1] ?? '');
+export function isKeywordEnabled(block: readonly ConfigStatement[], name: string): boolean {
+  const statement = findLastStatement(block, name);
+  return statement !== undefined && !['off', 'false', 'no'].includes(statement.words[1] ?? '');
 }
 
 /** Reads addresses with their devices: `ADDRESS[/PREFIX] [dev DEVICE] ...`, one on a line. */
-export function heldIn(block: readonly ConfigStatement[], notes: ImportNotes): readonly ConfiguredAddress[] {
+export function readAddressBlock(block: readonly ConfigStatement[], notes: ImportNotes): readonly ConfiguredAddress[] {
   return block.flatMap((statement): ConfiguredAddress[] => {
-    const { words, place } = statement;
-    const [first = ''] = words;
+    const { words: tokens, place: location } = statement;
+    const [first = ''] = tokens;
     const subnet = parseSubnet(first);
-    const address = subnet?.address ?? addressIn(first, statement, notes);
+    const address = subnet?.address ?? readAddressArg(first, statement, notes);
     if (!address) return [];
-    const said = (name: string) => (words.includes(name) ? words[words.indexOf(name) + 1] : undefined);
+    const getOption = (name: string) => (tokens.includes(name) ? tokens[tokens.indexOf(name) + 1] : undefined);
     const prefix = subnet?.prefix;
     // keepalived marks IPv6 /128 addresses as deprecated by default.
-    const preferred = said('preferred_lft') ?? ((prefix ?? 128) === 128 ? '0' : 'forever');
-    return [{ address, prefix, dev: said('dev'), sends: address.family === 4 || preferred !== '0', place }];
+    const preferred = getOption('preferred_lft') ?? ((prefix ?? 128) === 128 ? '0' : 'forever');
+    return [
+      { address, prefix, dev: getOption('dev'), sends: address.family === 4 || preferred !== '0', place: location },
+    ];
   });
 }
 
 /**
  * Parses an IP address, and warns if it is invalid. keepalived does not resolve host names and skips such statements.
  */
-export function addressIn(
-  word: string | undefined,
+export function readAddressArg(
+  token: string | undefined,
   statement: ConfigStatement,
   notes: ImportNotes,
 ): Address | undefined {
-  const address = parseAddress(word ?? '');
+  const address = parseAddress(token ?? '');
   if (address) return address;
-  const text = `"${word ?? ''}" is not an address and was ignored (keepalived also warns about this)`;
+  const text = `"${token ?? ''}" is not an address and was ignored (keepalived also warns about this)`;
   notes.lose(statement.place, text);
   notes.complaints.push({ at: statement, text });
   return undefined;
 }
 
 /** Returns the program name or path at the start of a command line. */
-export function programOf(command: string): string {
+export function getCommandProgram(command: string): string {
   return (
     /^\s*(?:'([^']*)'|(\S+))/
       .exec(command)

@@ -1,4 +1,4 @@
 /** Formats a duration for a lab file, such as `2s` or `500ms`. */
-export function timeText(ms: number): string {
+export function formatLabDuration(ms: number): string {
   return ms % 1000 === 0 ? `${ms / 1000}s` : `${ms}ms`;
 }

@@ -1,12 +1,20 @@
 import type { Mode } from '../model/words.ts';
-import { modes, routesBack } from '../modes/index.ts';
-import { type Address, contains, isLoopback, networkOf, parseAddress, type Subnet } from '../net/cidr.ts';
+import { modes, requiresDirectorAsGateway } from '../modes/index.ts';
+import { type Address, isLoopback, parseAddress, type Subnet, subnetContains, toNetwork } from '../net/cidr.ts';
 import { AddressAllocator } from './addresses.ts';
 import type { VirtualServerConfig } from './conf.ts';
-import { plainDevice } from './device-name.ts';
+import { stripDeviceAlias } from './device-name.ts';
 import type { ImportInput, NamedVirtualServer } from './given.ts';
-import { type ImportedDirector, isUnconfigured } from './parties.ts';
-import { type InferredSegment, isOn, subnetText, unusedSubnet, usualSubnet, wireOf, wiresOf } from './wires.ts';
+import { type ImportedDirector, isUnconfiguredPeer } from './parties.ts';
+import {
+  findInferredSegment,
+  findUnusedSubnet,
+  formatInferredSubnet,
+  guessSubnet,
+  type InferredSegment,
+  inferredSegmentContains,
+  inferSegments,
+} from './wires.ts';
 
 /** A node's address on a segment. */
 export interface AddressAssignment {
@@ -46,22 +54,22 @@ export interface InferredTopology {
   readonly lips: ReadonlyMap<string, readonly Address[]>;
 }
 
-const OUTSIDE = {
+const CLIENT_SUBNETS = {
   4: ['198.51.100.0/24', '203.0.113.0/24', '192.0.2.0/24'],
   6: ['2001:db8:ffff::/64', 'fd00:ffff::/64'],
 } as const;
-const UNKNOWN = Array.from({ length: 200 }, (_, i) => `10.254.${i}.0/24`);
+const FALLBACK_SUBNETS = Array.from({ length: 200 }, (_, i) => `10.254.${i}.0/24`);
 
 /**
  * Infers the lab's network from all known addresses. If there are no services, `probeAddress` is the floating address
  * that the client queries instead.
  */
-export function topologyOf(
-  given: ImportInput,
+export function inferTopology(
+  input: ImportInput,
   services: readonly NamedVirtualServer[],
-  held: Address | undefined,
+  probeAddress: Address | undefined,
 ): InferredTopology {
-  return new TopologyBuilder(given, services, held).build();
+  return new TopologyBuilder(input, services, probeAddress).build();
 }
 
 class TopologyBuilder {
@@ -75,68 +83,68 @@ class TopologyBuilder {
   /** Segments behind a backend router, mapped to that router's gateway. */
   readonly #inner = new Map<InferredSegment, Address>();
 
-  constructor(given: ImportInput, services: readonly NamedVirtualServer[], held: Address | undefined) {
-    this.#given = given;
-    this.#held = held;
+  constructor(input: ImportInput, services: readonly NamedVirtualServer[], probeAddress: Address | undefined) {
+    this.#given = input;
+    this.#held = probeAddress;
     this.#services = services.map((s) => s.virtual);
     this.#vips = [
-      ...given.shared.flatMap((s) => s.members.flatMap((m) => m.instance.vips.map((v) => v.address))),
-      ...given.services.map((s) => s.virtual.vip),
+      ...input.shared.flatMap((s) => s.members.flatMap((m) => m.instance.vips.map((v) => v.address))),
+      ...input.services.map((s) => s.virtual.vip),
     ];
   }
 
   build(): InferredTopology {
-    const { parties, shared, machines, services } = this.#given;
-    const backs = services.flatMap(({ virtual: v }) => [
+    const { parties: directors, shared: sharedInstances, machines, services } = this.#given;
+    const serverAddresses = services.flatMap(({ virtual: v }) => [
       ...v.reals.map((r) => r.address),
       ...(v.sorry && !isLoopback(v.sorry.address) ? [v.sorry.address] : []),
     ]);
     this.#addresses.use([
-      ...[...this.#vips, ...backs],
-      ...parties.flatMap((p) => [
+      ...[...this.#vips, ...serverAddresses],
+      ...directors.flatMap((p) => [
         ...p.own.map((o) => o.address),
         ...p.director.lips,
         ...p.director.statics.map((s) => s.address),
         ...p.director.gateways,
       ]),
       ...machines.flatMap((m) => [...m.addresses.map((a) => a.address), ...m.routes.map((r) => r.via)]),
-      ...shared.flatMap((s) => s.instance.peers.map((p) => p.address)),
+      ...sharedInstances.flatMap((s) => s.instance.peers.map((p) => p.address)),
     ]);
-    const machineOwn = new Set(machines.flatMap((m) => m.addresses.map((a) => a.address.text)));
-    this.#wires = wiresOf(
-      parties,
-      shared,
-      new Set(this.#vips.map((v) => v.text).filter((t) => !machineOwn.has(t) || this.#isMoved(t))),
+    const machineAddresses = new Set(machines.flatMap((m) => m.addresses.map((a) => a.address.text)));
+    this.#wires = inferSegments(
+      directors,
+      sharedInstances,
+      new Set(this.#vips.map((v) => v.text).filter((t) => !machineAddresses.has(t) || this.#isMoved(t))),
     );
     this.#placeVips();
     this.#placeServers();
-    for (const wire of this.#wires.filter((w) => w.subnets.length === 0)) {
-      const subnet = unusedSubnet(UNKNOWN, this.#wires);
-      wire.subnets.push(subnet);
-      wire.guesses.push(`${subnetText(subnet)}: no addresses on this segment are known`);
+    for (const segment of this.#wires.filter((w) => w.subnets.length === 0)) {
+      const subnet = findUnusedSubnet(FALLBACK_SUBNETS, this.#wires);
+      segment.subnets.push(subnet);
+      segment.guesses.push(`${formatInferredSubnet(subnet)}: no addresses on this segment are known`);
     }
-    const directors = new Map(parties.map((p) => [p.name, this.#director(p)]));
-    const router = this.#router(directors);
-    const inner = [...this.#inner].flatMap(([wire, via]) => this.#innerRouter(wire, via));
-    const { client, gate } = this.#client();
+    const directorAddresses = new Map(directors.map((p) => [p.name, this.#director(p)]));
+    const router = this.#router(directorAddresses);
+    const backendRouters = [...this.#inner].flatMap(([segment, via]) => this.#innerRouter(segment, via));
+    const { client, gate: gateway } = this.#client();
     this.#name();
-    const servers = this.#servers(directors);
+    const servers = this.#servers(directorAddresses);
     const others = [
       ...router,
-      ...gate,
-      ...inner.map((i) => i.front),
+      ...gateway,
+      ...backendRouters.map((i) => i.front),
       ...client,
       ...[...servers.values()].flatMap((s) => s.placed),
     ];
-    const third = this.#switched(new Set(others.map((p) => p.wire)));
+    const extraAddresses = this.#switched(new Set(others.map((p) => p.wire)));
     return {
       wires: this.#wires,
-      directors,
-      router: [...router, ...gate, ...(router.length > 0 ? third : [])],
-      inner,
-      client: [...client, ...(router.length > 0 ? [] : third)],
+      directors: directorAddresses,
+      router: [...router, ...gateway, ...(router.length > 0 ? extraAddresses : [])],
+      inner: backendRouters,
+      client: [...client, ...(router.length > 0 ? [] : extraAddresses)],
       servers,
-      lips: this.#lips(directors),
+      lips: this.#lips(directorAddresses),
     };
   }
 
@@ -146,35 +154,36 @@ class TopologyBuilder {
 
   /** Puts VIPs with no known device on a new segment. Loopback VIPs, which kube-proxy creates, need no segment. */
   #placeVips(): void {
-    let wire: InferredSegment | undefined;
+    let segment: InferredSegment | undefined;
     for (const { vip } of this.#given.services.map((s) => s.virtual)) {
-      if (wireOf(this.#wires, vip) || isLoopback(vip)) continue;
-      wire ??= this.#newWire(this.#given.parties);
-      this.#guessSubnet(wire, vip, 'the VIP');
+      if (findInferredSegment(this.#wires, vip) || isLoopback(vip)) continue;
+      segment ??= this.#newWire(this.#given.parties);
+      this.#guessSubnet(segment, vip, 'the VIP');
     }
   }
 
-  #newWire(parties: readonly ImportedDirector[]): InferredSegment {
-    const wire: InferredSegment = { name: '', subnets: [], guesses: [], devices: new Map() };
-    for (const party of parties) this.#join(wire, party);
-    this.#wires.push(wire);
-    return wire;
+  #newWire(directors: readonly ImportedDirector[]): InferredSegment {
+    const segment: InferredSegment = { name: '', subnets: [], guesses: [], devices: new Map() };
+    for (const director of directors) this.#join(segment, director);
+    this.#wires.push(segment);
+    return segment;
   }
 
   /** Connects a director to a segment using its first unused ethN name. */
-  #join(wire: InferredSegment, party: ImportedDirector): void {
-    const taken = this.#wires.flatMap((w) => w.devices.get(party.name) ?? []);
+  #join(segment: InferredSegment, director: ImportedDirector): void {
+    const taken = this.#wires.flatMap((w) => w.devices.get(director.name) ?? []);
     const free = Array.from({ length: taken.length + 1 }, (_, i) => `eth${i}`).find((n) => !taken.includes(n));
-    wire.devices.set(party.name, free ?? 'eth99');
+    segment.devices.set(director.name, free ?? 'eth99');
   }
 
-  #guessSubnet(wire: InferredSegment, address: Address, what: string): void {
-    const own = this.#given.machines.flatMap((m) => m.addresses).find((a) => a.address.text === address.text);
+  #guessSubnet(segment: InferredSegment, address: Address, label: string): void {
+    const fact = this.#given.machines.flatMap((m) => m.addresses).find((a) => a.address.text === address.text);
     const known = this.#wires.flatMap((w) => w.subnets);
-    const exact = own && networkOf({ address, prefix: own.prefix });
-    const subnet = exact && !known.some((s) => contains(s, exact.address)) ? exact : usualSubnet(address, known);
-    wire.subnets.push(subnet);
-    if (subnet !== exact) wire.guesses.push(`${subnetText(subnet)}: inferred from ${what} ${address.text} alone`);
+    const exact = fact && toNetwork({ address, prefix: fact.prefix });
+    const subnet = exact && !known.some((s) => subnetContains(s, exact.address)) ? exact : guessSubnet(address, known);
+    segment.subnets.push(subnet);
+    if (subnet !== exact)
+      segment.guesses.push(`${formatInferredSubnet(subnet)}: inferred from ${label} ${address.text} alone`);
   }
 
   /** Puts each real and sorry server on a matching segment, a segment with no subnet yet, or a new one. */
@@ -186,34 +195,35 @@ class TopologyBuilder {
           ? [{ address: service.sorry.address, mode: service.mode }]
           : []),
       ]) {
-        if (wireOf(this.#wires, address)) continue;
-        const far = modes[mode].wire.outer !== 'none';
-        const blank = far ? undefined : this.#wires.find((w) => w.subnets.length === 0);
-        const via = far || blank ? undefined : this.#movedGateway(service, address, mode);
-        const wire = blank ?? this.#newWire(far || via ? [] : this.#given.parties);
-        this.#guessSubnet(wire, address, 'the real server');
-        if (far) this.#routed.add(wire);
-        if (via) this.#inner.set(wire, via);
+        if (findInferredSegment(this.#wires, address)) continue;
+        const isTunnelled = modes[mode].wire.outer !== 'none';
+        const emptySegment = isTunnelled ? undefined : this.#wires.find((w) => w.subnets.length === 0);
+        const via = isTunnelled || emptySegment ? undefined : this.#movedGateway(service, address, mode);
+        const segment = emptySegment ?? this.#newWire(isTunnelled || via ? [] : this.#given.parties);
+        this.#guessSubnet(segment, address, 'the real server');
+        if (isTunnelled) this.#routed.add(segment);
+        if (via) this.#inner.set(segment, via);
       }
     // Drop the backend router if another mode needs the directors directly on the segment.
     for (const { address, mode } of this.#services.flatMap((s) => s.reals)) {
-      const wire = wireOf(this.#wires, address);
+      const segment = findInferredSegment(this.#wires, address);
       const { outer } = modes[mode].wire;
-      if (wire && outer === 'none' && !routesBack(modes[mode].wire)) this.#inner.delete(wire);
+      if (segment && outer === 'none' && !requiresDirectorAsGateway(modes[mode].wire)) this.#inner.delete(segment);
     }
     for (const service of this.#services) {
       for (const { address, mode } of service.reals) {
-        const wire = wireOf(this.#wires, address);
-        if (!wire) continue;
-        const { outer, reply } = modes[mode].wire;
-        if (reply === 'others') this.#routed.add(wire);
-        if (outer !== 'none' || this.#inner.has(wire)) continue;
-        for (const party of this.#given.parties) if (!wire.devices.has(party.name)) this.#join(wire, party);
+        const segment = findInferredSegment(this.#wires, address);
+        if (!segment) continue;
+        const { outer, reply: replySender } = modes[mode].wire;
+        if (replySender === 'others') this.#routed.add(segment);
+        if (outer !== 'none' || this.#inner.has(segment)) continue;
+        for (const director of this.#given.parties)
+          if (!segment.devices.has(director.name)) this.#join(segment, director);
       }
-      const front = wireOf(this.#wires, service.vip);
+      const front = findInferredSegment(this.#wires, service.vip);
       if (!front) continue;
       this.#routed.add(front);
-      for (const party of this.#given.parties) if (!front.devices.has(party.name)) this.#join(front, party);
+      for (const director of this.#given.parties) if (!front.devices.has(director.name)) this.#join(front, director);
     }
   }
 
@@ -222,178 +232,196 @@ class TopologyBuilder {
    * there is only one director or the server's actual gateway is known.
    */
   #movedGateway({ vip }: VirtualServerConfig, address: Address, mode: Mode): Address | undefined {
-    const { parties, machines } = this.#given;
+    const { parties: directors, machines } = this.#given;
     const known = machines.some((m) => m.addresses.some((a) => a.address.text === address.text));
-    if (parties.length < 2 || known || !routesBack(modes[mode].wire) || vip.family !== address.family) return undefined;
-    return this.#isMoved(vip.text) && wireOf(this.#wires, vip) ? vip : undefined;
+    if (directors.length < 2 || known || !requiresDirectorAsGateway(modes[mode].wire) || vip.family !== address.family)
+      return undefined;
+    return this.#isMoved(vip.text) && findInferredSegment(this.#wires, vip) ? vip : undefined;
   }
 
-  #innerRouter(wire: InferredSegment, via: Address): readonly BackendRouter[] {
-    const placed = (subnet: Subnet, on: InferredSegment): readonly AddressAssignment[] => {
+  #innerRouter(segment: InferredSegment, via: Address): readonly BackendRouter[] {
+    const allocate = (subnet: Subnet, target: InferredSegment): readonly AddressAssignment[] => {
       const address = this.#addresses.free(subnet);
-      return address ? [{ wire: on, subnet, address, guess: true }] : [];
+      return address ? [{ wire: target, subnet, address, guess: true }] : [];
     };
-    const [front] = this.#place(via).flatMap((p) => placed(p.subnet, p.wire));
-    const back = wire.subnets.flatMap((subnet) => placed(subnet, wire));
+    const [front] = this.#place(via).flatMap((p) => allocate(p.subnet, p.wire));
+    const back = segment.subnets.flatMap((subnet) => allocate(subnet, segment));
     return front ? [{ front, back, via }] : [];
   }
 
   #place(address: Address, guess = false): AddressAssignment[] {
-    const wire = wireOf(this.#wires, address);
-    const subnet = wire?.subnets.find((s) => contains(s, address));
-    return wire && subnet ? [{ wire, subnet, address, guess }] : [];
+    const segment = findInferredSegment(this.#wires, address);
+    const subnet = segment?.subnets.find((s) => subnetContains(s, address));
+    return segment && subnet ? [{ wire: segment, subnet, address, guess }] : [];
   }
 
   /** Returns a director's known addresses, and allocates any others that it needs. */
-  #director(party: ImportedDirector): readonly AddressAssignment[] {
-    const statics = isUnconfigured(party, this.#given.parties) ? [] : party.director.statics;
+  #director(director: ImportedDirector): readonly AddressAssignment[] {
+    const statics = isUnconfiguredPeer(director, this.#given.parties) ? [] : director.director.statics;
     const known = [
-      ...(party.machine?.addresses ?? []).filter((a) => !this.#isMoved(a.address.text)),
-      ...[...party.own, ...statics.map((s) => ({ address: s.address, dev: plainDevice(s.dev ?? 'eth0') }))],
+      ...(director.machine?.addresses ?? []).filter((a) => !this.#isMoved(a.address.text)),
+      ...[...director.own, ...statics.map((s) => ({ address: s.address, dev: stripDeviceAlias(s.dev ?? 'eth0') }))],
     ].map((a) => a.address);
-    const placed: AddressAssignment[] = [];
+    const assignments: AddressAssignment[] = [];
     for (const address of known)
-      if (!placed.some((p) => p.address.text === address.text))
-        placed.push(...this.#place(address).filter((p) => p.wire.devices.has(party.name)));
-    for (const wire of this.#wires.filter((w) => w.devices.has(party.name)))
-      for (const subnet of wire.subnets) {
+      if (!assignments.some((p) => p.address.text === address.text))
+        assignments.push(...this.#place(address).filter((p) => p.wire.devices.has(director.name)));
+    for (const segment of this.#wires.filter((w) => w.devices.has(director.name)))
+      for (const subnet of segment.subnets) {
         const { family } = subnet.address;
-        if (placed.some((p) => p.subnet === subnet)) continue;
-        const here = placed.some((p) => p.wire === wire && p.address.family === family);
-        const served = this.#services.some((s) =>
-          s.reals.some((r) => modes[r.mode].wire.outer === 'none' && contains(subnet, r.address)),
+        if (assignments.some((p) => p.subnet === subnet)) continue;
+        const hasAddressOnSegment = assignments.some((p) => p.wire === segment && p.address.family === family);
+        const hasRealServers = this.#services.some((s) =>
+          s.reals.some((r) => modes[r.mode].wire.outer === 'none' && subnetContains(subnet, r.address)),
         );
         // The director needs an address on this subnet to reach the probing client.
-        const asked = this.#held !== undefined && contains(subnet, this.#held);
-        if (here && !served && !asked) continue;
+        const hasProbeAddress = this.#held !== undefined && subnetContains(subnet, this.#held);
+        if (hasAddressOnSegment && !hasRealServers && !hasProbeAddress) continue;
         const address = this.#addresses.free(subnet);
-        const absent = party.machine?.addresses.some((a) => a.address.family === family) === true;
-        if (address) placed.push({ wire, subnet, address, guess: true, absent });
+        const absent = director.machine?.addresses.some((a) => a.address.family === family) === true;
+        if (address) assignments.push({ wire: segment, subnet, address, guess: true, absent });
       }
-    return placed;
+    return assignments;
   }
 
   /** Assigns addresses to the router that connects clients, directors and real servers that reply directly. */
-  #router(directors: ReadonlyMap<string, readonly AddressAssignment[]>): readonly AddressAssignment[] {
+  #router(directorAddresses: ReadonlyMap<string, readonly AddressAssignment[]>): readonly AddressAssignment[] {
     if (this.#services.length === 0) return [];
-    const taken = new Set([...this.#vips, ...[...directors.values()].flat().map((p) => p.address)].map((a) => a.text));
-    const { machines, parties } = this.#given;
+    const taken = new Set(
+      [...this.#vips, ...[...directorAddresses.values()].flat().map((p) => p.address)].map((a) => a.text),
+    );
+    const { machines, parties: directors } = this.#given;
     const gateways = [
       ...machines.flatMap((m) => m.routes.map((r) => r.via)),
-      ...parties.flatMap((p) => p.director.gateways),
+      ...directors.flatMap((p) => p.director.gateways),
     ].filter((a) => !taken.has(a.text));
-    const placed: AddressAssignment[] = [];
+    const assignments: AddressAssignment[] = [];
     for (const address of gateways)
-      if (!placed.some((p) => p.address.text === address.text))
-        placed.push(...this.#place(address).filter((p) => this.#routed.has(p.wire)));
-    for (const wire of this.#routed) {
-      const [first] = [...directors.values()].flatMap((own) => own.filter((p) => p.wire === wire));
-      for (const subnet of wire.subnets) {
-        if (placed.some((p) => p.subnet === subnet)) continue;
+      if (!assignments.some((p) => p.address.text === address.text))
+        assignments.push(...this.#place(address).filter((p) => this.#routed.has(p.wire)));
+    for (const segment of this.#routed) {
+      const [first] = [...directorAddresses.values()].flatMap((addresses) =>
+        addresses.filter((p) => p.wire === segment),
+      );
+      for (const subnet of segment.subnets) {
+        if (assignments.some((p) => p.subnet === subnet)) continue;
         const used =
           subnet === first?.subnet ||
           this.#services.some(
             (s) =>
-              contains(subnet, s.vip) ||
-              s.reals.some((r) => !routesBack(modes[r.mode].wire) && contains(subnet, r.address)),
+              subnetContains(subnet, s.vip) ||
+              s.reals.some((r) => !requiresDirectorAsGateway(modes[r.mode].wire) && subnetContains(subnet, r.address)),
           );
         const address = used ? this.#addresses.free(subnet) : undefined;
-        if (address) placed.push({ wire, subnet, address, guess: true });
+        if (address) assignments.push({ wire: segment, subnet, address, guess: true });
       }
     }
-    return placed;
+    return assignments;
   }
 
   /** Places the client behind the router and returns the addresses of both on that segment. */
   #client(): { readonly client: readonly AddressAssignment[]; readonly gate: readonly AddressAssignment[] } {
     const families = [...new Set(this.#services.map((s) => s.vip.family))].sort();
     if (families.length === 0) return { client: this.#neighbour(), gate: [] };
-    const gate: AddressAssignment[] = [];
-    const wire: InferredSegment = {
+    const gateway: AddressAssignment[] = [];
+    const segment: InferredSegment = {
       name: 'outside',
       subnets: [],
       guesses: ['the client network is unknown; assuming that clients are behind a router'],
       devices: new Map(),
     };
     const client = families.flatMap((family): AddressAssignment[] => {
-      const subnet = unusedSubnet(OUTSIDE[family], this.#wires);
-      wire.subnets.push(subnet);
-      const [at, near] = [10n, 1n].map((n) => parseAddress(subnetHost(subnet, n)));
-      if (near) gate.push({ wire, subnet, address: near, guess: false });
-      return at ? [{ wire, subnet, address: at, guess: false }] : [];
+      const subnet = findUnusedSubnet(CLIENT_SUBNETS[family], this.#wires);
+      segment.subnets.push(subnet);
+      const [clientAddress, gatewayAddress] = [10n, 1n].map((n) => parseAddress(formatHostAddress(subnet, n)));
+      if (gatewayAddress) gateway.push({ wire: segment, subnet, address: gatewayAddress, guess: false });
+      return clientAddress ? [{ wire: segment, subnet, address: clientAddress, guess: false }] : [];
     });
-    this.#wires.push(wire);
-    return { client, gate };
+    this.#wires.push(segment);
+    return { client, gate: gateway };
   }
 
   /** Places the client on the same subnet as the probe address, where it sees which director announces it. */
   #neighbour(): readonly AddressAssignment[] {
-    const held = this.#held;
-    const wire = held && wireOf(this.#wires, held);
-    const subnet = held && wire?.subnets.find((s) => contains(s, held));
+    const probeAddress = this.#held;
+    const segment = probeAddress && findInferredSegment(this.#wires, probeAddress);
+    const subnet = probeAddress && segment?.subnets.find((s) => subnetContains(s, probeAddress));
     const address = subnet && this.#addresses.free(subnet);
-    return wire && subnet && address ? [{ wire, subnet, address, guess: true }] : [];
+    return segment && subnet && address ? [{ wire: segment, subnet, address, guess: true }] : [];
   }
 
   /**
    * Allocates an address for a third node on each director-only segment that cannot be a direct cable, because it
    * carries VIPs or VLANs. `populated` holds the segments that already have other nodes.
    */
-  #switched(shared: ReadonlySet<InferredSegment>): readonly AddressAssignment[] {
+  #switched(populated: ReadonlySet<InferredSegment>): readonly AddressAssignment[] {
     const names = this.#wires.flatMap((w) => [...w.devices.values()]);
     const isTrunk = (w: InferredSegment) =>
       [...w.devices.values()].some((dev) => names.some((n) => n.startsWith(`${dev}.`)));
     return this.#wires
-      .filter((w) => w.devices.size > 1 && !shared.has(w) && (isTrunk(w) || this.#vips.some((v) => isOn(w, v))))
-      .flatMap((wire) => {
-        const [subnet] = wire.subnets;
+      .filter(
+        (w) =>
+          w.devices.size > 1 &&
+          !populated.has(w) &&
+          (isTrunk(w) || this.#vips.some((v) => inferredSegmentContains(w, v))),
+      )
+      .flatMap((segment) => {
+        const [subnet] = segment.subnets;
         const address = subnet && this.#addresses.free(subnet);
-        return address ? [{ wire, subnet, address, guess: true }] : [];
+        return address ? [{ wire: segment, subnet, address, guess: true }] : [];
       });
   }
 
-  #servers(directors: ReadonlyMap<string, readonly AddressAssignment[]>): ReadonlyMap<string, InferredServer> {
+  #servers(directorAddresses: ReadonlyMap<string, readonly AddressAssignment[]>): ReadonlyMap<string, InferredServer> {
     const servers = new Map<string, InferredServer & { modes: Set<Mode>; placed: AddressAssignment[] }>();
     const nodes: (InferredServer & { modes: Set<Mode>; placed: AddressAssignment[] })[] = [];
-    const add = (address: Address, mode: Mode, stem: string) => {
-      const own = [...directors].find(([, placed]) => placed.some((p) => p.address.text === address.text));
+    const add = (address: Address, mode: Mode, prefix: string) => {
+      const hostingDirector = [...directorAddresses].find(([, assignments]) =>
+        assignments.some((p) => p.address.text === address.text),
+      );
       const machine = this.#given.machines.find((m) => m.addresses.some((a) => a.address.text === address.text));
-      const twin =
+      const sameMachine =
         machine &&
         nodes.find((n) => n.placed.some((p) => machine.addresses.some((a) => a.address.text === p.address.text)));
-      const found = servers.get(address.text) ?? twin;
-      if (found) {
-        if (!found.placed.some((p) => p.address.text === address.text)) found.placed.push(...this.#place(address));
-        found.modes.add(mode);
-        servers.set(address.text, found);
+      const existing = servers.get(address.text) ?? sameMachine;
+      if (existing) {
+        if (!existing.placed.some((p) => p.address.text === address.text))
+          existing.placed.push(...this.#place(address));
+        existing.modes.add(mode);
+        servers.set(address.text, existing);
         return;
       }
-      const name = own ? own[0] : `${stem}${nodes.filter((n) => n.name.startsWith(stem)).length + 1}`;
+      const name = hostingDirector
+        ? hostingDirector[0]
+        : `${prefix}${nodes.filter((n) => n.name.startsWith(prefix)).length + 1}`;
       const node = { name, placed: this.#place(address), modes: new Set([mode]) };
-      if (!own) nodes.push(node);
+      if (!hostingDirector) nodes.push(node);
       servers.set(address.text, node);
     };
-    for (const { reals } of this.#services) for (const { address, mode } of reals) add(address, mode, 'rs');
+    for (const { reals: realServers } of this.#services)
+      for (const { address, mode } of realServers) add(address, mode, 'rs');
     for (const { sorry, mode } of this.#services)
       if (sorry && !isLoopback(sorry.address) && !servers.has(sorry.address.text)) add(sorry.address, mode, 'sorry');
     return servers;
   }
 
   /** Returns each director's LIPs if a service needs them, allocating one on any subnet that has none configured. */
-  #lips(directors: ReadonlyMap<string, readonly AddressAssignment[]>): ReadonlyMap<string, readonly Address[]> {
-    const needing = this.#services.flatMap((s) => s.reals.filter((r) => modes[r.mode].needsLips));
+  #lips(directorAddresses: ReadonlyMap<string, readonly AddressAssignment[]>): ReadonlyMap<string, readonly Address[]> {
+    const fullNatServers = this.#services.flatMap((s) => s.reals.filter((r) => modes[r.mode].needsLips));
     const used = new Set<string>();
     return new Map(
-      this.#given.parties.map((party) => {
-        const own = party.director.lips.filter(
-          (l) => !used.has(l.text) && directors.get(party.name)?.some((p) => contains(p.subnet, l)),
+      this.#given.parties.map((director) => {
+        const configuredLips = director.director.lips.filter(
+          (l) => !used.has(l.text) && directorAddresses.get(director.name)?.some((p) => subnetContains(p.subnet, l)),
         );
-        for (const lip of own) used.add(lip.text);
-        const subnets = new Set(needing.flatMap((r) => this.#place(r.address).map((p) => p.subnet)));
-        const lacking = [...subnets].filter((s) => !own.some((l) => contains(s, l)));
+        for (const lip of configuredLips) used.add(lip.text);
+        const subnets = new Set(fullNatServers.flatMap((r) => this.#place(r.address).map((p) => p.subnet)));
+        const subnetsWithoutLip = [...subnets].filter((s) => !configuredLips.some((l) => subnetContains(s, l)));
         return [
-          party.name,
-          needing.length === 0 ? [] : [...own, ...lacking.flatMap((s) => this.#addresses.free(s) ?? [])],
+          director.name,
+          fullNatServers.length === 0
+            ? []
+            : [...configuredLips, ...subnetsWithoutLip.flatMap((s) => this.#addresses.free(s) ?? [])],
         ];
       }),
     );
@@ -401,28 +429,30 @@ class TopologyBuilder {
 
   /** Names each segment `front` (has VIPs), `back` or `far` (has no directors). A single segment is named `lan`. */
   #name(): void {
-    const inside = this.#wires.filter((w) => w.name === '');
+    const unnamed = this.#wires.filter((w) => w.name === '');
     const isFront = (w: InferredSegment) =>
       this.#vips.some(
-        (v) => isOn(w, v) && (this.#services.length === 0 || this.#services.some((s) => s.vip.text === v.text)),
+        (v) =>
+          inferredSegmentContains(w, v) &&
+          (this.#services.length === 0 || this.#services.some((s) => s.vip.text === v.text)),
       );
     const count = { front: 0, back: 0, far: 0 };
-    for (const wire of inside) {
-      const side = isFront(wire) ? 'front' : 'back';
-      const kind = wire.devices.size === 0 ? 'far' : side;
+    for (const segment of unnamed) {
+      const side = isFront(segment) ? 'front' : 'back';
+      const kind = segment.devices.size === 0 ? 'far' : side;
       count[kind]++;
-      wire.name = inside.length === 1 ? 'lan' : `${kind}${count[kind] === 1 ? '' : count[kind]}`;
+      segment.name = unnamed.length === 1 ? 'lan' : `${kind}${count[kind] === 1 ? '' : count[kind]}`;
     }
   }
 }
 
-function subnetHost(subnet: Subnet, host: bigint): string {
-  const { text } = networkOf(subnet).address;
+function formatHostAddress(subnet: Subnet, host: bigint): string {
+  const { text } = toNetwork(subnet).address;
   return text.includes(':') ? `${text}${host.toString(16)}` : text.replace(/\d+$/, String(host));
 }
 
 /** Formats a subnet for YAML. */
-export function quotedSubnet(subnet: Subnet): string {
-  const text = subnetText(subnet);
+export function formatYamlSubnet(subnet: Subnet): string {
+  const text = formatInferredSubnet(subnet);
   return text.includes(':') ? `"${text}"` : text;
 }

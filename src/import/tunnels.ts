@@ -1,16 +1,20 @@
 import { modes } from '../modes/index.ts';
-import { GUE_PORT, TUNNELS } from '../net/packet.ts';
+import { GUE_PORT, TUNNEL_KINDS } from '../net/packet.ts';
 import type { ImportedTunnel, VirtualServerConfig } from './conf.ts';
 
 /** Parses a real server's tunnel options. `checksum` is csum, nocsum or remcsum. */
-export function tunnelBy(type = 'ipip', port: string | undefined, checksum: string | undefined): ImportedTunnel {
-  const kind = TUNNELS.find((k) => k === type);
+export function parseTunnelOptions(
+  type = 'ipip',
+  port: string | undefined,
+  checksum: string | undefined,
+): ImportedTunnel {
+  const kind = TUNNEL_KINDS.find((k) => k === type);
   if (kind === undefined || checksum === 'remcsum' || (kind === 'gue' && port !== String(GUE_PORT))) return 'unknown';
   return kind === 'ipip' ? undefined : { kind, checksum: checksum === 'csum' };
 }
 
 /** Returns the tunnel shared by a service's real servers, or `unknown` if they differ or it is unsupported. */
-export function tunnelOf({ reals }: Pick<VirtualServerConfig, 'reals'>): ImportedTunnel {
-  const [first, ...others] = reals.filter((r) => modes[r.mode].wire.outer !== 'none').map((r) => r.tunnel);
+export function getCommonTunnel({ reals: realServers }: Pick<VirtualServerConfig, 'reals'>): ImportedTunnel {
+  const [first, ...others] = realServers.filter((r) => modes[r.mode].wire.outer !== 'none').map((r) => r.tunnel);
   return others.every((t) => JSON.stringify(t) === JSON.stringify(first)) ? first : 'unknown';
 }

@@ -6,18 +6,18 @@ export type ConfigVariables = Map<string, string>;
 /** A line `$NAME=VALUE`. */
 const DEFINITION = /^\$([A-Za-z_][A-Za-z0-9_]*)=(.*)$/s;
 /** The use of a parameter: `$NAME` before whitespace, `${NAME}` anywhere (keepalived.conf(5)). */
-const USE = /\$(?:\{([A-Za-z_][A-Za-z0-9_]*)(?: [^{}]*)?\}|([A-Za-z_][A-Za-z0-9_]*)(?=\s|$))/g;
+const REFERENCE = /\$(?:\{([A-Za-z_][A-Za-z0-9_]*)(?: [^{}]*)?\}|([A-Za-z_][A-Za-z0-9_]*)(?=\s|$))/g;
 /** A parameter that is still expanding after this many passes is considered recursive. */
-const MOST_ROUNDS = 32;
+const MAX_EXPANSION_DEPTH = 32;
 
 /** Returns the name and the value that a line defines; undefined if it defines none. */
-export function definitionIn(line: string): { readonly name: string; readonly value: string } | undefined {
+export function parseVariableDefinition(line: string): { readonly name: string; readonly value: string } | undefined {
   const [, name, value] = DEFINITION.exec(line) ?? [];
   return name === undefined || value === undefined ? undefined : { name, value };
 }
 
 /** Returns the parameter's name if the line consists of a single reference. */
-export function loneUse(line: string): string | undefined {
+export function parseStandaloneVariable(line: string): string | undefined {
   const [, braced, plain] = /^\$(?:\{([A-Za-z_]\w*)\}|([A-Za-z_]\w*))$/.exec(line.trim()) ?? [];
   return braced ?? plain;
 }
@@ -26,13 +26,13 @@ export function loneUse(line: string): string | undefined {
  * Expands parameters recursively, leaving undefined ones as they are. Returns undefined if the line becomes too long or
  * a parameter is recursive.
  */
-export function substituted(line: string, variables: ConfigVariables): string | undefined {
+export function expandConfigVariables(line: string, variables: ConfigVariables): string | undefined {
   let text = line;
-  for (let round = 0; round < MOST_ROUNDS; round++) {
+  for (let round = 0; round < MAX_EXPANSION_DEPTH; round++) {
     if (!text.includes('$')) return text;
     let size = 0;
-    const next = text.replaceAll(USE, (whole, braced?: string, plain?: string) => {
-      const value = size > IMPORT_LIMITS.line ? whole : (variables.get(braced ?? plain ?? '') ?? whole);
+    const next = text.replaceAll(REFERENCE, (match, braced?: string, plain?: string) => {
+      const value = size > IMPORT_LIMITS.line ? match : (variables.get(braced ?? plain ?? '') ?? match);
       size += value.length;
       return value;
     });
@@ -53,7 +53,7 @@ export interface Repetition {
  * Parses `~SEQ(var, start, step, end) REST` or `~LST(var, values) REST`. Returns undefined for other lines and
  * `invalid` for a syntax error.
  */
-export function repetitionIn(line: string): Repetition | 'invalid' | undefined {
+export function parseRepetition(line: string): Repetition | 'invalid' | undefined {
   const [, kind, inner, rest = ''] = /^~(SEQx?|LST)\(((?:[^(){}]|\{[^{}]*\})*)\)\s*(.*)$/s.exec(line) ?? [];
   if (kind === undefined || inner === undefined) return /^~(SEQ|LST)/.test(line) ? 'invalid' : undefined;
   const parts =
@@ -61,11 +61,11 @@ export function repetitionIn(line: string): Repetition | 'invalid' | undefined {
       .match(/\{[^}]*\}|[^,{}]+/g)
       ?.map((p) => p.trim())
       .filter((p) => p !== '') ?? [];
-  const rounds = kind === 'LST' ? listed(parts) : counted(parts, kind === 'SEQx' ? 16 : 10);
+  const rounds = kind === 'LST' ? expandList(parts) : expandSequence(parts, kind === 'SEQx' ? 16 : 10);
   return rounds === undefined ? 'invalid' : { rest, rounds };
 }
 
-function listed([names = '', ...values]: readonly string[]): Repetition['rounds'] | undefined {
+function expandList([names = '', ...values]: readonly string[]): Repetition['rounds'] | undefined {
   const split = (text: string) =>
     text
       .replace(/^\{|\}$/g, '')
@@ -73,14 +73,14 @@ function listed([names = '', ...values]: readonly string[]): Repetition['rounds'
       .map((p) => p.trim());
   const keys = split(names);
   const rounds = values.map((value) => {
-    const given = split(value);
-    return keys.map((key, i) => [key, given[i] ?? ''] as const);
+    const args = split(value);
+    return keys.map((key, i) => [key, args[i] ?? ''] as const);
   });
   return values.length > 0 && keys.every((k) => /^[A-Za-z_]\w*$/.test(k)) ? rounds : undefined;
 }
 
-function counted([name = '', ...given]: readonly string[], base: 10 | 16): Repetition['rounds'] | undefined {
-  const numbers = given.map((n) =>
+function expandSequence([name = '', ...args]: readonly string[], base: 10 | 16): Repetition['rounds'] | undefined {
+  const numbers = args.map((n) =>
     /^-?(0x[0-9a-f]+|\d+)$/i.test(n) ? (n.startsWith('-') ? -Number(n.slice(1)) : Number(n)) : Number.NaN,
   );
   if (!/^[A-Za-z_]\w*$/.test(name) || numbers.length < 1 || numbers.length > 3 || numbers.some(Number.isNaN))

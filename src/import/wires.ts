@@ -1,7 +1,15 @@
-import { type Address, contains, isLinkLocal, networkOf, overlaps, parseSubnet, type Subnet } from '../net/cidr.ts';
+import {
+  type Address,
+  isLinkLocal,
+  parseSubnet,
+  type Subnet,
+  subnetContains,
+  subnetsOverlap,
+  toNetwork,
+} from '../net/cidr.ts';
 import type { ConfiguredAddress } from './conf.ts';
-import { plainDevice } from './device-name.ts';
-import { deviceOf, type ImportedDirector, type SharedVrrpInstance } from './parties.ts';
+import { stripDeviceAlias } from './device-name.ts';
+import { getInstanceDevice, type ImportedDirector, type SharedVrrpInstance } from './parties.ts';
 
 /** A segment of the lab, with the devices that are on it. */
 export interface InferredSegment {
@@ -14,33 +22,36 @@ export interface InferredSegment {
 }
 
 /** The prefix length assumed when only an address is known. */
-const USUAL = { 4: 24, 6: 64 } as const;
-const LONGEST = { 4: 30, 6: 126 } as const;
+const DEFAULT_PREFIX = { 4: 24, 6: 64 } as const;
+const MAX_PREFIX = { 4: 30, 6: 126 } as const;
 
 /** Formats a subnet in CIDR notation. */
-export function subnetText({ address, prefix }: Subnet): string {
+export function formatInferredSubnet({ address, prefix }: Subnet): string {
   return `${address.text}/${prefix}`;
 }
 
 /** Returns whether an address is in one of a segment's subnets. */
-export function isOn(wire: InferredSegment, address: Address): boolean {
-  return wire.subnets.some((s) => contains(s, address));
+export function inferredSegmentContains(segment: InferredSegment, address: Address): boolean {
+  return segment.subnets.some((s) => subnetContains(s, address));
 }
 
 /** Finds the segment that contains an address. */
-export function wireOf(wires: readonly InferredSegment[], address: Address): InferredSegment | undefined {
-  return wires.find((w) => isOn(w, address));
+export function findInferredSegment(
+  segments: readonly InferredSegment[],
+  address: Address,
+): InferredSegment | undefined {
+  return segments.find((w) => inferredSegmentContains(w, address));
 }
 
 /** Guesses the subnet of an address, shrinking it to avoid overlap with known subnets. */
-export function usualSubnet(address: Address, known: readonly Subnet[]): Subnet {
-  let prefix: number = USUAL[address.family];
-  const at = () => networkOf({ address, prefix });
-  while (prefix < LONGEST[address.family] && known.some((s) => overlaps(s, at()))) prefix++;
-  return at();
+export function guessSubnet(address: Address, known: readonly Subnet[]): Subnet {
+  let prefix: number = DEFAULT_PREFIX[address.family];
+  const candidate = () => toNetwork({ address, prefix });
+  while (prefix < MAX_PREFIX[address.family] && known.some((s) => subnetsOverlap(s, candidate()))) prefix++;
+  return candidate();
 }
 
-function isWhole({ address, prefix }: ConfiguredAddress): boolean {
+function isHostAddress({ address, prefix }: ConfiguredAddress): boolean {
   return prefix === undefined || prefix >= (address.family === 4 ? 31 : 127);
 }
 
@@ -57,99 +68,107 @@ interface Attachment {
  * Groups the directors' devices into segments by shared subnet or VRRP instance. `vips` holds the addresses that do not
  * permanently belong to a machine.
  */
-export function wiresOf(
-  parties: readonly ImportedDirector[],
-  shared: readonly SharedVrrpInstance[],
+export function inferSegments(
+  directors: readonly ImportedDirector[],
+  sharedInstances: readonly SharedVrrpInstance[],
   vips: ReadonlySet<string>,
 ): InferredSegment[] {
-  const ends = parties.flatMap((party) => endsOf(party, shared, vips));
-  const known = ends.flatMap((e) => e.subnets);
-  const wires: InferredSegment[] = [];
-  const groups = grouped(ends);
+  const attachments = directors.flatMap((director) => collectAttachments(director, sharedInstances, vips));
+  const known = attachments.flatMap((e) => e.subnets);
+  const segments: InferredSegment[] = [];
+  const groups = groupBySegment(attachments);
   for (const group of groups) {
-    const wire: InferredSegment = {
+    const segment: InferredSegment = {
       name: '',
       subnets: [],
       guesses: [],
       devices: new Map(group.map((e) => [e.party, e.dev])),
     };
     for (const subnet of group.flatMap((e) => e.subnets).sort((a, b) => a.prefix - b.prefix))
-      if (!wire.subnets.some((s) => overlaps(s, subnet))) wire.subnets.push(subnet);
-    wires.push(wire);
+      if (!segment.subnets.some((s) => subnetsOverlap(s, subnet))) segment.subnets.push(subnet);
+    segments.push(segment);
   }
   for (const [i, group] of groups.entries()) {
-    const wire = wires[i];
-    for (const { address, what } of group.flatMap((e) => e.loose)) {
-      if (!wire || wireOf(wires, address)) continue;
-      const subnet = usualSubnet(address, known);
-      wire.subnets.push(subnet);
+    const segment = segments[i];
+    for (const { address, what: label } of group.flatMap((e) => e.loose)) {
+      if (!segment || findInferredSegment(segments, address)) continue;
+      const subnet = guessSubnet(address, known);
+      segment.subnets.push(subnet);
       known.push(subnet);
-      wire.guesses.push(`${subnetText(subnet)}: inferred from ${what} ${address.text} alone`);
+      segment.guesses.push(`${formatInferredSubnet(subnet)}: inferred from ${label} ${address.text} alone`);
     }
   }
-  return wires;
+  return segments;
 }
 
-function endsOf(
-  party: ImportedDirector,
-  shared: readonly SharedVrrpInstance[],
+function collectAttachments(
+  director: ImportedDirector,
+  sharedInstances: readonly SharedVrrpInstance[],
   vips: ReadonlySet<string>,
 ): readonly Attachment[] {
-  const ends = new Map<string, Attachment>();
-  const end = (dev: string): Attachment => {
-    const plain = plainDevice(dev);
-    const found = ends.get(plain) ?? { party: party.name, dev: plain, subnets: [], loose: [], instances: new Set() };
-    ends.set(plain, found);
-    return found;
+  const attachments = new Map<string, Attachment>();
+  const getAttachment = (dev: string): Attachment => {
+    const device = stripDeviceAlias(dev);
+    const attachment = attachments.get(device) ?? {
+      party: director.name,
+      dev: device,
+      subnets: [],
+      loose: [],
+      instances: new Set(),
+    };
+    attachments.set(device, attachment);
+    return attachment;
   };
-  const take = (held: ConfiguredAddress, dev: string, what: string) => {
+  const addAddress = (configured: ConfiguredAddress, dev: string, label: string) => {
     // A link-local address does not identify a segment.
-    if (isLinkLocal(held.address)) end(dev);
-    else if (isWhole(held)) end(dev).loose.push({ address: held.address, what });
-    else end(dev).subnets.push(networkOf({ address: held.address, prefix: held.prefix ?? 0 }));
+    if (isLinkLocal(configured.address)) getAttachment(dev);
+    else if (isHostAddress(configured)) getAttachment(dev).loose.push({ address: configured.address, what: label });
+    else getAttachment(dev).subnets.push(toNetwork({ address: configured.address, prefix: configured.prefix ?? 0 }));
   };
-  for (const { address, prefix, dev } of party.machine?.addresses ?? []) {
+  for (const { address, prefix, dev } of director.machine?.addresses ?? []) {
     const isHost = prefix >= (address.family === 4 ? 31 : 127);
-    if (!isHost) end(dev).subnets.push(networkOf({ address, prefix }));
-    else if (!vips.has(address.text)) end(dev).loose.push({ address, what: 'the address' });
+    if (!isHost) getAttachment(dev).subnets.push(toNetwork({ address, prefix }));
+    else if (!vips.has(address.text)) getAttachment(dev).loose.push({ address, what: 'the address' });
   }
-  for (const { instance, members, name } of shared) {
-    const own = members.find((m) => m.party === party.name)?.instance ?? instance;
-    if (!members.some((m) => m.party === party.name)) continue;
-    const dev = deviceOf(own);
-    end(dev).instances.add(name);
-    for (const vip of own.vips) if (vip.dev !== 'lo') take(vip, vip.dev ?? dev, 'the VIP');
-    for (const { kind, name: tracked } of own.tracked) if (kind === 'device' && tracked !== 'lo') end(tracked);
-    for (const { address } of own.peers) end(dev).loose.push({ address, what: 'the peer' });
+  for (const { instance, members, name } of sharedInstances) {
+    const memberConfig = members.find((m) => m.party === director.name)?.instance ?? instance;
+    if (!members.some((m) => m.party === director.name)) continue;
+    const dev = getInstanceDevice(memberConfig);
+    getAttachment(dev).instances.add(name);
+    for (const vip of memberConfig.vips) if (vip.dev !== 'lo') addAddress(vip, vip.dev ?? dev, 'the VIP');
+    for (const { kind, name: tracked } of memberConfig.tracked)
+      if (kind === 'device' && tracked !== 'lo') getAttachment(tracked);
+    for (const { address } of memberConfig.peers) getAttachment(dev).loose.push({ address, what: 'the peer' });
   }
-  for (const { address, dev } of party.own) end(dev).loose.unshift({ address, what: 'the address' });
-  for (const held of party.director.statics) take(held, held.dev ?? 'eth0', 'the address');
-  return [...ends.values()];
+  for (const { address, dev } of director.own) getAttachment(dev).loose.unshift({ address, what: 'the address' });
+  for (const configured of director.director.statics) addAddress(configured, configured.dev ?? 'eth0', 'the address');
+  return [...attachments.values()];
 }
 
-function grouped(ends: readonly Attachment[]): readonly (readonly Attachment[])[] {
+function groupBySegment(attachments: readonly Attachment[]): readonly (readonly Attachment[])[] {
   const groups: Attachment[][] = [];
   const isBlank = (e: Attachment) => e.instances.size + e.subnets.length + e.loose.length === 0;
-  const reaches = (a: Attachment, b: Attachment) => a.subnets.some((s) => b.loose.some((l) => contains(s, l.address)));
-  const joins = (a: Attachment, b: Attachment) =>
+  const reaches = (a: Attachment, b: Attachment) =>
+    a.subnets.some((s) => b.loose.some((l) => subnetContains(s, l.address)));
+  const shareSegment = (a: Attachment, b: Attachment) =>
     a.party !== b.party &&
     ([...a.instances].some((i) => b.instances.has(i)) ||
       (a.dev === b.dev && (isBlank(a) || isBlank(b))) ||
-      a.subnets.some((s) => b.subnets.some((t) => overlaps(s, t))) ||
+      a.subnets.some((s) => b.subnets.some((t) => subnetsOverlap(s, t))) ||
       reaches(a, b) ||
       reaches(b, a));
-  for (const end of ends) {
-    const near = groups.filter((g) => g.some((e) => joins(e, end)));
-    for (const group of near) groups.splice(groups.indexOf(group), 1);
-    groups.push([...near.flat(), end]);
+  for (const attachment of attachments) {
+    const connected = groups.filter((g) => g.some((e) => shareSegment(e, attachment)));
+    for (const group of connected) groups.splice(groups.indexOf(group), 1);
+    groups.push([...connected.flat(), attachment]);
   }
   return groups;
 }
 
 /** Returns the first candidate that does not overlap any segment. */
-export function unusedSubnet(candidates: readonly string[], wires: readonly InferredSegment[]): Subnet {
-  const all = wires.flatMap((w) => w.subnets);
-  const found = candidates.flatMap((c) => parseSubnet(c) ?? []).find((s) => !all.some((o) => overlaps(o, s)));
-  if (!found) throw new Error('every candidate overlaps a subnet of the lab');
-  return found;
+export function findUnusedSubnet(candidates: readonly string[], segments: readonly InferredSegment[]): Subnet {
+  const used = segments.flatMap((w) => w.subnets);
+  const unused = candidates.flatMap((c) => parseSubnet(c) ?? []).find((s) => !used.some((o) => subnetsOverlap(o, s)));
+  if (!unused) throw new Error('every candidate overlaps a subnet of the lab');
+  return unused;
 }

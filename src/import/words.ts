@@ -13,19 +13,19 @@ const ESCAPES: Readonly<Record<string, string>> = {
 };
 
 /** Trims only ASCII whitespace, because keepalived treats other whitespace as part of a word. */
-export function trimmed(text: string): string {
+export function trimAsciiWhitespace(text: string): string {
   return text.replace(/^[ \t\r\n\v\f]+/, '').replace(/(?<![ \t\r\n\v\f])[ \t\r\n\v\f]+$/, '');
 }
 
 /** Returns a line without its comment: `#` and `!` start one anywhere outside quotes (keepalived.conf(5)). */
-export function withoutComment(line: string): string {
+export function stripConfigComment(line: string): string {
   let quote = '';
   for (let i = 0; i < line.length; i++) {
-    const c = line[i] ?? '';
-    if (c === '\\') i++;
-    else if (quote !== '') quote = c === quote ? '' : quote;
-    else if (c === '"' || c === "'") quote = c;
-    else if (c === '#' || c === '!') return line.slice(0, i);
+    const char = line[i] ?? '';
+    if (char === '\\') i++;
+    else if (quote !== '') quote = char === quote ? '' : quote;
+    else if (char === '"' || char === "'") quote = char;
+    else if (char === '#' || char === '!') return line.slice(0, i);
   }
   return line;
 }
@@ -34,42 +34,42 @@ export function withoutComment(line: string): string {
  * Splits a line into whitespace-separated words and braces. Quotes group text and are removed. The braces in `${NAME}`
  * do not form a block (keepalived.conf(5), Quoted strings).
  */
-export function tokensOf(line: string): { readonly tokens: readonly ConfigToken[]; readonly open: boolean } {
+export function tokenizeConfigLine(line: string): { readonly tokens: readonly ConfigToken[]; readonly open: boolean } {
   const tokens: ConfigToken[] = [];
   let word: string | undefined;
   let quote = '';
-  const end = () => {
+  const finishWord = () => {
     if (word !== undefined) tokens.push({ word });
     word = undefined;
   };
   for (let i = 0; i < line.length; i++) {
-    const c = line[i] ?? '';
-    if (quote !== '' && c === '\\') {
-      const { text, length } = escaped(line.slice(i + 1, i + 5));
+    const char = line[i] ?? '';
+    if (quote !== '' && char === '\\') {
+      const { text, length } = decodeEscape(line.slice(i + 1, i + 5));
       word = (word ?? '') + text;
       i += length;
     } else if (quote !== '') {
-      if (c === quote) quote = '';
-      else word += c;
-    } else if (c === '"' || c === "'") {
-      quote = c;
+      if (char === quote) quote = '';
+      else word += char;
+    } else if (char === '"' || char === "'") {
+      quote = char;
       word ??= '';
-    } else if (/[ \t\r\n\v\f]/.test(c)) end();
-    else if (c === '$' && line[i + 1] === '{' && line.indexOf('}', i) > 0) {
+    } else if (/[ \t\r\n\v\f]/.test(char)) finishWord();
+    else if (char === '$' && line[i + 1] === '{' && line.indexOf('}', i) > 0) {
       const close = line.indexOf('}', i);
       word = (word ?? '') + line.slice(i, close + 1);
       i = close;
-    } else if (c === '{' || c === '}') {
-      end();
-      tokens.push({ brace: c });
-    } else word = (word ?? '') + c;
+    } else if (char === '{' || char === '}') {
+      finishWord();
+      tokens.push({ brace: char });
+    } else word = (word ?? '') + char;
   }
-  end();
+  finishWord();
   return { tokens, open: quote !== '' };
 }
 
 /** Decodes the escape sequence after a backslash and returns the number of characters consumed. */
-function escaped(after: string): { readonly text: string; readonly length: number } {
+function decodeEscape(after: string): { readonly text: string; readonly length: number } {
   const octal = /^[0-7]{1,3}/.exec(after)?.[0];
   if (octal !== undefined) return { text: String.fromCharCode(Number.parseInt(octal, 8) & 255), length: octal.length };
   const hex = /^x([0-9a-fA-F]{1,2})/.exec(after);

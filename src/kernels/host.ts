@@ -1,8 +1,8 @@
-import { script } from '../shell.ts';
+import { scriptCommand } from '../shell.ts';
 import type { Kernel } from './kernel.ts';
 
 /** The host kernel, shared by all containers. Usable if it has or can load the required modules. */
-export const host: Kernel = {
+export const hostKernel: Kernel = {
   name: 'host',
   own: false,
   givesCards: false,
@@ -15,7 +15,7 @@ export const host: Kernel = {
   },
   takesMb: 20,
   programs: [],
-  version: async (engine) => engine,
+  version: async (hostVersion) => hostVersion,
   capabilities: (programs) => programs,
   // A container may not load modules, but the kernel loads them itself on first use.
   load: (modules) => modules.flatMap((m) => m.ask ?? []),
@@ -23,5 +23,5 @@ export const host: Kernel = {
   cards: (node) => ({ ip: [], tc: [], offload: node.interfaces.map((i) => i.name) }),
   // a veth whose other end is down has no carrier
   carrier: () => undefined,
-  probe: (trial) => script('try-host', ...trial.scripts),
+  probe: (capabilityProbe) => scriptCommand('try-host', ...capabilityProbe.scripts),
 };

@@ -68,7 +68,7 @@ export interface Kernel {
   /** True for a guest kernel that boots with the node, false for the shared host kernel. */
   readonly own: boolean;
   /** Adds the kernel to a node's image. Absent if no extra layer is needed. */
-  image?(on: Image, builds?: CustomBuilds): Image;
+  image?(parent: Image, builds?: CustomBuilds): Image;
   /** Returns an error message if a user-supplied kernel is unusable. */
   missing?(builds?: CustomBuilds): string | undefined;
   /** What the container needs, whatever runs in it. */
@@ -86,7 +86,7 @@ export interface Kernel {
   /** Device names that the kernel uses internally. */
   readonly devices?: RegExp;
   /** Returns the kernel version, from either the host's version or the probe output. */
-  version(engine: string, tried: () => Promise<string>): Promise<string>;
+  version(hostVersion: string, probeVersion: () => Promise<string>): Promise<string>;
   /**
    * Selects which of the programs' capabilities the container needs. Programs already have all privileges inside a
    * guest kernel.
@@ -101,12 +101,12 @@ export interface Kernel {
   /**
    * Returns the device to set down to remove an interface's carrier, if cutting the link in the fabric is not enough.
    */
-  carrier(node: LabNode, card: Interface): string | undefined;
+  carrier(node: LabNode, iface: Interface): string | undefined;
   /** Set if this kernel can serve as a netem hop. */
   readonly hop?: NetemHop;
   /**
    * Returns a command that prints the kernel version and exits with 0 if the probe succeeds. Run it in a container
    * created with `needs`.
    */
-  probe(trial: CapabilityProbe): readonly string[];
+  probe(capabilityProbe: CapabilityProbe): readonly string[];
 }

@@ -2,51 +2,55 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { Engine } from '../engine/engine.ts';
-import { type Image, imageTag, withBelow } from '../engine/images.ts';
-import { isStatus } from '../engine/refusal.ts';
+import { getImageTag, type Image, insertBelowCustomFiles } from '../engine/images.ts';
+import { hasHttpStatus } from '../engine/refusal.ts';
 import type { CustomBuilds } from '../model/lab.ts';
 import type { KernelName } from '../model/words.ts';
-import { makeFolder } from '../own-file.ts';
+import { ensureFolder } from '../own-file.ts';
 import { kernels } from './index.ts';
 import type { KernelAvailability, KernelProbeTarget } from './kernel.ts';
 
 type ProbeCache = Readonly<Record<string, KernelAvailability>>;
 
 /** Returns the path of the probe cache, which is keyed by engine, kernel and image and is safe to delete. */
-function cacheFile(): string {
+function getCachePath(): string {
   return join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'lvslab', 'kernels.json');
 }
 
-function remembered(): ProbeCache {
+function readCache(): ProbeCache {
   try {
-    return JSON.parse(readFileSync(cacheFile(), 'utf8')) as ProbeCache;
+    return JSON.parse(readFileSync(getCachePath(), 'utf8')) as ProbeCache;
   } catch {
     return {};
   }
 }
 
-function remember(key: string, value: KernelAvailability): void {
+function saveToCache(key: string, value: KernelAvailability): void {
   try {
-    makeFolder(dirname(cacheFile()));
-    writeFileSync(cacheFile(), JSON.stringify({ ...remembered(), [key]: value }, null, 1));
+    ensureFolder(dirname(getCachePath()));
+    writeFileSync(getCachePath(), JSON.stringify({ ...readCache(), [key]: value }, null, 1));
   } catch {
     // Without a writable cache, the next run takes a second longer.
   }
 }
 
 /** Shortens a container creation error if it is caused by a device missing on the host. */
-function withoutDevice(said: string, devices: readonly string[]): string {
-  const lacks = /no such file or directory|no such device/i.test(said)
-    ? devices.find((device) => said.includes(device))
+function simplifyDeviceError(message: string, devices: readonly string[]): string {
+  const missingDevice = /no such file or directory|no such device/i.test(message)
+    ? devices.find((device) => message.includes(device))
     : undefined;
-  return lacks === undefined ? said : `${lacks} does not exist on the engine's host`;
+  return missingDevice === undefined ? message : `${missingDevice} does not exist on the engine's host`;
 }
 
 /** Returns the target's image with the kernel's layer added, if it has one. */
-export function imageWith(name: KernelName, of: Pick<KernelProbeTarget, 'image'>, builds?: CustomBuilds): Image {
-  const image = of.image(builds);
+export function getImageWithKernel(
+  name: KernelName,
+  target: Pick<KernelProbeTarget, 'image'>,
+  builds?: CustomBuilds,
+): Image {
+  const image = target.image(builds);
   const { image: withKernel } = kernels[name];
-  return withKernel ? withBelow(image, (on) => withKernel(on, builds)) : image;
+  return withKernel ? insertBelowCustomFiles(image, (parent) => withKernel(parent, builds)) : image;
 }
 
 /**
@@ -56,34 +60,34 @@ export function imageWith(name: KernelName, of: Pick<KernelProbeTarget, 'image'>
 export async function probeKernel(
   engine: Engine,
   name: KernelName,
-  tried: KernelProbeTarget,
+  target: KernelProbeTarget,
   options: { again?: boolean; builds?: CustomBuilds | undefined } = {},
 ): Promise<KernelAvailability> {
-  const { trial } = tried;
+  const { trial: capabilityProbe } = target;
   const info = await engine.info();
-  const image = imageTag(imageWith(name, tried, options.builds));
-  const key = [info.id, info.kernel, image, name, tried.name].join(' ');
-  const before = remembered()[key];
-  if (before && !options.again) return before;
+  const image = getImageTag(getImageWithKernel(name, target, options.builds));
+  const key = [info.id, info.kernel, image, name, target.name].join(' ');
+  const cached = readCache()[key];
+  if (cached && !options.again) return cached;
   const kernel = kernels[name];
   const needs = {
     ...kernel.needs,
-    memoryMb: kernel.needs.memoryMb + tried.needs.memoryMb,
-    devices: [...new Set([...kernel.needs.devices, ...tried.needs.devices])],
+    memoryMb: kernel.needs.memoryMb + target.needs.memoryMb,
+    devices: [...new Set([...kernel.needs.devices, ...target.needs.devices])],
   };
   const result = await engine
-    .runOnce(image, kernel.probe(trial), needs, { 'lvslab.probe': name })
+    .runOnce(image, kernel.probe(capabilityProbe), needs, { 'lvslab.probe': name })
     .catch((error: unknown) => {
-      if (isStatus(error, 403)) throw error; // not a kernel problem
-      return { code: 1, stdout: `\n${withoutDevice((error as Error).message, needs.devices)}` };
+      if (hasHttpStatus(error, 403)) throw error; // not a kernel problem
+      return { code: 1, stdout: `\n${simplifyDeviceError((error as Error).message, needs.devices)}` };
     });
   const [version = '', ...rest] = result.stdout.trim().split('\n');
   const usable = result.code === 0;
-  const why = usable
-    ? [trial.works, ...rest.slice(-1)].join(': ')
+  const reason = usable
+    ? [capabilityProbe.works, ...rest.slice(-1)].join(': ')
     : (rest.filter((l) => l.trim() !== '').at(-1) ?? version ?? 'the probe printed nothing');
-  const found: KernelAvailability = { usable, version, why };
+  const availability: KernelAvailability = { usable, version, why: reason };
   // Failures are not cached, because a missing device or module may be fixed at any time.
-  if (usable) remember(key, found);
-  return found;
+  if (usable) saveToCache(key, availability);
+  return availability;
 }

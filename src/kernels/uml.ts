@@ -1,14 +1,21 @@
 import type { LabNode } from '../model/node.ts';
-import { script } from '../shell.ts';
-import { carrierOf, GUEST_DEVICES, guestCards, guestFiles, isWhole, loadLine } from './guest.ts';
+import { scriptCommand } from '../shell.ts';
+import {
+  buildGuestFiles,
+  buildGuestInterfaces,
+  buildModprobeCommand,
+  GUEST_DEVICES,
+  getCarrierDevice,
+  needsVethInterfaces,
+} from './guest.ts';
 import type { Kernel, NetemHop } from './kernel.ts';
 
-const NODE_MB = 192;
+const GUEST_MEMORY_MB = 192;
 /** A netem hop only forwards frames. */
-const HOP_MB = 64;
-const TRIAL_S = 10;
+const HOP_MEMORY_MB = 64;
+const PROBE_TIMEOUT_SECONDS = 10;
 
-const NEEDS: Kernel['needs'] = {
+const CONTAINER_REQUIREMENTS: Kernel['needs'] = {
   capabilities: ['NET_ADMIN', 'NET_RAW'],
   devices: ['/dev/net/tun'],
   tmpfs: { '/dev/shm': 'exec,size=1g' },
@@ -17,9 +24,10 @@ const NEEDS: Kernel['needs'] = {
 };
 
 const hop: NetemHop = {
-  needs: NEEDS,
-  init: script('hop-init')[0],
-  command: (init, taps, mtu) => script('uml', String(HOP_MB), init, ...taps.map((tap) => `tap,${tap},${mtu}`)),
+  needs: CONTAINER_REQUIREMENTS,
+  init: scriptCommand('hop-init')[0],
+  command: (init, taps, mtu) =>
+    scriptCommand('uml', String(HOP_MEMORY_MB), init, ...taps.map((tap) => `tap,${tap},${mtu}`)),
 };
 
 /** With hostfs, the guest's file operations run with the container's privileges. */
@@ -30,27 +38,35 @@ const FILE_CAPABILITIES: readonly string[] = ['CHOWN', 'DAC_OVERRIDE', 'FOWNER']
  * loop through a bridge, and the host kernel strips VLAN tags before it sees them. Nodes that stack devices therefore
  * use a bridged tap, configured to pass LACP too.
  */
-function attached(node: LabNode): 'raw' | 'tap' {
-  return isWhole(node) ? 'tap' : 'raw';
+function chooseTransport(node: LabNode): 'raw' | 'tap' {
+  return needsVethInterfaces(node) ? 'tap' : 'raw';
 }
 
 /** User-Mode Linux: a guest kernel that runs as a process in the node's container. x86-64 only. */
-export const uml: Kernel = {
+export const umlKernel: Kernel = {
   name: 'uml',
   own: true,
   givesCards: false,
-  needs: NEEDS,
+  needs: CONTAINER_REQUIREMENTS,
   takesMb: 100,
   process: 'linux.uml',
   programs: ['/usr/bin/linux.uml', '/usr/local/bin/guest-init'],
   devices: GUEST_DEVICES,
-  version: async (_engine, tried) => tried(),
+  version: async (_hostVersion, probeVersion) => probeVersion(),
   capabilities: (programs) => programs.filter((c) => FILE_CAPABILITIES.includes(c)),
-  load: (modules) => modules.map(loadLine),
-  files: (node) => guestFiles(node, { script: 'uml', memory: String(NODE_MB), attached: attached(node) }),
-  cards: guestCards,
-  carrier: carrierOf,
+  load: (modules) => modules.map(buildModprobeCommand),
+  files: (node) =>
+    buildGuestFiles(node, { script: 'uml', memory: String(GUEST_MEMORY_MB), attached: chooseTransport(node) }),
+  cards: buildGuestInterfaces,
+  carrier: getCarrierDevice,
   hop,
   probe: ({ modules, scripts }) =>
-    script('try-guest', 'uml', String(NODE_MB), String(TRIAL_S), scripts.join(' '), ...modules.map(loadLine)),
+    scriptCommand(
+      'try-guest',
+      'uml',
+      String(GUEST_MEMORY_MB),
+      String(PROBE_TIMEOUT_SECONDS),
+      scripts.join(' '),
+      ...modules.map(buildModprobeCommand),
+    ),
 };

@@ -1,5 +1,5 @@
 import { Failure } from '../failure.ts';
-import { PLAIN } from '../kernels/index.ts';
+import { HOST_KERNEL } from '../kernels/index.ts';
 import type { Lab } from '../model/lab.ts';
 import type { LabNode } from '../model/node.ts';
 
@@ -17,14 +17,14 @@ export function withContainers(lab: Lab, containers: ContainersByNode): Lab {
   for (const name of names) {
     const node = lab.nodes.find((n) => n.name === name);
     if (!node) throw new Failure('no-node', { lab: lab.name, node: name, nodes: lab.nodes.map((n) => n.name) });
-    const why = whyNot(lab, node);
-    if (why !== undefined) throw new Failure('no-place-for-container', { lab: lab.name, node: name, why });
+    const reason = getUnsupportedReason(lab, node);
+    if (reason !== undefined) throw new Failure('no-place-for-container', { lab: lab.name, node: name, why: reason });
   }
   return {
     ...lab,
     nodes: lab.nodes.map((n) => {
       const container = Object.hasOwn(containers, n.name) ? containers[n.name] : undefined;
-      return container === undefined ? n : { ...withOwnCards(n), container, kernel: PLAIN };
+      return container === undefined ? n : { ...renameInterfaces(n), container, kernel: HOST_KERNEL };
     }),
     services: lab.services.map((s) =>
       s.reals.some((r) => names.includes(r.node)) ? { ...s, foreign: true as const } : s,
@@ -33,7 +33,7 @@ export function withContainers(lab: Lab, containers: ContainersByNode): Lab {
 }
 
 /** Returns a clause that explains why a container cannot replace the node, or undefined if it can. */
-function whyNot(lab: Lab, node: LabNode): string | undefined {
+function getUnsupportedReason(lab: Lab, node: LabNode): string | undefined {
   if (node.kind !== 'realserver' && node.kind !== 'client')
     return `it is a ${node.kind}, not a real server or a client`;
   const [device] = node.devices;
@@ -45,12 +45,12 @@ function whyNot(lab: Lab, node: LabNode): string | undefined {
 }
 
 /** Renames ethN to labN to avoid conflicts with the interfaces that the engine creates. */
-function withOwnCards(node: LabNode): LabNode {
-  const named = (name: string) => name.replace(/^eth(\d+)$/, 'lab$1');
+function renameInterfaces(node: LabNode): LabNode {
+  const rename = (name: string) => name.replace(/^eth(\d+)$/, 'lab$1');
   return {
     ...node,
-    interfaces: node.interfaces.map((i) => ({ ...i, name: named(i.name) })),
-    routes: node.routes.map((r) => (r.dev === undefined ? r : { ...r, dev: named(r.dev) })),
+    interfaces: node.interfaces.map((i) => ({ ...i, name: rename(i.name) })),
+    routes: node.routes.map((r) => (r.dev === undefined ? r : { ...r, dev: rename(r.dev) })),
     sysctls: Object.fromEntries(
       Object.entries(node.sysctls).map(([key, value]) => [key.replace(/([./])eth(\d+)([./])/, '$1lab$2$3'), value]),
     ),

@@ -1,7 +1,7 @@
 import stringWidth from 'fast-string-width';
-import { counted } from '../counted.ts';
+import { pluralize } from '../counted.ts';
 import type { Redactor } from '../secrets.ts';
-import { visibleLine } from '../visible.ts';
+import { escapeToSingleLine } from '../visible.ts';
 
 /** A span on one line of a file. Line and column are 1-based, and the length is in characters. */
 export interface SourceLocation {
@@ -32,31 +32,36 @@ export function redactDiagnostic(diagnostic: Diagnostic, redactor: Redactor): Di
   };
 }
 
-const WIDTH = 160;
+const MAX_EXCERPT_WIDTH = 160;
 
 /** Formats `file:line:column message` and the underlined source line, escaped for terminal output. */
-export function formatDiagnostic(d: Diagnostic): string {
-  const [file, message] = [visibleLine(d.file), visibleLine(d.message)];
-  if (!d.place) return `${file}: ${message}`;
-  const head = `${file}:${d.place.line}:${d.place.column} ${message}`;
-  const related = d.related ? [`    ${visibleLine(d.related.message)} (line ${d.related.line})`] : [];
-  if (d.source === undefined) return [head, ...related].join('\n');
-  const at = d.place.column - 1;
-  const from = Math.max(0, at - WIDTH / 2);
-  const to = Math.min(d.source.length, from + WIDTH);
+export function formatDiagnostic(diagnostic: Diagnostic): string {
+  const [file, message] = [escapeToSingleLine(diagnostic.file), escapeToSingleLine(diagnostic.message)];
+  if (!diagnostic.place) return `${file}: ${message}`;
+  const heading = `${file}:${diagnostic.place.line}:${diagnostic.place.column} ${message}`;
+  const related = diagnostic.related
+    ? [`    ${escapeToSingleLine(diagnostic.related.message)} (line ${diagnostic.related.line})`]
+    : [];
+  if (diagnostic.source === undefined) return [heading, ...related].join('\n');
+  const offset = diagnostic.place.column - 1;
+  const from = Math.max(0, offset - MAX_EXCERPT_WIDTH / 2);
+  const to = Math.min(diagnostic.source.length, from + MAX_EXCERPT_WIDTH);
   const [before, marked, after] = [
-    visibleLine(d.source.slice(from, at)),
-    visibleLine(d.source.slice(at, Math.min(to, at + d.place.length))),
-    visibleLine(d.source.slice(Math.min(to, at + d.place.length), to)),
+    escapeToSingleLine(diagnostic.source.slice(from, offset)),
+    escapeToSingleLine(diagnostic.source.slice(offset, Math.min(to, offset + diagnostic.place.length))),
+    escapeToSingleLine(diagnostic.source.slice(Math.min(to, offset + diagnostic.place.length), to)),
   ];
-  const marks = '~'.repeat(Math.max(1, stringWidth(marked)));
-  return [head, `    ${before}${marked}${after}`, `    ${' '.repeat(stringWidth(before))}${marks}`, ...related].join(
-    '\n',
-  );
+  const underline = '~'.repeat(Math.max(1, stringWidth(marked)));
+  return [
+    heading,
+    `    ${before}${marked}${after}`,
+    `    ${' '.repeat(stringWidth(before))}${underline}`,
+    ...related,
+  ].join('\n');
 }
 
 /** Errors beyond this number are only counted. */
-const MOST_SHOWN = 50;
+const MAX_DIAGNOSTICS = 50;
 
 /** Collects the errors of a file. Past the limit it only counts them, which avoids computing their locations. */
 export class DiagnosticCollector {
@@ -73,24 +78,24 @@ export class DiagnosticCollector {
   }
 
   /** Adds an error. The callback runs only if the error will be shown. */
-  add(mistake: () => Diagnostic): void {
+  add(createDiagnostic: () => Diagnostic): void {
     this.#count++;
-    if (this.#shown.length < MOST_SHOWN) this.#shown.push(mistake());
+    if (this.#shown.length < MAX_DIAGNOSTICS) this.#shown.push(createDiagnostic());
   }
 
   /** Adds the errors of another collector. */
   take(other: DiagnosticCollector): void {
-    for (const mistake of other.#shown) this.add(() => mistake);
+    for (const diagnostic of other.#shown) this.add(() => diagnostic);
     this.#count += other.#count - other.#shown.length;
   }
 
   /** Returns the errors in file order, followed by a count of any that were omitted. */
   all(): readonly Diagnostic[] {
-    const more = this.#count - this.#shown.length;
-    const message = `${counted(more, 'more error')} not shown`;
+    const omitted = this.#count - this.#shown.length;
+    const message = `${pluralize(omitted, 'more error')} not shown`;
     return [
       ...this.#shown.sort((a, b) => (a.place?.line ?? 0) - (b.place?.line ?? 0)),
-      ...(more > 0 ? [{ file: this.#file, message }] : []),
+      ...(omitted > 0 ? [{ file: this.#file, message }] : []),
     ];
   }
 }

@@ -1,7 +1,7 @@
 import { CST, Lexer, Parser } from 'yaml';
 
 /** Size limits for a lab file, as listed in docs/writing.md. A 300-node lab uses about a tenth of each. */
-export const LIMITS = {
+export const LAB_FILE_LIMITS = {
   /** File size. */
   bytes: 1024 * 1024,
   /** YAML tokens: values, colons, brackets, the spaces between them, comments, line ends. */
@@ -23,33 +23,40 @@ export interface LimitViolation {
 }
 
 /** Returns the message for an exceeded limit. */
-export function excess(what: string, most: number): string {
-  return `the lab file exceeds the limit of ${most.toLocaleString('en')} ${what}`;
+export function describeExceededLimit(unit: string, max: number): string {
+  return `the lab file exceeds the limit of ${max.toLocaleString('en')} ${unit}`;
 }
 
 /**
  * Scans YAML token by token and stops at the first exceeded limit. No document is built, so the token limit bounds the
  * running time.
  */
-export function excessOf(text: string): LimitViolation | undefined {
+export function findLimitViolation(text: string): LimitViolation | undefined {
   const parser = new Parser();
   let [tokens, aliases] = [0, 0];
   for (const token of new Lexer().lex(text)) {
-    const at = parser.offset;
+    const offset = parser.offset;
     tokens++;
     if (CST.tokenType(token) === 'alias') aliases++;
     for (const _ of parser.next(token));
     // This runs for every token, so avoid allocations.
     let [depth, entries] = [0, 0];
-    for (const open of parser.stack) {
-      if (!('items' in open)) continue;
+    for (const collection of parser.stack) {
+      if (!('items' in collection)) continue;
       depth++;
-      if (open.items.length > entries) entries = open.items.length;
+      if (collection.items.length > entries) entries = collection.items.length;
     }
-    if (tokens > LIMITS.tokens) return { at, message: excess('YAML tokens', LIMITS.tokens) };
-    if (aliases > LIMITS.aliases) return { at, message: excess('aliases', LIMITS.aliases) };
-    if (depth > LIMITS.depth) return { at, message: excess('levels of nested mappings and lists', LIMITS.depth) };
-    if (entries > LIMITS.entries) return { at, message: excess('entries in one mapping or list', LIMITS.entries) };
+    if (tokens > LAB_FILE_LIMITS.tokens)
+      return { at: offset, message: describeExceededLimit('YAML tokens', LAB_FILE_LIMITS.tokens) };
+    if (aliases > LAB_FILE_LIMITS.aliases)
+      return { at: offset, message: describeExceededLimit('aliases', LAB_FILE_LIMITS.aliases) };
+    if (depth > LAB_FILE_LIMITS.depth)
+      return {
+        at: offset,
+        message: describeExceededLimit('levels of nested mappings and lists', LAB_FILE_LIMITS.depth),
+      };
+    if (entries > LAB_FILE_LIMITS.entries)
+      return { at: offset, message: describeExceededLimit('entries in one mapping or list', LAB_FILE_LIMITS.entries) };
   }
   return undefined;
 }

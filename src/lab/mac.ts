@@ -12,23 +12,24 @@ export class MacAllocator {
    * `seed`, which must be unique among the lab's interfaces and devices.
    */
   give(addresses: readonly HostAddress[], seed: string): string {
-    let mac = readable(addresses[0]);
-    for (let i = 0; mac === undefined || this.#given.has(mac); i++) mac = made(i === 0 ? seed : `${seed}#${i}`);
+    let mac = deriveFromAddress(addresses[0]);
+    for (let i = 0; mac === undefined || this.#given.has(mac); i++)
+      mac = deriveFromSeed(i === 0 ? seed : `${seed}#${i}`);
     this.#given.add(mac);
     return mac;
   }
 }
 
-function readable(own: HostAddress | undefined): string | undefined {
-  const address = own && parseAddress(own.address);
-  return address && written(address.family === 4 ? '00' : '06', (address.value & 0xffffffffn).toString(16));
+function deriveFromAddress(host: HostAddress | undefined): string | undefined {
+  const address = host && parseAddress(host.address);
+  return address && formatMac(address.family === 4 ? '00' : '06', (address.value & 0xffffffffn).toString(16));
 }
 
-function made(seed: string): string {
-  return written('ff', createHash('sha256').update(seed).digest('hex').slice(0, 8));
+function deriveFromSeed(seed: string): string {
+  return formatMac('ff', createHash('sha256').update(seed).digest('hex').slice(0, 8));
 }
 
 /** Formats a MAC address: locally administered and unicast (02). */
-function written(kind: string, low: string): string {
-  return ['02', kind, ...(low.padStart(8, '0').match(/../g) ?? [])].join(':');
+function formatMac(kind: string, suffixHex: string): string {
+  return ['02', kind, ...(suffixHex.padStart(8, '0').match(/../g) ?? [])].join(':');
 }

@@ -1,18 +1,18 @@
 import { readdirSync, type Stats, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { HOME } from '../home.ts';
+import { PACKAGE_ROOT } from '../home.ts';
 
 /** Returns the folders that hold labs: the working directory's labs/, then the project's. */
-export function labFolders(): readonly string[] {
-  return [...new Set([resolve('labs'), join(HOME, 'labs')])];
+export function getLabFolders(): readonly string[] {
+  return [...new Set([resolve('labs'), join(PACKAGE_ROOT, 'labs')])];
 }
 
 /** Lists the labs that can be referred to by name. */
-export function labNames(): readonly string[] {
-  return [...new Set(labFolders().flatMap((folder) => readFolder(folder)))].sort();
+export function listLabNames(): readonly string[] {
+  return [...new Set(getLabFolders().flatMap((folder) => listLabsInFolder(folder)))].sort();
 }
 
-function readFolder(folder: string): string[] {
+function listLabsInFolder(folder: string): string[] {
   try {
     return readdirSync(folder).filter((name) => isFile(join(folder, name, 'lab.yaml')));
   } catch {
@@ -22,11 +22,11 @@ function readFolder(folder: string): string[] {
 
 /** Returns whether a path is a regular file, or a link to one. */
 export function isFile(path: string): boolean {
-  return statOf(path)?.isFile() ?? false;
+  return tryStat(path)?.isFile() ?? false;
 }
 
 /** Stats a path, following symlinks. Returns undefined on failure. */
-export function statOf(path: string): Stats | undefined {
+export function tryStat(path: string): Stats | undefined {
   try {
     return statSync(path);
   } catch {

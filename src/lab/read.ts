@@ -4,14 +4,14 @@ import { Failure } from '../failure.ts';
 import type { Lab } from '../model/lab.ts';
 import { fail, ok, type Result } from '../result.ts';
 import type { Diagnostic } from './diagnostic.ts';
-import { LIMITS } from './limits.ts';
-import { isFile, labFolders, labNames, statOf } from './names.ts';
-import { checkLab, type LabOverrides } from './resolve.ts';
-import { type LabSource, readSource } from './source.ts';
-import { type FileContent, findBuild, megabytes, takeFile } from './take.ts';
+import { LAB_FILE_LIMITS } from './limits.ts';
+import { getLabFolders, isFile, listLabNames, tryStat } from './names.ts';
+import { type LabOverrides, resolveLab } from './resolve.ts';
+import { type LabSource, parseLabSource } from './source.ts';
+import { type FileContent, formatFileSize, locateCustomBuild, readFileSafely } from './take.ts';
 
 /** Returns whether an argument is a path rather than a lab name. */
-export function isPath(argument: string): boolean {
+export function isLabPath(argument: string): boolean {
   return /\/|^\.\.?$|\.ya?ml$/.test(argument);
 }
 
@@ -20,19 +20,19 @@ export function isPath(argument: string): boolean {
  * @throws Failure if there is none. The message suggests the closest lab name.
  */
 export function findLabFile(argument: string): string {
-  if (isPath(argument)) {
-    const there = statOf(argument);
-    if (there && !there.isDirectory()) return argument; // A non-regular file is reported when it is read.
+  if (isLabPath(argument)) {
+    const stats = tryStat(argument);
+    if (stats && !stats.isDirectory()) return argument; // A non-regular file is reported when it is read.
     if (isFile(join(argument, 'lab.yaml'))) return join(argument, 'lab.yaml');
     throw new Failure('no-lab-file', { path: argument });
   }
-  for (const folder of labFolders()) {
+  for (const folder of getLabFolders()) {
     const file = join(folder, argument, 'lab.yaml');
     if (isFile(file)) return file;
   }
   throw new Failure('no-such-lab', {
     name: argument,
-    labs: labNames(),
+    labs: listLabNames(),
     ...(isFile(join(argument, 'lab.yaml')) ? { here: `./${argument}` } : {}),
   });
 }
@@ -46,17 +46,17 @@ export interface ReadOptions extends LabOverrides {
 }
 
 /** Size limit for each referenced file, since files are copied into the running lab. */
-export const MOST_OF_A_FILE = 1024 * 1024;
+export const MAX_USER_FILE_BYTES = 1024 * 1024;
 /** Size limit for all referenced files together. A file counts once for each node that uses it. */
-export const MOST_OF_A_LAB = 8 * 1024 * 1024;
+export const MAX_TOTAL_USER_FILE_BYTES = 8 * 1024 * 1024;
 
 /**
  * Reads, validates and resolves a lab file. Referenced files must be inside its folder unless `allowOutside` is set. On
  * failure, returns all errors together.
  */
 export function readLab(file: string, options: ReadOptions = {}): Result<Lab, readonly Diagnostic[]> {
-  const read = readLabFile(file, options);
-  return read.ok ? ok(read.value.lab) : read;
+  const result = readLabFile(file, options);
+  return result.ok ? ok(result.value.lab) : result;
 }
 
 /** A lab with the file that it was read from. */
@@ -69,23 +69,27 @@ export interface LabFile {
 
 /** Like `readLab`, but also returns the source, which maps parts of the lab to file locations. */
 export function readLabFile(file: string, options: ReadOptions = {}): Result<LabFile, readonly Diagnostic[]> {
-  const shown = relative('', file).startsWith('..') ? file : relative('', file) || basename(file);
+  const displayPath = relative('', file).startsWith('..') ? file : relative('', file) || basename(file);
   const folder = realpathSync(dirname(file));
-  const within = options.allowOutside ? undefined : folder;
-  const taken = options.bytes ? ok({ bytes: options.bytes }) : takeFile(file, { within, most: LIMITS.bytes });
-  if (!taken.ok) return fail([{ file: shown, message: `the lab file ${taken.error}` }]);
-  const source = readSource(shown, taken.value.bytes);
+  const rootDir = options.allowOutside ? undefined : folder;
+  const content = options.bytes
+    ? ok({ bytes: options.bytes })
+    : readFileSafely(file, { within: rootDir, most: LAB_FILE_LIMITS.bytes });
+  if (!content.ok) return fail([{ file: displayPath, message: `the lab file ${content.error}` }]);
+  const source = parseLabSource(displayPath, content.value.bytes);
   if (!source.ok) return source;
-  let left = MOST_OF_A_LAB;
-  const beside = (path: string): Result<FileContent, string> => {
-    const found = takeFile(resolvePath(folder, path), { within, most: MOST_OF_A_FILE });
-    if (!found.ok) return found;
-    left -= found.value.bytes.length;
-    return left < 0 ? fail(`exceeds the total size limit for a lab's files (${megabytes(MOST_OF_A_LAB)})`) : found;
+  let remainingBytes = MAX_TOTAL_USER_FILE_BYTES;
+  const readReferencedFile = (path: string): Result<FileContent, string> => {
+    const result = readFileSafely(resolvePath(folder, path), { within: rootDir, most: MAX_USER_FILE_BYTES });
+    if (!result.ok) return result;
+    remainingBytes -= result.value.bytes.length;
+    return remainingBytes < 0
+      ? fail(`exceeds the total size limit for a lab's files (${formatFileSize(MAX_TOTAL_USER_FILE_BYTES)})`)
+      : result;
   };
-  const lab = checkLab(source.value, beside, {
+  const lab = resolveLab(source.value, readReferencedFile, {
     ...options,
-    findBuild: (path, kind) => findBuild(resolvePath(folder, path), kind, within),
+    findBuild: (path, kind) => locateCustomBuild(resolvePath(folder, path), kind, rootDir),
   });
   return lab.ok ? ok({ lab: lab.value, source: source.value, folder }) : lab;
 }

@@ -1,8 +1,8 @@
-import { takenCardName } from '../kernels/device-names.ts';
+import { getInterfaceNameConflict } from '../kernels/device-names.ts';
 import type { Interface } from '../model/node.ts';
 import { didYouMean } from '../nearest.ts';
-import { onSegment } from './resolve-address.ts';
-import { mtuOfCard } from './resolve-mtu.ts';
+import { resolveSegmentAddress } from './resolve-address.ts';
+import { resolveInterfaceMtu } from './resolve-mtu.ts';
 import type { Resolver } from './resolver.ts';
 import { NODE_KEYS, type RawLab } from './schema.ts';
 import type { YamlPath } from './source.ts';
@@ -23,81 +23,94 @@ interface InterfaceSpec {
  * Resolves a node's interfaces: one per segment key, in segment order, then those in its `interfaces` list. Unnamed
  * interfaces are named by index with `getDefaultName` (eth0, eth1 and so on by default).
  */
-export function resolveCards(r: Resolver, node: string, raw: RawNode, called = plain): Interface[] {
-  const wanted = wantedCards(r, node, raw);
-  reportNames(r, node, wanted, called);
-  return wanted.map(({ segment, value, path, named, mtu }, i) => {
+export function resolveInterfaces(
+  resolver: Resolver,
+  node: string,
+  raw: RawNode,
+  getDefaultName = toEthName,
+): Interface[] {
+  const specs = collectInterfaceSpecs(resolver, node, raw);
+  validateNames(resolver, node, specs, getDefaultName);
+  return specs.map(({ segment, value, path, named: customName, mtu }, i) => {
     const texts = value === 'none' ? [] : ([value].flat() as string[]);
     const addresses = texts.flatMap((text, n) => {
-      const at = Array.isArray(value) ? [...path, n] : path;
-      return onSegment(r, text, segment, at, `the address of node "${node}"`) ?? [];
+      const addressPath = Array.isArray(value) ? [...path, n] : path;
+      return resolveSegmentAddress(resolver, text, segment, addressPath, `the address of node "${node}"`) ?? [];
     });
-    const size = mtuOfCard(r, { segment, addresses, mtu }, path);
+    const resolvedMtu = resolveInterfaceMtu(resolver, { segment, addresses, mtu }, path);
     return {
-      name: named?.name ?? called(i),
+      name: customName?.name ?? getDefaultName(i),
       segment,
       addresses,
-      mac: r.macs.give(addresses, `${node}/${plain(i)}`),
-      ...(size === undefined ? {} : { mtu: size }),
+      mac: resolver.macs.give(addresses, `${node}/${toEthName(i)}`),
+      ...(resolvedMtu === undefined ? {} : { mtu: resolvedMtu }),
     };
   });
 }
 
-function plain(index: number): string {
+function toEthName(index: number): string {
   return `eth${index}`;
 }
 
-function wantedCards(r: Resolver, node: string, raw: RawNode): readonly InterfaceSpec[] {
-  const wanted: InterfaceSpec[] = [];
-  for (const segment of r.segments.keys()) {
+function collectInterfaceSpecs(resolver: Resolver, node: string, raw: RawNode): readonly InterfaceSpec[] {
+  const specs: InterfaceSpec[] = [];
+  for (const segment of resolver.segments.keys()) {
     if (NODE_KEYS.includes(segment) || raw[segment] === undefined) continue;
     const name = raw.interface_names?.[segment];
-    const named = name === undefined ? undefined : { name, path: ['nodes', node, 'interface_names', segment] };
-    wanted.push({ segment, value: raw[segment], path: ['nodes', node, segment], named });
+    const customName = name === undefined ? undefined : { name, path: ['nodes', node, 'interface_names', segment] };
+    specs.push({ segment, value: raw[segment], path: ['nodes', node, segment], named: customName });
   }
   for (const [segment] of Object.entries(raw.interface_names ?? {}))
-    if (!wanted.some((w) => w.segment === segment) && !r.isDropped(`segments.${segment}`))
-      r.wrong(
+    if (!specs.some((w) => w.segment === segment) && !resolver.isDropped(`segments.${segment}`))
+      resolver.wrong(
         ['nodes', node, 'interface_names', segment],
-        r.segments.has(segment)
+        resolver.segments.has(segment)
           ? `"${node}" has no interface on segment "${segment}"; add ${segment}: ADDRESS to the node`
-          : `there is no segment "${segment}"${didYouMean(segment, r.segments.keys())}`,
+          : `there is no segment "${segment}"${didYouMean(segment, resolver.segments.keys())}`,
         'key',
       );
-  for (const [i, card] of (raw.interfaces ?? []).entries()) {
+  for (const [i, iface] of (raw.interfaces ?? []).entries()) {
     const path = ['nodes', node, 'interfaces', i];
-    const named = card.name === undefined ? undefined : { name: card.name, path: [...path, 'name'] };
-    if (r.segments.has(card.on))
-      wanted.push({
-        segment: card.on,
-        value: card.address ?? 'none',
+    const customName = iface.name === undefined ? undefined : { name: iface.name, path: [...path, 'name'] };
+    if (resolver.segments.has(iface.on))
+      specs.push({
+        segment: iface.on,
+        value: iface.address ?? 'none',
         path: [...path, 'address'],
-        named,
-        mtu: card.mtu,
+        named: customName,
+        mtu: iface.mtu,
       });
-    else if (!r.isDropped(`segments.${card.on}`))
-      r.wrong([...path, 'on'], `there is no segment "${card.on}"${didYouMean(card.on, r.segments.keys())}`);
+    else if (!resolver.isDropped(`segments.${iface.on}`))
+      resolver.wrong(
+        [...path, 'on'],
+        `there is no segment "${iface.on}"${didYouMean(iface.on, resolver.segments.keys())}`,
+      );
   }
-  return wanted;
+  return specs;
 }
 
 /** Reports interface names that are reserved, duplicated, or equal to the name of another of the node's segments. */
-function reportNames(r: Resolver, node: string, wanted: readonly InterfaceSpec[], called: typeof plain): void {
-  for (const [i, { segment, named }] of wanted.entries()) {
-    if (!named) continue;
-    const { name, path } = named;
-    const taken = takenCardName(name);
-    const twin = wanted.findIndex((w, n) => n !== i && (w.named?.name ?? called(n)) === name);
-    const other = wanted[twin];
-    if (taken !== undefined) r.wrong(path, `an interface cannot be named "${name}": ${taken}`);
-    else if (other?.named && twin < i)
-      r.wrong(path, `"${node}" already has an interface "${name}" on segment "${other.segment}"`);
+function validateNames(
+  resolver: Resolver,
+  node: string,
+  specs: readonly InterfaceSpec[],
+  getDefaultName: typeof toEthName,
+): void {
+  for (const [i, { segment, named: customName }] of specs.entries()) {
+    if (!customName) continue;
+    const { name, path } = customName;
+    const reservedReason = getInterfaceNameConflict(name);
+    const duplicateIndex = specs.findIndex((w, n) => n !== i && (w.named?.name ?? getDefaultName(n)) === name);
+    const other = specs[duplicateIndex];
+    if (reservedReason !== undefined) resolver.wrong(path, `an interface cannot be named "${name}": ${reservedReason}`);
+    else if (other?.named && duplicateIndex < i)
+      resolver.wrong(path, `"${node}" already has an interface "${name}" on segment "${other.segment}"`);
     else if (other && !other.named)
-      r.wrong(
+      resolver.wrong(
         path,
         `"${name}" is the default name of the interface on segment "${other.segment}"; rename that interface too`,
       );
-    else if (segment !== name && wanted.some((w) => w.segment === name))
-      r.wrong(path, `"${name}" is also a segment that "${node}" is on; choose another name`);
+    else if (segment !== name && specs.some((w) => w.segment === name))
+      resolver.wrong(path, `"${name}" is also a segment that "${node}" is on; choose another name`);
   }
 }

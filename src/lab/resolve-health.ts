@@ -1,5 +1,5 @@
 import type { HealthCheck, HealthCheckPage, HealthMonitoring, HealthProbe, Quorum } from '../model/health.ts';
-import { ms } from '../net/duration.ts';
+import { durationToMs } from '../net/duration.ts';
 import type { Resolver } from './resolver.ts';
 import type { RawLab } from './schema.ts';
 import type { YamlPath } from './source.ts';
@@ -10,10 +10,10 @@ type RawPage = Exclude<NonNullable<RawHealth['http']>, readonly unknown[]>;
 type RawRule = NonNullable<RawLab['snat']>[string];
 
 /** Resolves the health check and quorum settings of a service or SNAT rule. */
-export function supervisionOf({ health, quorum, alpha, omega }: RawService | RawRule): HealthMonitoring {
+export function resolveHealthMonitoring({ health, quorum, alpha, omega }: RawService | RawRule): HealthMonitoring {
   return {
-    ...(health ? { health: healthOf(health) } : {}),
-    ...(quorum ? { quorum: quorumOf(quorum) } : {}),
+    ...(health ? { health: resolveHealthCheck(health) } : {}),
+    ...(quorum ? { quorum: resolveQuorum(quorum) } : {}),
     ...(alpha ? { alpha } : {}),
     ...(omega ? { omega } : {}),
   };
@@ -26,59 +26,59 @@ interface MonitoredTargets {
 }
 
 /** Reports health options that have no effect on their own, and a quorum that cannot be reached. */
-export function reportIdle(
-  r: Resolver,
+export function validateHealthOptions(
+  resolver: Resolver,
   raw: RawService | RawRule,
   path: YamlPath,
-  { what, whole }: MonitoredTargets,
+  { what: noun, whole: totalWeight }: MonitoredTargets,
 ): void {
-  if (raw.quorum && whole !== undefined && raw.quorum.weight > whole)
-    r.wrong(
+  if (raw.quorum && totalWeight !== undefined && raw.quorum.weight > totalWeight)
+    resolver.wrong(
       [...path, 'quorum', 'weight'],
-      `the ${what} weights add up to ${whole}, so this quorum can never be reached`,
+      `the ${noun} weights add up to ${totalWeight}, so this quorum can never be reached`,
     );
   if (raw.quorum && !raw.health)
-    r.wrong(
+    resolver.wrong(
       [...path, 'quorum'],
-      `without a health check no ${what} is ever removed, so the quorum never changes; add health:`,
+      `without a health check no ${noun} is ever removed, so the quorum never changes; add health:`,
       'key',
     );
   if (raw.alpha && !raw.health)
-    r.wrong(
+    resolver.wrong(
       [...path, 'alpha'],
-      `alpha keeps each ${what} down until its first health check, but none is configured; add health:`,
+      `alpha keeps each ${noun} down until its first health check, but none is configured; add health:`,
       'key',
     );
   if (raw.omega && raw.quorum?.down === undefined)
-    r.wrong(
+    resolver.wrong(
       [...path, 'omega'],
       'omega runs the quorum-down command when keepalived stops, but none is configured; add quorum: { weight: 1, down: COMMAND }',
       'key',
     );
 }
 
-const CHECK_TIMEOUT = '3s';
-const CHECK_PAUSE = '1s';
+const DEFAULT_TIMEOUT = '3s';
+const DEFAULT_RETRY_DELAY = '1s';
 
-function healthOf(raw: RawHealth): HealthCheck {
-  const own = typeof raw.custom === 'object' ? raw.custom.timeout : raw.custom;
+function resolveHealthCheck(raw: RawHealth): HealthCheck {
+  const customTimeout = typeof raw.custom === 'object' ? raw.custom.timeout : raw.custom;
   return {
-    probe: probeOf(raw),
-    timeout: ms(raw.tcp ?? raw.udp ?? raw.ping ?? own ?? raw.timeout ?? CHECK_TIMEOUT),
-    every: ms(raw.interval),
+    probe: resolveProbe(raw),
+    timeout: durationToMs(raw.tcp ?? raw.udp ?? raw.ping ?? customTimeout ?? raw.timeout ?? DEFAULT_TIMEOUT),
+    every: durationToMs(raw.interval),
     ...(raw.port === undefined ? {} : { port: raw.port }),
     retry: raw.retry ?? 1,
-    pause: ms(raw.retry_delay ?? CHECK_PAUSE),
-    ...(raw.warmup === undefined ? {} : { warmup: ms(raw.warmup) }),
+    pause: durationToMs(raw.retry_delay ?? DEFAULT_RETRY_DELAY),
+    ...(raw.warmup === undefined ? {} : { warmup: durationToMs(raw.warmup) }),
     inhibit: raw.inhibit ?? false,
   };
 }
 
-function probeOf({ http, ssl, misc, dns, udp, ping, custom: own }: RawHealth): HealthProbe {
+function resolveProbe({ http, ssl, misc, dns, udp, ping, custom: own }: RawHealth): HealthProbe {
   const web = http ?? ssl;
   if (web !== undefined) {
     const pages = Array.isArray(web) ? web : [web];
-    return { kind: http === undefined ? 'ssl' : 'http', pages: pages.map(pageOf) };
+    return { kind: http === undefined ? 'ssl' : 'http', pages: pages.map(resolvePage) };
   }
   if (misc !== undefined)
     return { kind: 'misc', ...(typeof misc === 'string' ? { script: misc, dynamic: false } : misc) };
@@ -88,7 +88,7 @@ function probeOf({ http, ssl, misc, dns, udp, ping, custom: own }: RawHealth): H
   return { kind: udp === undefined ? 'tcp' : 'udp' };
 }
 
-function pageOf(raw: RawPage): HealthCheckPage {
+function resolvePage(raw: RawPage): HealthCheckPage {
   const { path, host, status, digest } = typeof raw === 'string' ? { path: raw } : raw;
   return {
     path,
@@ -97,6 +97,6 @@ function pageOf(raw: RawPage): HealthCheckPage {
   };
 }
 
-function quorumOf({ weight, up, down }: NonNullable<RawService['quorum']>): Quorum {
+function resolveQuorum({ weight, up, down }: NonNullable<RawService['quorum']>): Quorum {
   return { weight, ...(up === undefined ? {} : { up }), ...(down === undefined ? {} : { down }) };
 }

@@ -1,21 +1,22 @@
-import { familyOf, type Link } from '../model/lookup.ts';
-import { LEAST_MTU_6, WIRE_MTU } from '../model/mtu.ts';
+import { getAddressFamily, type Link } from '../model/lookup.ts';
+import { DEFAULT_MTU, MIN_IPV6_MTU } from '../model/mtu.ts';
 import type { Device, HostAddress } from '../model/node.ts';
 import type { Resolver } from './resolver.ts';
 import type { YamlPath } from './source.ts';
 
 /** Reports an MTU that is too small for the IPv6 addresses on its link. */
-function reportSmall(r: Resolver, mtu: number, addresses: readonly HostAddress[], path: YamlPath): void {
-  const six = addresses.find((a) => familyOf(a.address) === 6);
-  if (six && mtu < LEAST_MTU_6)
-    r.wrong(path, `MTU ${mtu} is too small for ${six.address}: IPv6 needs at least ${LEAST_MTU_6} (RFC 8200)`);
+function validateIpv6Mtu(resolver: Resolver, mtu: number, addresses: readonly HostAddress[], path: YamlPath): void {
+  const ipv6 = addresses.find((a) => getAddressFamily(a.address) === 6);
+  if (ipv6 && mtu < MIN_IPV6_MTU)
+    resolver.wrong(path, `MTU ${mtu} is too small for ${ipv6.address}: IPv6 needs at least ${MIN_IPV6_MTU} (RFC 8200)`);
 }
 
 /** Reports segments whose MTU is too small for their IPv6 subnet. */
-export function reportSegmentMtus(r: Resolver): void {
-  for (const [name, mtu] of r.mtus) {
-    const six = r.segments.get(name)?.find((s) => s.address.family === 6);
-    if (six) reportSmall(r, mtu, [{ address: six.address.text, prefix: six.prefix }], ['segments', name, 'mtu']);
+export function validateSegmentMtus(resolver: Resolver): void {
+  for (const [name, mtu] of resolver.mtus) {
+    const ipv6 = resolver.segments.get(name)?.find((s) => s.address.family === 6);
+    if (ipv6)
+      validateIpv6Mtu(resolver, mtu, [{ address: ipv6.address.text, prefix: ipv6.prefix }], ['segments', name, 'mtu']);
   }
 }
 
@@ -30,13 +31,20 @@ interface RawInterface {
  * Returns an interface's explicit MTU, or else its segment's. Reports an MTU above the segment's. `path` points to the
  * interface's address.
  */
-export function mtuOfCard(r: Resolver, { segment, addresses, mtu }: RawInterface, path: YamlPath): number | undefined {
-  const wire = r.mtus.get(segment);
-  if (mtu === undefined) return wire;
-  const at = [...path.slice(0, -1), 'mtu'];
-  if (mtu > (wire ?? WIRE_MTU))
-    r.wrong(at, `segment "${segment}" has an MTU of ${wire ?? WIRE_MTU}; raise the segment's MTU instead`);
-  reportSmall(r, mtu, addresses, at);
+export function resolveInterfaceMtu(
+  resolver: Resolver,
+  { segment, addresses, mtu }: RawInterface,
+  path: YamlPath,
+): number | undefined {
+  const segmentMtu = resolver.mtus.get(segment);
+  if (mtu === undefined) return segmentMtu;
+  const mtuPath = [...path.slice(0, -1), 'mtu'];
+  if (mtu > (segmentMtu ?? DEFAULT_MTU))
+    resolver.wrong(
+      mtuPath,
+      `segment "${segment}" has an MTU of ${segmentMtu ?? DEFAULT_MTU}; raise the segment's MTU instead`,
+    );
+  validateIpv6Mtu(resolver, mtu, addresses, mtuPath);
   return mtu;
 }
 
@@ -47,14 +55,19 @@ interface RawMtu {
 }
 
 /** Returns a device's explicit MTU, or else the smallest of its lower links. Reports an MTU that exceeds theirs. */
-export function mtuOfDevice(r: Resolver, device: Device, { raw, below }: RawMtu, path: YamlPath): number | undefined {
-  const lowest = below.length === 0 ? undefined : Math.min(...below.map((l) => l.mtu ?? WIRE_MTU));
-  if (raw === undefined) return below.some((l) => l.mtu !== undefined) ? lowest : undefined;
+export function resolveDeviceMtu(
+  resolver: Resolver,
+  device: Device,
+  { raw, below: lowerLinks }: RawMtu,
+  path: YamlPath,
+): number | undefined {
+  const lowest = lowerLinks.length === 0 ? undefined : Math.min(...lowerLinks.map((l) => l.mtu ?? DEFAULT_MTU));
+  if (raw === undefined) return lowerLinks.some((l) => l.mtu !== undefined) ? lowest : undefined;
   if (lowest !== undefined && raw > lowest)
-    r.wrong(
+    resolver.wrong(
       [...path, 'mtu'],
-      `the MTU of "${device.name}" cannot exceed ${lowest}, the MTU of the underlying ${below.map((l) => `"${l.name}"`).join(' and ')}`,
+      `the MTU of "${device.name}" cannot exceed ${lowest}, the MTU of the underlying ${lowerLinks.map((l) => `"${l.name}"`).join(' and ')}`,
     );
-  reportSmall(r, raw, device.addresses, [...path, 'mtu']);
+  validateIpv6Mtu(resolver, raw, device.addresses, [...path, 'mtu']);
   return raw;
 }

@@ -1,6 +1,6 @@
 import type { PortKind, PortLimit } from '../apps/app.ts';
-import { appOf, serverOf, servers } from '../apps/index.ts';
-import { realName, servedPorts } from '../model/lookup.ts';
+import { getServiceApp, serverDefinitions, serversByProtocol } from '../apps/index.ts';
+import { getRealServerName, getRealServerPorts } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { Service } from '../model/service.ts';
 import type { Protocol } from '../model/words.ts';
@@ -16,61 +16,62 @@ interface PortClaim {
 }
 
 /** Reports ports of a node on which two servers would listen, duplicates, and more ports than a server supports. */
-export function reportPorts(r: Resolver, node: LabNode, services: readonly Service[]): void {
+export function validateNodePorts(resolver: Resolver, node: LabNode, services: readonly Service[]): void {
   const path = ['nodes', node.name, 'serve'];
-  const listed = node.serve.map(
+  const serveClaims = node.serve.map(
     ({ port, protocol }, i): PortClaim => ({
       port,
       word: protocol,
-      on: serverOf[protocol].transports,
+      on: serversByProtocol[protocol].transports,
       path: [...path, i],
     }),
   );
-  for (const [i, claim] of listed.entries()) {
-    const first = listed.findIndex((c) => c.port === claim.port && c.word === claim.word);
-    if (first < i) r.wrong(claim.path, `${claim.port}/${claim.word} is listed twice`);
+  for (const [i, claim] of serveClaims.entries()) {
+    const first = serveClaims.findIndex((c) => c.port === claim.port && c.word === claim.word);
+    if (first < i) resolver.wrong(claim.path, `${claim.port}/${claim.word} is listed twice`);
   }
-  const balanced = services.flatMap((s) => {
-    const app = appOf(s);
+  const serviceClaims = services.flatMap((s) => {
+    const app = getServiceApp(s);
     return s.reals
-      .filter((real) => real.node === node.name && app.program !== undefined)
-      .flatMap((real) =>
-        servedPorts(s, real).map(
+      .filter((realServer) => realServer.node === node.name && app.program !== undefined)
+      .flatMap((realServer) =>
+        getRealServerPorts(s, realServer).map(
           (port): PortClaim => ({
             port,
             word: app.word,
             on: [s.protocol],
-            path: ['services', s.name, 'reals', realName(real)],
+            path: ['services', s.name, 'reals', getRealServerName(realServer)],
           }),
         ),
       );
   });
-  const claims = [...balanced, ...listed];
-  reportClashes(r, node.name, claims);
-  for (const bound of servers.flatMap((server) => server.bounds)) reportBound(r, node.name, claims, bound);
+  const claims = [...serviceClaims, ...serveClaims];
+  reportConflicts(resolver, node.name, claims);
+  for (const limit of serverDefinitions.flatMap((server) => server.bounds))
+    validatePortLimit(resolver, node.name, claims, limit);
 }
 
-function reportBound(r: Resolver, node: string, claims: readonly PortClaim[], bound: PortLimit): void {
-  if ('alone' in bound) {
-    reportSecond(r, node, claims, bound.alone, bound.called);
+function validatePortLimit(resolver: Resolver, node: string, claims: readonly PortClaim[], limit: PortLimit): void {
+  if ('alone' in limit) {
+    validateSinglePort(resolver, node, claims, limit.alone, limit.called);
     return;
   }
-  const ports = new Set(claims.filter((c) => bound.words.includes(c.word)).map((c) => `${c.word} ${c.port}`)).size;
-  if (ports > bound.most)
-    r.wrong(
+  const ports = new Set(claims.filter((c) => limit.words.includes(c.word)).map((c) => `${c.word} ${c.port}`)).size;
+  if (ports > limit.most)
+    resolver.wrong(
       ['nodes', node, 'serve'],
-      `"${node}" serves ${ports} ${bound.called} ports; the maximum is ${bound.most}`,
+      `"${node}" serves ${ports} ${limit.called} ports; the maximum is ${limit.most}`,
       'key',
     );
 }
 
-function reportClashes(r: Resolver, node: string, claims: readonly PortClaim[]): void {
+function reportConflicts(resolver: Resolver, node: string, claims: readonly PortClaim[]): void {
   for (const [i, claim] of claims.entries()) {
     const other = claims
       .slice(0, i)
       .find((c) => c.port === claim.port && c.word !== claim.word && c.on.some((t) => claim.on.includes(t)));
     if (other)
-      r.wrong(claim.path, `${claim.word} and ${other.word} both need port ${claim.port} of "${node}"`, 'value', {
+      resolver.wrong(claim.path, `${claim.word} and ${other.word} both need port ${claim.port} of "${node}"`, 'value', {
         message: `${other.word} is declared here`,
         path: other.path,
       });
@@ -78,11 +79,17 @@ function reportClashes(r: Resolver, node: string, claims: readonly PortClaim[]):
 }
 
 /** Reports a second port for a server that supports only one per node. */
-function reportSecond(r: Resolver, node: string, claims: readonly PortClaim[], word: PortKind, what: string): void {
-  const [first, ...more] = claims.filter((c) => c.word === word);
-  const second = more.find((c) => c.port !== first?.port);
+function validateSinglePort(
+  resolver: Resolver,
+  node: string,
+  claims: readonly PortClaim[],
+  protocol: PortKind,
+  description: string,
+): void {
+  const [first, ...rest] = claims.filter((c) => c.word === protocol);
+  const second = rest.find((c) => c.port !== first?.port);
   if (first && second)
-    r.wrong(second.path, `"${node}" can run only ${what}; it already uses port ${first.port}`, 'value', {
+    resolver.wrong(second.path, `"${node}" can run only ${description}; it already uses port ${first.port}`, 'value', {
       message: `${first.port} is declared here`,
       path: first.path,
     });

@@ -1,10 +1,10 @@
-import { addressesOf, hasAddress, type Link, linksOf } from '../model/lookup.ts';
+import { getLinks, getNodeAddresses, hasAddress, type Link } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import { SNAT_WEIGHT, type SnatGateway, type SnatRule } from '../model/snat.ts';
 import type { VrrpInstance } from '../model/vrrp.ts';
 import { SNAT_PROTOCOLS } from '../model/words.ts';
-import { type Address, contains, parseAddress, parseSubnet, type Subnet } from '../net/cidr.ts';
-import { reportIdle, supervisionOf } from './resolve-health.ts';
+import { type Address, parseAddress, parseSubnet, type Subnet, subnetContains } from '../net/cidr.ts';
+import { resolveHealthMonitoring, validateHealthOptions } from './resolve-health.ts';
 import type { Resolver } from './resolver.ts';
 import type { RawLab } from './schema.ts';
 import type { YamlPath } from './source.ts';
@@ -13,44 +13,53 @@ type RawRule = NonNullable<RawLab['snat']>[string];
 
 /** Resolves one entry of the `snat` section. Returns undefined if no director can apply the rule. */
 export function resolveSnat(
-  r: Resolver,
+  resolver: Resolver,
   name: string,
   nodes: readonly LabNode[],
   vrrp: readonly VrrpInstance[],
 ): SnatRule | undefined {
-  const raw = r.raw.snat?.[name] as RawRule;
+  const raw = resolver.raw.snat?.[name] as RawRule;
   const path = ['snat', name];
-  if (Object.hasOwn(r.raw.services ?? {}, name))
-    r.wrong(path, `"${name}" is already the name of a service, so \`contract: ${name}\` would be ambiguous`, 'key');
+  if (Object.hasOwn(resolver.raw.services ?? {}, name))
+    resolver.wrong(
+      path,
+      `"${name}" is already the name of a service, so \`contract: ${name}\` would be ambiguous`,
+      'key',
+    );
   const from = parseSubnet(raw.from);
   const to = parseAddress(raw.to);
   if (!from || !to) return undefined;
-  r.network(raw.from, from, [...path, 'from']);
-  const directors = holdersOf(to.text, nodes, vrrp);
+  resolver.network(raw.from, from, [...path, 'from']);
+  const directors = findOwningDirectors(to.text, nodes, vrrp);
   if (directors.length === 0) {
-    if (!r.incomplete('nodes') && !r.incomplete('vrrp'))
-      r.wrong([...path, 'to'], `no director has the address ${to.text}; assign it to a director or a vrrp instance`);
+    if (!resolver.incomplete('nodes') && !resolver.incomplete('vrrp'))
+      resolver.wrong(
+        [...path, 'to'],
+        `no director has the address ${to.text}; assign it to a director or a vrrp instance`,
+      );
     return undefined;
   }
   if (from.address.family !== to.family)
-    r.wrong(
+    resolver.wrong(
       [...path, 'to'],
       `${to.text} and ${raw.from} are in different address families; SNAT does not translate between them`,
     );
-  const [carrier, ...successors] = directors.flatMap((director) => carrierOf(r, raw, director, path) ?? []);
-  const far = destinationOf(r, raw, path, to);
-  reportIdle(r, raw, path, { what: 'address', whole: SNAT_WEIGHT });
-  const within = (n: LabNode) => lies(n, from);
+  const [gateway, ...backups] = directors.flatMap((director) => resolveGateway(resolver, raw, director, path) ?? []);
+  const destinationSubnet = resolveDestination(resolver, raw, path, to);
+  validateHealthOptions(resolver, raw, path, { what: 'address', whole: SNAT_WEIGHT });
+  const isInside = (n: LabNode) => isInNetwork(n, from);
   const inside =
     raw.inside === undefined
-      ? nodes.find((n) => n.kind !== 'director' && n.kind !== 'switch' && within(n))
-      : r.lookup(nodes, raw.inside, undefined, [...path, 'inside']);
+      ? nodes.find((n) => n.kind !== 'director' && n.kind !== 'switch' && isInside(n))
+      : resolver.lookup(nodes, raw.inside, undefined, [...path, 'inside']);
   const outside =
     raw.outside === undefined
-      ? nodes.find((n) => n.kind !== 'director' && n.serve.length > 0 && !within(n) && lies(n, far))
-      : r.lookup(nodes, raw.outside, undefined, [...path, 'outside']);
-  if (!r.incomplete('nodes') && (!inside || !outside)) {
-    r.wrong(
+      ? nodes.find(
+          (n) => n.kind !== 'director' && n.serve.length > 0 && !isInside(n) && isInNetwork(n, destinationSubnet),
+        )
+      : resolver.lookup(nodes, raw.outside, undefined, [...path, 'outside']);
+  if (!resolver.incomplete('nodes') && (!inside || !outside)) {
+    resolver.wrong(
       path,
       inside
         ? `no outside node${raw.destination === undefined ? '' : ` in ${raw.destination}`} serves a port; add one with serve: [80/tcp, 80/udp]`
@@ -58,19 +67,19 @@ export function resolveSnat(
       'key',
     );
   }
-  if (raw.outside !== undefined && outside && far && !lies(outside, far))
-    r.wrong(
+  if (raw.outside !== undefined && outside && destinationSubnet && !isInNetwork(outside, destinationSubnet))
+    resolver.wrong(
       [...path, 'outside'],
       `packets to "${outside.name}" are not translated: it has no address in ${raw.destination}`,
     );
-  if (!carrier || !inside || !outside) return undefined;
+  if (!gateway || !inside || !outside) return undefined;
   const protocols = raw.protocols ?? SNAT_PROTOCOLS;
-  const portFor = (asked: 'tcp' | 'udp') => {
-    const port = outside.serve.find((s) => s.protocol === asked)?.port;
-    if (port === undefined && protocols.includes(asked))
-      r.wrong(
+  const getOutsidePort = (protocol: 'tcp' | 'udp') => {
+    const port = outside.serve.find((s) => s.protocol === protocol)?.port;
+    if (port === undefined && protocols.includes(protocol))
+      resolver.wrong(
         path,
-        `the rule covers ${asked}, but "${outside.name}" serves no ${asked} port; add ${outside.serve[0]?.port ?? 80}/${asked} to its serve list, or remove ${asked} from protocols`,
+        `the rule covers ${protocol}, but "${outside.name}" serves no ${protocol} port; add ${outside.serve[0]?.port ?? 80}/${protocol} to its serve list, or remove ${protocol} from protocols`,
         'key',
       );
     return port ?? 80;
@@ -79,61 +88,70 @@ export function resolveSnat(
     name,
     from: raw.from,
     to: to.text,
-    ...carrier,
-    ...(successors.length > 0 ? { successors } : {}),
+    ...gateway,
+    ...(backups.length > 0 ? { successors: backups } : {}),
     ...(raw.destination === undefined ? {} : { destination: raw.destination }),
     protocols,
     inside: inside.name,
     outside: outside.name,
-    ports: { tcp: portFor('tcp'), udp: portFor('udp') },
-    ...supervisionOf(raw),
+    ports: { tcp: getOutsidePort('tcp'), udp: getOutsidePort('udp') },
+    ...resolveHealthMonitoring(raw),
   };
 }
 
 /** Returns the directors that have an address statically or through VRRP, highest priority first. */
-function holdersOf(address: string, nodes: readonly LabNode[], vrrp: readonly VrrpInstance[]): readonly LabNode[] {
-  const own = nodes.find((n) => n.kind === 'director' && hasAddress(n, address));
-  if (own) return [own];
-  const moving = vrrp.find((v) => v.addresses.some((a) => a.address === address));
-  return (moving?.members ?? []).flatMap((m) => nodes.find((n) => n.name === m.node) ?? []);
+function findOwningDirectors(
+  address: string,
+  nodes: readonly LabNode[],
+  vrrp: readonly VrrpInstance[],
+): readonly LabNode[] {
+  const owner = nodes.find((n) => n.kind === 'director' && hasAddress(n, address));
+  if (owner) return [owner];
+  const instance = vrrp.find((v) => v.addresses.some((a) => a.address === address));
+  return (instance?.members ?? []).flatMap((m) => nodes.find((n) => n.name === m.node) ?? []);
 }
 
 /** Resolves a rule's incoming and outgoing devices on a director, and reports missing ones. */
-function carrierOf(r: Resolver, raw: RawRule, director: LabNode, path: YamlPath): SnatGateway | undefined {
-  const out = linkNamed(director, raw.out);
-  if (!out && !r.incomplete('segments'))
-    r.wrong([...path, 'out'], `director "${director.name}" has no segment or device "${raw.out}"`);
-  const arrives = raw.in === undefined ? undefined : linkNamed(director, raw.in);
-  if (raw.in !== undefined && !arrives && !r.incomplete('segments'))
-    r.wrong([...path, 'in'], `director "${director.name}" has no segment or device "${raw.in}"`);
-  if (arrives && arrives === out)
-    r.wrong(
+function resolveGateway(resolver: Resolver, raw: RawRule, director: LabNode, path: YamlPath): SnatGateway | undefined {
+  const out = findLink(director, raw.out);
+  if (!out && !resolver.incomplete('segments'))
+    resolver.wrong([...path, 'out'], `director "${director.name}" has no segment or device "${raw.out}"`);
+  const ingress = raw.in === undefined ? undefined : findLink(director, raw.in);
+  if (raw.in !== undefined && !ingress && !resolver.incomplete('segments'))
+    resolver.wrong([...path, 'in'], `director "${director.name}" has no segment or device "${raw.in}"`);
+  if (ingress && ingress === out)
+    resolver.wrong(
       [...path, 'in'],
       `"${raw.out}" is the outgoing link; specify the segment or device on which packets arrive`,
     );
-  return out && { director: director.name, out: out.name, ...(arrives ? { in: arrives.name } : {}) };
+  return out && { director: director.name, out: out.name, ...(ingress ? { in: ingress.name } : {}) };
 }
 
 /** Finds a director's link by segment name or link name. */
-function linkNamed(director: LabNode, name: string): Link | undefined {
-  return director.interfaces.find((i) => i.segment === name) ?? linksOf(director).find((l) => l.name === name);
+function findLink(director: LabNode, name: string): Link | undefined {
+  return director.interfaces.find((i) => i.segment === name) ?? getLinks(director).find((l) => l.name === name);
 }
 
 /** Resolves the destination filter. Reports host bits and a mismatched address family. */
-function destinationOf(r: Resolver, { destination }: RawRule, path: YamlPath, to: Address): Subnet | undefined {
+function resolveDestination(
+  resolver: Resolver,
+  { destination }: RawRule,
+  path: YamlPath,
+  to: Address,
+): Subnet | undefined {
   const subnet = destination === undefined ? undefined : parseSubnet(destination);
   if (destination === undefined || !subnet) return undefined;
-  const network = r.network(destination, subnet, [...path, 'destination']);
+  const network = resolver.network(destination, subnet, [...path, 'destination']);
   if (subnet.address.family !== to.family)
-    r.wrong([...path, 'destination'], `${destination} and ${to.text} are in different address families`);
+    resolver.wrong([...path, 'destination'], `${destination} and ${to.text} are in different address families`);
   return network;
 }
 
 /** Returns whether a node has an address in a network. An undefined network matches every node. */
-function lies(node: LabNode, network: Subnet | undefined): boolean {
+function isInNetwork(node: LabNode, network: Subnet | undefined): boolean {
   if (network === undefined) return true;
-  return addressesOf(node).some((address) => {
-    const own = parseAddress(address);
-    return own !== undefined && contains(network, own);
+  return getNodeAddresses(node).some((address) => {
+    const parsed = parseAddress(address);
+    return parsed !== undefined && subnetContains(network, parsed);
   });
 }

@@ -1,28 +1,35 @@
 import type { Step } from '../model/step.ts';
-import { STEPS } from '../model/words.ts';
+import { STEP_KEYWORDS } from '../model/words.ts';
 import type { Resolver } from './resolver.ts';
 import type { RawLab } from './schema.ts';
 import type { YamlPath } from './source.ts';
-import { stepWords } from './steps/index.ts';
+import { stepDefinitions } from './steps/index.ts';
 import type { StepResolveContext } from './steps/step-word.ts';
 
 type RawStep = NonNullable<RawLab['scenario']>[number];
 
 /** Resolves the scenario. The default is one contract step for each service and SNAT rule. */
-export function resolveSteps(r: Resolver, known: StepResolveContext): readonly Step[] {
-  const all = [...known.services, ...known.snat].map((s): RawStep => ({ contract: s.name }));
-  return (r.raw.scenario ?? all).flatMap((step, i) => resolveStep(r, known, step, ['scenario', i]) ?? []);
+export function resolveSteps(resolver: Resolver, context: StepResolveContext): readonly Step[] {
+  const defaultSteps = [...context.services, ...context.snat].map((s): RawStep => ({ contract: s.name }));
+  return (resolver.raw.scenario ?? defaultSteps).flatMap(
+    (step, i) => resolveStep(resolver, context, step, ['scenario', i]) ?? [],
+  );
 }
 
-function resolveStep(r: Resolver, known: StepResolveContext, step: RawStep, at: YamlPath): Step | undefined {
-  const word = STEPS.find((w) => step[w] !== undefined);
-  if (word === undefined) return undefined;
-  const resolve = stepWords[word].resolve as (
-    r: Resolver,
-    known: StepResolveContext,
+function resolveStep(
+  resolver: Resolver,
+  context: StepResolveContext,
+  step: RawStep,
+  stepPath: YamlPath,
+): Step | undefined {
+  const keyword = STEP_KEYWORDS.find((w) => step[w] !== undefined);
+  if (keyword === undefined) return undefined;
+  const resolve = stepDefinitions[keyword].resolve as (
+    resolver: Resolver,
+    context: StepResolveContext,
     raw: unknown,
     path: YamlPath,
   ) => Step | undefined;
-  const resolved = resolve(r, known, step[word], [...at, word]);
+  const resolved = resolve(resolver, context, step[keyword], [...stepPath, keyword]);
   return resolved && step.covers !== undefined ? { ...resolved, covers: [step.covers].flat() } : resolved;
 }

@@ -1,8 +1,16 @@
-import { takenName } from '../kernels/device-names.ts';
+import { getDeviceNameConflict } from '../kernels/device-names.ts';
 import type { LabNode, UserFile } from '../model/node.ts';
 import type { DriverName, PortBackend } from '../model/words.ts';
 import { didYouMean } from '../nearest.ts';
-import { type Address, contains, networkOf, notAHost, overlaps, parseSubnet, type Subnet } from '../net/cidr.ts';
+import {
+  type Address,
+  describeSpecialAddress,
+  parseSubnet,
+  type Subnet,
+  subnetContains,
+  subnetsOverlap,
+  toNetwork,
+} from '../net/cidr.ts';
 import type { Result } from '../result.ts';
 import type { DiagnosticCollector } from './diagnostic.ts';
 import { MacAllocator } from './mac.ts';
@@ -41,8 +49,11 @@ export class Resolver implements StepResolver {
   constructor(
     raw: RawLab,
     source: LabSource,
-    readBeside: ReferencedFileReader,
-    { dropped, mistakes }: { readonly dropped: ReadonlySet<string>; readonly mistakes: DiagnosticCollector },
+    readFile: ReferencedFileReader,
+    {
+      dropped,
+      mistakes: diagnostics,
+    }: { readonly dropped: ReadonlySet<string>; readonly mistakes: DiagnosticCollector },
     {
       driver,
       dpvsPorts,
@@ -52,10 +63,10 @@ export class Resolver implements StepResolver {
     this.ports = dpvsPorts;
     this.raw = raw;
     this.#source = source;
-    this.#readBeside = readBeside;
+    this.#readBeside = readFile;
     this.#dropped = dropped;
     this.#incomplete = new Set([...dropped].map((entry) => entry.slice(0, entry.indexOf('.'))));
-    this.#mistakes = mistakes;
+    this.#mistakes = diagnostics;
   }
 
   /** Returns whether invalid entries were removed from a section. Used to suppress follow-on errors. */
@@ -71,17 +82,17 @@ export class Resolver implements StepResolver {
   wrong(
     path: YamlPath,
     message: string,
-    where: 'key' | 'value' = 'value',
+    target: 'key' | 'value' = 'value',
     related?: { message: string; path: YamlPath },
   ): void {
-    this.#mistakes.add(() => this.#source.at(path, message, where, related));
+    this.#mistakes.add(() => this.#source.at(path, message, target, related));
   }
 
   /** Records an address as used, or reports a conflict. */
-  claim(address: Address, path: YamlPath, what: string): void {
+  claim(address: Address, path: YamlPath, usage: string): void {
     const other = this.#taken.get(address.text);
     if (other) this.#reportTaken(address, path, other);
-    else this.#taken.set(address.text, { path, what });
+    else this.#taken.set(address.text, { path, what: usage });
   }
 
   /** Reports an address that already has an owner, without recording it. */
@@ -100,21 +111,22 @@ export class Resolver implements StepResolver {
   readSegments(): void {
     for (const [name, value] of Object.entries(this.raw.segments)) {
       const path = ['segments', name];
-      const owner = takenName(name);
-      if (owner !== undefined) this.wrong(path, `a segment cannot be named "${name}": ${owner}`, 'key');
-      const written = typeof value === 'object' && 'subnet' in value ? value : undefined;
-      const where = written ? [...path, 'subnet'] : path;
-      const list = written ? written.subnet : (value as Exclude<typeof value, { subnet: unknown }>);
-      if (written?.mtu !== undefined) this.mtus.set(name, written.mtu);
+      const reservedReason = getDeviceNameConflict(name);
+      if (reservedReason !== undefined)
+        this.wrong(path, `a segment cannot be named "${name}": ${reservedReason}`, 'key');
+      const longForm = typeof value === 'object' && 'subnet' in value ? value : undefined;
+      const subnetPath = longForm ? [...path, 'subnet'] : path;
+      const list = longForm ? longForm.subnet : (value as Exclude<typeof value, { subnet: unknown }>);
+      if (longForm?.mtu !== undefined) this.mtus.set(name, longForm.mtu);
       const texts = list === 'none' ? [] : [list].flat();
       const subnets: Subnet[] = [];
       for (const [i, text] of texts.entries()) {
-        const network = this.#network(text, Array.isArray(list) ? [...where, i] : where);
+        const network = this.#network(text, Array.isArray(list) ? [...subnetPath, i] : subnetPath);
         if (!network) continue;
-        for (const [other, taken] of [...this.segments, [name, subnets] as const]) {
-          if (taken.some((t) => overlaps(network, t)))
+        for (const [other, existingSubnets] of [...this.segments, [name, subnets] as const]) {
+          if (existingSubnets.some((t) => subnetsOverlap(network, t)))
             this.wrong(
-              where,
+              subnetPath,
               `${text} overlaps ${other === name ? 'another subnet' : 'the subnet'} of segment "${other}"`,
               'value',
               {
@@ -132,8 +144,8 @@ export class Resolver implements StepResolver {
   #network(text: string, path: YamlPath): Subnet | undefined {
     const subnet = parseSubnet(text);
     if (!subnet) return undefined;
-    const network = networkOf(subnet);
-    const kind = notAHost(network.address);
+    const network = toNetwork(subnet);
+    const kind = describeSpecialAddress(network.address);
     if (kind !== undefined) this.wrong(path, `${text} cannot be a subnet: ${network.address.text} is ${kind}`);
     if (network.address.text !== subnet.address.text) {
       this.wrong(path, `${text} has host bits set; the subnet is ${network.address.text}/${network.prefix}`);
@@ -142,17 +154,17 @@ export class Resolver implements StepResolver {
   }
 
   /** Clears the host bits of a subnet, and reports an error if any were set. */
-  network(text: string, subnet: Subnet, path: YamlPath, at: 'key' | 'value' = 'value'): Subnet {
-    const network = networkOf(subnet);
+  network(text: string, subnet: Subnet, path: YamlPath, target: 'key' | 'value' = 'value'): Subnet {
+    const network = toNetwork(subnet);
     if (network.address.text !== subnet.address.text)
-      this.wrong(path, `${text} has host bits set; the network is ${network.address.text}/${network.prefix}`, at);
+      this.wrong(path, `${text} has host bits set; the network is ${network.address.text}/${network.prefix}`, target);
     return network;
   }
 
   /** Returns the subnet of the lab that contains an address, and the segment to which it belongs. */
   subnetOf(address: Address): { segment: string; subnet: Subnet } | undefined {
     for (const [segment, subnets] of this.segments) {
-      const subnet = subnets.find((s) => contains(s, address));
+      const subnet = subnets.find((s) => subnetContains(s, address));
       if (subnet) return { segment, subnet };
     }
     return undefined;
@@ -160,12 +172,12 @@ export class Resolver implements StepResolver {
 
   /** Reads a referenced file, or reports an error at `path`. */
   file(name: string, path: YamlPath): UserFile | undefined {
-    const taken = this.#readBeside(name);
-    if (!taken.ok) {
-      this.wrong(path, `the file "${name}" ${taken.error}`);
+    const result = this.#readBeside(name);
+    if (!result.ok) {
+      this.wrong(path, `the file "${name}" ${result.error}`);
       return undefined;
     }
-    const { bytes, mode } = taken.value;
+    const { bytes, mode } = result.value;
     return { path: name, base64: bytes.toString('base64'), mode };
   }
 
@@ -175,15 +187,15 @@ export class Resolver implements StepResolver {
     name: string,
     kind: LabNode['kind'] | undefined,
     path: YamlPath,
-    where: 'key' | 'value' = 'value',
+    target: 'key' | 'value' = 'value',
   ): LabNode | undefined {
     if (this.isDropped(`nodes.${name}`)) return undefined;
     const node = nodes.find((n) => n.name === name);
     if (!node) {
-      const fitting = nodes.filter((n) => kind === undefined || n.kind === kind).map((n) => n.name);
-      this.wrong(path, `there is no node "${name}"${didYouMean(name, fitting)}`, where);
+      const candidates = nodes.filter((n) => kind === undefined || n.kind === kind).map((n) => n.name);
+      this.wrong(path, `there is no node "${name}"${didYouMean(name, candidates)}`, target);
     } else if (kind !== undefined && node.kind !== kind) {
-      this.wrong(path, `"${name}" is a ${node.kind}; expected a ${kind}`, where, {
+      this.wrong(path, `"${name}" is a ${node.kind}; expected a ${kind}`, target, {
         message: `"${name}" is declared here`,
         path: ['nodes', name],
       });

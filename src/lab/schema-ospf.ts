@@ -1,6 +1,6 @@
 import * as z from 'zod';
 import { parseAddress } from '../net/cidr.ts';
-import { duration, mapping, nodeName, text, whole } from './schema-words.ts';
+import { durationSchema, expecting, integerSchema, nodeNameSchema, stringSchema } from './schema-words.ts';
 
 /** Returns whether a string is an OSPF area ID, in decimal or dotted-quad notation. */
 function isArea(value: string): boolean {
@@ -8,28 +8,28 @@ function isArea(value: string): boolean {
 }
 
 /** BFD between neighbours. */
-export const bfd = (description: string) =>
+export const bfdSchema = (description: string) =>
   z
     .strictObject(
       {
-        interval: duration('Interval between packets (default 300ms)', '10ms', '60s').optional(),
-        multiplier: whole('Detection multiplier: packets missed in a row (default 3)', 2, 255).optional(),
+        interval: durationSchema('Interval between packets (default 300ms)', '10ms', '60s').optional(),
+        multiplier: integerSchema('Detection multiplier: packets missed in a row (default 3)', 2, 255).optional(),
       },
-      mapping('BFD: { interval: 300ms, multiplier: 3 }'),
+      expecting('BFD: { interval: 300ms, multiplier: 3 }'),
     )
     .meta({ description });
 
 /** The segments of an OSPF or BGP domain. */
-export const on = z
-  .array(nodeName('A segment'), mapping('a list of segments'))
+export const domainSegmentsSchema = z
+  .array(nodeNameSchema('A segment'), expecting('a list of segments'))
   .min(1, { error: 'expected at least one segment' })
   .meta({ description: 'The links between directors and routers (nodes of kind switch)' });
 
 /** The services that an OSPF or BGP domain announces. */
-export const announced = z
+export const announcedServicesSchema = z
   .array(
-    text('a service name', 'A service', () => true),
-    mapping('a list of services'),
+    stringSchema('a service name', 'A service', () => true),
+    expecting('a list of services'),
   )
   .min(1, { error: 'expected at least one service' })
   .meta({
@@ -38,22 +38,22 @@ export const announced = z
   });
 
 /** An entry of the `ospf` section. */
-export const ospf = z
+export const ospfSchema = z
   .strictObject(
     {
-      on,
-      area: text('an area such as 0.0.0.0', 'The OSPF area (default 0.0.0.0)', isArea).optional(),
-      hello: duration('Hello interval (default 10s)', '1s', '65535s', '1s').optional(),
-      dead: duration('Dead interval (default 40s)', '2s', '65535s', '1s').optional(),
-      bfd: bfd('BFD for faster detection of failed OSPF neighbours').optional(),
-      throttle: duration(
+      on: domainSegmentsSchema,
+      area: stringSchema('an area such as 0.0.0.0', 'The OSPF area (default 0.0.0.0)', isArea).optional(),
+      hello: durationSchema('Hello interval (default 10s)', '1s', '65535s', '1s').optional(),
+      dead: durationSchema('Dead interval (default 40s)', '2s', '65535s', '1s').optional(),
+      bfd: bfdSchema('BFD for faster detection of failed OSPF neighbours').optional(),
+      throttle: durationSchema(
         'Minimum time between updates of an LSA (timers throttle lsa, default 5s)',
         '0ms',
         '5s',
       ).optional(),
-      addresses: announced,
+      addresses: announcedServicesSchema,
     },
-    mapping('an OSPF domain: { on: [SEGMENT, SEGMENT], addresses: [SERVICE] }'),
+    expecting('an OSPF domain: { on: [SEGMENT, SEGMENT], addresses: [SERVICE] }'),
   )
   .meta({
     description:

@@ -1,50 +1,50 @@
 import * as z from 'zod';
 import { APPS, DNS_TYPES, HEALTH_PROBES, MODES, PROTOCOLS, SCHEDULERS, SNAT_PROTOCOLS } from '../model/words.ts';
-import { GUE_PORT, TUNNELS } from '../net/packet.ts';
+import { GUE_PORT, TUNNEL_KINDS } from '../net/packet.ts';
 import {
-  address,
-  command,
-  duration,
-  isCommand,
-  mapping,
-  network,
-  nodeName,
-  oneOf,
-  port,
-  realServer,
-  SELF,
-  text,
-  whole,
-  within,
-  yes,
+  addressSchema,
+  booleanSchema,
+  commandSchema,
+  describeDurationRange,
+  durationSchema,
+  enumSchema,
+  expecting,
+  integerSchema,
+  isShellCommand,
+  LOOPBACK_ADDRESSES,
+  nodeNameSchema,
+  portSchema,
+  realServerKeySchema,
+  stringSchema,
+  subnetSchema,
 } from './schema-words.ts';
 
 /** Minimum, maximum and granularity of IPVS timeouts: whole seconds, up to a month. */
-const PERSISTS = ['1s', '44640m', '1s'] as const;
+const IPVS_TIMEOUT_RANGE = ['1s', '44640m', '1s'] as const;
 
-const URL_PATH =
+const URL_PATH_HINT =
   'a path such as /health?deep=1 (percent-encode everything except letters, digits and -._~%:@&=+,;*()?/)';
 /** A path of a URL (RFC 3986), without characters that start a comment or a quote in keepalived.conf. */
-const urlPath = (description: string) =>
-  text(URL_PATH, description, () => true, /^\/[A-Za-z0-9\-._~%:@&=+,;*()?/]{0,1000}$/);
+const urlPathSchema = (description: string) =>
+  stringSchema(URL_PATH_HINT, description, () => true, /^\/[A-Za-z0-9\-._~%:@&=+,;*()?/]{0,1000}$/);
 
 /** Returns whether a name is valid in a DNS query (RFC 1035, and underscores as in _sip._udp). */
 function isDnsName(name: string): boolean {
   return name === '.' || (name.length <= 254 && /^([A-Za-z0-9_-]{1,63}\.)*[A-Za-z0-9_-]{1,63}\.?$/.test(name));
 }
 
-const page = z.union([
-  urlPath('Path to request; the response must have status 200'),
+const pageSchema = z.union([
+  urlPathSchema('Path to request; the response must have status 200'),
   z.strictObject({
-    path: urlPath('Path to request'),
-    host: text(
+    path: urlPathSchema('Path to request'),
+    host: stringSchema(
       'a host name such as shop.example.com',
       "Virtual host to request (default: the real server's address); with ssl, also sent as the SNI name",
       (v) => v.length <= 253,
       /^[A-Za-z0-9][A-Za-z0-9._-]*(:[1-9]\d{0,4})?$/,
     ).optional(),
-    status: whole('Expected status (default 200, unless a digest is given)', 100, 599).optional(),
-    digest: text(
+    status: integerSchema('Expected status (default 200, unless a digest is given)', 100, 599).optional(),
+    digest: stringSchema(
       'an MD5 of 32 hexadecimal digits',
       'Expected MD5 of the response body',
       () => true,
@@ -54,24 +54,27 @@ const page = z.union([
 ]);
 
 /** Maximum number of pages in one health check. */
-const MOST_PAGES = 100;
-const pageCount = `expected one to ${MOST_PAGES} pages`;
+const MAX_PAGES = 100;
+const pageCountError = `expected one to ${MAX_PAGES} pages`;
 
-const web = (what: string) =>
+const webCheckSchema = (checker: string) =>
   z
-    .union([page, z.array(page).min(1, { error: pageCount }).max(MOST_PAGES, { error: pageCount })], {
-      error: `expected ${URL_PATH}, or { path: /, host: NAME, status: 200, digest: ... }, or a list of at most ${MOST_PAGES} of these`,
-    })
-    .meta({ description: `${what}: a path to request, or \`{ path, host, status, digest }\`, or a list of these` })
+    .union(
+      [pageSchema, z.array(pageSchema).min(1, { error: pageCountError }).max(MAX_PAGES, { error: pageCountError })],
+      {
+        error: `expected ${URL_PATH_HINT}, or { path: /, host: NAME, status: 200, digest: ... }, or a list of at most ${MAX_PAGES} of these`,
+      },
+    )
+    .meta({ description: `${checker}: a path to request, or \`{ path, host, status, digest }\`, or a list of these` })
     .optional();
 
-const own = z
+const customCheckSchema = z
   .union(
     [
-      duration('Longest timeout of any check', '10ms', '60m'),
+      durationSchema('Longest timeout of any check', '10ms', '60m'),
       z.strictObject({
-        timeout: duration('Longest timeout of any check', '10ms', '60m'),
-        pages: whole('Maximum number of pages in any check (`url` in HTTP_GET and SSL_GET)', 1, MOST_PAGES),
+        timeout: durationSchema('Longest timeout of any check', '10ms', '60m'),
+        pages: integerSchema('Maximum number of pages in any check (`url` in HTTP_GET and SSL_GET)', 1, MAX_PAGES),
       }),
     ],
     { error: 'expected a duration such as 3s, or { timeout: 3s, pages: 2 }' },
@@ -82,19 +85,19 @@ const own = z
   })
   .optional();
 
-const health = z
+const healthSchema = z
   .strictObject(
     {
-      tcp: duration('TCP_CHECK: a connection must open within this time', '10ms', '60m').optional(),
-      http: web('HTTP_GET'),
-      ssl: web('SSL_GET'),
+      tcp: durationSchema('TCP_CHECK: a connection must open within this time', '10ms', '60m').optional(),
+      http: webCheckSchema('HTTP_GET'),
+      ssl: webCheckSchema('SSL_GET'),
       misc: z
         .union(
           [
-            command('Exits with 0 if the server is healthy'),
+            commandSchema('Exits with 0 if the server is healthy'),
             z.strictObject({
-              script: command('The command'),
-              dynamic: yes('The exit code sets the weight: 2 to 255 means 0 to 253 (misc_dynamic)'),
+              script: commandSchema('The command'),
+              dynamic: booleanSchema('The exit code sets the weight: 2 to 255 means 0 to 253 (misc_dynamic)'),
             }),
           ],
           { error: 'expected a command, or { script: COMMAND, dynamic: true }' },
@@ -109,39 +112,39 @@ const health = z
           {
             // keepalived 2.3 misreads a dot after one character as an empty label (dns_name_handler in
             // check/check_dns.c).
-            name: text('a name such as www.example.com, or . alone', 'Name to query', isDnsName).refine(
+            name: stringSchema('a name such as www.example.com, or . alone', 'Name to query', isDnsName).refine(
               (name) => !/^[^.]\../.test(name),
               {
                 error:
                   'keepalived rejects names whose first label is a single character; expected a name such as www.example.com',
               },
             ),
-            type: oneOf('Record type (default A)', DNS_TYPES).optional(),
+            type: enumSchema('Record type (default A)', DNS_TYPES).optional(),
           },
-          mapping('a query: { name: NAME }'),
+          expecting('a query: { name: NAME }'),
         )
         .meta({ description: 'DNS_CHECK: a query that the server must answer' })
         .optional(),
-      udp: duration('UDP_CHECK: no ICMP port unreachable comes back within this time', '10ms', '60m').optional(),
-      ping: duration('PING_CHECK: an echo reply must come back within this time', '10ms', '60m').optional(),
-      custom: own,
-      timeout: duration(
+      udp: durationSchema('UDP_CHECK: no ICMP port unreachable comes back within this time', '10ms', '60m').optional(),
+      ping: durationSchema('PING_CHECK: an echo reply must come back within this time', '10ms', '60m').optional(),
+      custom: customCheckSchema,
+      timeout: durationSchema(
         'Timeout of one attempt, where the check does not set it (default 3s)',
         '10ms',
         '60m',
       ).optional(),
-      interval: duration('Interval between checks of a real server (delay_loop)', '10ms', '60m'),
-      port: whole('Port to check (default: the real server’s)', 1, 65535).optional(),
-      retry: whole('Retries before the server counts as down (default 1)', 0, 100).optional(),
-      retry_delay: duration('Delay before a retry (delay_before_retry, default 1s)', '0s', '60m').optional(),
-      warmup: duration(
+      interval: durationSchema('Interval between checks of a real server (delay_loop)', '10ms', '60m'),
+      port: integerSchema('Port to check (default: the real server’s)', 1, 65535).optional(),
+      retry: integerSchema('Retries before the server counts as down (default 1)', 0, 100).optional(),
+      retry_delay: durationSchema('Delay before a retry (delay_before_retry, default 1s)', '0s', '60m').optional(),
+      warmup: durationSchema(
         'The first check after a start waits at random, at most this long (warmup, default: `interval`)',
         '0s',
         '60m',
       ).optional(),
-      inhibit: yes('A server that is down stays in the table with weight 0 (inhibit_on_failure)').optional(),
+      inhibit: booleanSchema('A server that is down stays in the table with weight 0 (inhibit_on_failure)').optional(),
     },
-    mapping('a health check: { tcp: 3s, interval: 3s }'),
+    expecting('a health check: { tcp: 3s, interval: 3s }'),
   )
   .refine((h) => HEALTH_PROBES.filter((k) => h[k] !== undefined).length === 1, {
     error: `expected exactly one of ${HEALTH_PROBES.join(', ')}`,
@@ -154,14 +157,14 @@ const health = z
     ],
   });
 
-const quorum = z
+const quorumSchema = z
   .strictObject(
     {
-      weight: whole('Required total weight of healthy real servers', 1, 65535),
-      up: command('Command run on the director when the quorum is reached (quorum_up)').optional(),
-      down: command('Command run on the director when the quorum is lost (quorum_down)').optional(),
+      weight: integerSchema('Required total weight of healthy real servers', 1, 65535),
+      up: commandSchema('Command run on the director when the quorum is reached (quorum_up)').optional(),
+      down: commandSchema('Command run on the director when the quorum is lost (quorum_down)').optional(),
     },
-    mapping('a quorum: { weight: 2, up: COMMAND, down: COMMAND }'),
+    expecting('a quorum: { weight: 2, up: COMMAND, down: COMMAND }'),
   )
   .meta({
     description: 'Quorum of live real servers, and commands to run when it is reached and lost',
@@ -169,19 +172,19 @@ const quorum = z
   });
 
 /** keepalived startup and shutdown options, shared by services and SNAT rules. */
-const ends = {
-  alpha: yes('Treat a server as down until its first successful check (alpha)').optional(),
-  omega: yes("Also run the quorum's `down` command when keepalived stops (omega)").optional(),
+const alphaOmegaKeys = {
+  alpha: booleanSchema('Treat a server as down until its first successful check (alpha)').optional(),
+  omega: booleanSchema("Also run the quorum's `down` command when keepalived stops (omega)").optional(),
 };
 
-const THRESHOLD = [1, 2 ** 31 - 1] as const;
-const limit = z
+const THRESHOLD_RANGE = [1, 2 ** 31 - 1] as const;
+const limitSchema = z
   .union(
     [
-      whole('Maximum number of connections', ...THRESHOLD),
+      integerSchema('Maximum number of connections', ...THRESHOLD_RANGE),
       z.strictObject({
-        upper: whole('Maximum number of connections (uthreshold)', ...THRESHOLD),
-        lower: whole('New connections resume below this number (lthreshold)', ...THRESHOLD),
+        upper: integerSchema('Maximum number of connections (uthreshold)', ...THRESHOLD_RANGE),
+        lower: integerSchema('New connections resume below this number (lthreshold)', ...THRESHOLD_RANGE),
       }),
     ],
     { error: 'expected a number of connections, or { upper: 1000, lower: 800 }' },
@@ -192,19 +195,19 @@ const limit = z
     examples: [1000, { upper: 1000, lower: 800 }],
   });
 
-const real = z
+const realServerSchema = z
   .union(
     [
-      whole('Weight', 0, 65535),
+      integerSchema('Weight', 0, 65535),
       z.strictObject({
-        weight: whole('Weight', 0, 65535),
-        port: port('Port, if different from the service port (nat and fnat)').optional(),
-        address: address('Address to use, if the node has several').optional(),
-        mode: oneOf(
+        weight: integerSchema('Weight', 0, 65535),
+        port: portSchema('Port, if different from the service port (nat and fnat)').optional(),
+        address: addressSchema('Address to use, if the node has several').optional(),
+        mode: enumSchema(
           "Forwarding mode, if different from the service's (nat, dr and tun can be mixed)",
           MODES,
         ).optional(),
-        limit: limit.optional(),
+        limit: limitSchema.optional(),
       }),
     ],
     { error: 'expected a weight from 0 to 65535, or { weight: ..., port: ..., address: ..., mode: ..., limit: ... }' },
@@ -214,73 +217,77 @@ const real = z
     examples: [100, { weight: 100, port: 8080 }],
   });
 
-const persistence = z
+const persistenceSchema = z
   .union(
     [
-      duration('Persistence timeout', ...PERSISTS),
+      durationSchema('Persistence timeout', ...IPVS_TIMEOUT_RANGE),
       z.strictObject({
-        time: duration('How long a client stays with its real server', ...PERSISTS),
-        mask: whole('Prefix length; clients in the same prefix are treated as one', 1, 128),
+        time: durationSchema('How long a client stays with its real server', ...IPVS_TIMEOUT_RANGE),
+        mask: integerSchema('Prefix length; clients in the same prefix are treated as one', 1, 128),
       }),
     ],
-    { error: `expected ${within(...PERSISTS)}, or { time: 50s, mask: 24 }` },
+    { error: `expected ${describeDurationRange(...IPVS_TIMEOUT_RANGE)}, or { time: 50s, mask: 24 }` },
   )
   .meta({
     description: 'How long a client stays with the same real server: a duration, or `{ time, mask }`',
     examples: ['60s', { time: '60s', mask: 24 }],
   });
 
-const tunnel = z
+const tunnelSchema = z
   .union(
     [
-      oneOf('Encapsulation type', TUNNELS),
+      enumSchema('Encapsulation type', TUNNEL_KINDS),
       z.strictObject({
-        kind: oneOf('Encapsulation type', TUNNELS),
-        checksum: yes('Add a checksum of the encapsulated packet').optional(),
+        kind: enumSchema('Encapsulation type', TUNNEL_KINDS),
+        checksum: booleanSchema('Add a checksum of the encapsulated packet').optional(),
       }),
     ],
-    { error: `expected one of ${TUNNELS.join(', ')}, or { kind: gre, checksum: true }` },
+    { error: `expected one of ${TUNNEL_KINDS.join(', ')}, or { kind: gre, checksum: true }` },
   )
   .meta({
-    description: `Encapsulation for tun mode: ${TUNNELS.join(', ')} (UDP port ${GUE_PORT}), or \`{ kind, checksum }\` (default ipip)`,
+    description: `Encapsulation for tun mode: ${TUNNEL_KINDS.join(', ')} (UDP port ${GUE_PORT}), or \`{ kind, checksum }\` (default ipip)`,
   });
 
 /** An entry of the `services` section. */
-export const service = z
+export const serviceSchema = z
   .strictObject(
     {
-      vip: address('The virtual IP address (VIP) that clients connect to'),
-      port: whole(
+      vip: addressSchema('The virtual IP address (VIP) that clients connect to'),
+      port: integerSchema(
         'Service port, and the default port of the real servers; 0 matches every port of the VIP that no other service uses, and requires persistence',
         0,
         65535,
       ),
-      mark: whole(
+      mark: integerSchema(
         'Firewall mark that identifies the service instead of VIP and port. Services with the same mark share one table entry. On directors without a setup script, packets are marked automatically',
         1,
         4294967295,
       ).optional(),
-      protocol: oneOf('Transport (default tcp)', PROTOCOLS).optional(),
-      mode: oneOf('Forwarding mode', MODES),
-      tunnel: tunnel.optional(),
-      scheduler: oneOf('Scheduler of the service (default rr)', SCHEDULERS).optional(),
-      hash: oneOf('For sh and mh: what is hashed in addition to the client’s address (sh-port, mh-port)', [
+      protocol: enumSchema('Transport (default tcp)', PROTOCOLS).optional(),
+      mode: enumSchema('Forwarding mode', MODES),
+      tunnel: tunnelSchema.optional(),
+      scheduler: enumSchema('Scheduler of the service (default rr)', SCHEDULERS).optional(),
+      hash: enumSchema('For sh and mh: what is hashed in addition to the client’s address (sh-port, mh-port)', [
         'port',
       ]).optional(),
-      fallback: yes(
+      fallback: booleanSchema(
         'For sh and mh: use another real server if the selected one is overloaded or has weight 0 (sh-fallback, mh-fallback). Otherwise its clients get no response',
       ).optional(),
-      ops: yes(
+      ops: booleanSchema(
         'One-packet scheduling (ops): schedule each datagram separately, even from the same client port',
       ).optional(),
       reals: z
-        .record(realServer('A real server'), real, mapping('real servers with their weights: { rs1: 100 }'))
+        .record(
+          realServerKeySchema('A real server'),
+          realServerSchema,
+          expecting('real servers with their weights: { rs1: 100 }'),
+        )
         .meta({
           description:
             'The real servers and their weights. Use keys like `rs1:8002` for several servers on one node (nat and fnat)',
         }),
       lips: z
-        .array(address('A LIP of a director'), mapping('a list of LIPs'))
+        .array(addressSchema('A LIP of a director'), expecting('a list of LIPs'))
         .min(1, { error: 'expected at least one LIP' })
         .meta({
           description:
@@ -294,10 +301,10 @@ export const service = z
             "For nat: declares that your firewall rules replace the client address with the director's, so real servers need no route to the client (default: true if a director's setup script runs iptables with MASQUERADE or SNAT for the VIP)",
         })
         .optional(),
-      persistence: persistence.optional(),
-      health: health.optional(),
-      quorum: quorum.optional(),
-      ...ends,
+      persistence: persistenceSchema.optional(),
+      health: healthSchema.optional(),
+      quorum: quorumSchema.optional(),
+      ...alphaOmegaKeys,
       suspend: z
         .union([z.boolean(), z.literal('table')], { error: 'expected true, false or table' })
         .meta({
@@ -305,17 +312,17 @@ export const service = z
             'Run health checks only while the director has the VIP (ha_suspend), so its table is stale right after a takeover. With `table`, the service is in the table only while it has the VIP, because your notify scripts load and clear it',
         })
         .optional(),
-      sorry: text(
-        `a node name, or ${SELF.join(' or ')} for the director itself`,
+      sorry: stringSchema(
+        `a node name, or ${LOOPBACK_ADDRESSES.join(' or ')} for the director itself`,
         'The node that serves requests when quorum is lost (sorry_server)',
-        (v) => SELF.includes(v) || nodeName('').safeParse(v).success,
+        (v) => LOOPBACK_ADDRESSES.includes(v) || nodeNameSchema('').safeParse(v).success,
       ).optional(),
-      app: oneOf(
+      app: enumSchema(
         "Application on the real servers: http (default), https or dns (default if the real servers serve the port as tls or dns, or the health check uses that protocol), toa (HTTP that reads the client address from TOA or UOA), websocket or download (HTTP with long-lived connections, to show how faults affect them), syslog (one-way datagrams), mysql (MariaDB), banner (a custom server that sends a greeting, such as sshd or an FTP server, started by the real servers' `setup`)",
         APPS,
       ).optional(),
     },
-    mapping('a service: { vip: ..., port: ..., mode: ..., reals: ... }'),
+    expecting('a service: { vip: ..., port: ..., mode: ..., reals: ... }'),
   )
   .meta({
     description: 'A virtual service: its VIP, mode, scheduler and real servers',
@@ -324,49 +331,55 @@ export const service = z
     ],
   });
 
-const snatHealth = z
+const snatHealthSchema = z
   .strictObject(
     {
-      misc: text(
+      misc: stringSchema(
         'a command (SNAT has no port to connect to, so a command is its only check)',
         'MISC_CHECK: runs on the director and exits with 0 if the address is usable; {address} and {protocol} expand to those of the rule',
-        isCommand,
+        isShellCommand,
       ),
-      timeout: duration('Timeout of one attempt (default 3s)', '10ms', '60m').optional(),
-      interval: duration('Interval between checks (delay_loop)', '10ms', '60m'),
-      retry: whole('Retries before the address counts as down (default 1)', 0, 100).optional(),
-      retry_delay: duration('Delay before a retry (delay_before_retry, default 1s)', '0s', '60m').optional(),
-      inhibit: yes('An address that is down stays in the table with weight 0 (inhibit_on_failure)').optional(),
+      timeout: durationSchema('Timeout of one attempt (default 3s)', '10ms', '60m').optional(),
+      interval: durationSchema('Interval between checks (delay_loop)', '10ms', '60m'),
+      retry: integerSchema('Retries before the address counts as down (default 1)', 0, 100).optional(),
+      retry_delay: durationSchema('Delay before a retry (delay_before_retry, default 1s)', '0s', '60m').optional(),
+      inhibit: booleanSchema(
+        'An address that is down stays in the table with weight 0 (inhibit_on_failure)',
+      ).optional(),
     },
-    mapping('a health check: { misc: COMMAND, interval: 3s }'),
+    expecting('a health check: { misc: COMMAND, interval: 3s }'),
   )
   .meta({ description: 'Health check that keepalived runs for each protocol of the rule: a command (dpvs)' });
 
 /** An entry of the `snat` section. */
-export const snat = z
+export const snatSchema = z
   .strictObject(
     {
-      from: network('The subnet of the inside hosts'),
-      to: address('The translated source address, which belongs to a director or a VRRP instance'),
-      out: text('a segment or a device of the director', 'Outgoing segment or device on the director', (v) => v !== ''),
-      in: text(
+      from: subnetSchema('The subnet of the inside hosts'),
+      to: addressSchema('The translated source address, which belongs to a director or a VRRP instance'),
+      out: stringSchema(
+        'a segment or a device of the director',
+        'Outgoing segment or device on the director',
+        (v) => v !== '',
+      ),
+      in: stringSchema(
         'a segment or a device of the director',
         'Incoming segment or device on the director (default: any)',
         (v) => v !== '',
       ).optional(),
-      destination: network('Translate only packets to this subnet (default: any destination)').optional(),
+      destination: subnetSchema('Translate only packets to this subnet (default: any destination)').optional(),
       protocols: z
-        .array(oneOf('A protocol', SNAT_PROTOCOLS), mapping(`a list of ${SNAT_PROTOCOLS.join(', ')}`))
+        .array(enumSchema('A protocol', SNAT_PROTOCOLS), expecting(`a list of ${SNAT_PROTOCOLS.join(', ')}`))
         .min(1, { error: `expected at least one of ${SNAT_PROTOCOLS.join(', ')}` })
         .meta({ description: 'Protocols to translate (default: tcp, udp and icmp)' })
         .optional(),
-      health: snatHealth.optional(),
-      quorum: quorum.optional(),
-      ...ends,
-      inside: nodeName('The inside node that the contract connects from').optional(),
-      outside: nodeName('The outside node that the contract connects to; it serves a port').optional(),
+      health: snatHealthSchema.optional(),
+      quorum: quorumSchema.optional(),
+      ...alphaOmegaKeys,
+      inside: nodeNameSchema('The inside node that the contract connects from').optional(),
+      outside: nodeNameSchema('The outside node that the contract connects to; it serves a port').optional(),
     },
-    mapping('an SNAT rule: { from: SUBNET, to: ADDRESS, out: SEGMENT }'),
+    expecting('an SNAT rule: { from: SUBNET, to: ADDRESS, out: SEGMENT }'),
   )
   .meta({
     description: 'SNAT: hosts of a subnet reach the outside with an address of the director',
@@ -374,13 +387,13 @@ export const snat = z
   });
 
 /** The `timeouts` section. */
-export const timeouts = z
+export const timeoutsSchema = z
   .strictObject(
     {
-      tcp: duration('Timeout for established TCP connections', ...PERSISTS),
-      fin: duration('Timeout for TCP connections after a FIN', ...PERSISTS),
-      udp: duration('Timeout for UDP flows', ...PERSISTS),
+      tcp: durationSchema('Timeout for established TCP connections', ...IPVS_TIMEOUT_RANGE),
+      fin: durationSchema('Timeout for TCP connections after a FIN', ...IPVS_TIMEOUT_RANGE),
+      udp: durationSchema('Timeout for UDP flows', ...IPVS_TIMEOUT_RANGE),
     },
-    mapping('timeouts: { tcp: 900s, fin: 120s, udp: 300s }'),
+    expecting('timeouts: { tcp: 900s, fin: 120s, udp: 300s }'),
   )
   .meta({ description: 'Connection timeouts of the directors (ipvsadm --set)' });

@@ -1,25 +1,27 @@
 import * as z from 'zod';
-import { STEPS, type StepKeyword } from '../model/words.ts';
-import { freeName, mapping, oneOrMore } from './schema-words.ts';
-import { stepWords } from './steps/index.ts';
+import { STEP_KEYWORDS, type StepKeyword } from '../model/words.ts';
+import { expecting, identifierSchema, oneOrMore } from './schema-words.ts';
+import { stepDefinitions } from './steps/index.ts';
 
-type StepSchemas = { readonly [K in StepKeyword]: z.ZodOptional<(typeof stepWords)[K]['shape']> };
+type StepSchemas = { readonly [K in StepKeyword]: z.ZodOptional<(typeof stepDefinitions)[K]['shape']> };
 
 /** A scenario step: exactly one step keyword, plus optional `covers` labels. */
-export const step = z
+export const stepSchema = z
   .strictObject(
     {
-      ...(Object.fromEntries(STEPS.map((word) => [word, stepWords[word].shape.optional()])) as unknown as StepSchemas),
+      ...(Object.fromEntries(
+        STEP_KEYWORDS.map((keyword) => [keyword, stepDefinitions[keyword].shape.optional()]),
+      ) as unknown as StepSchemas),
       covers: oneOrMore(
-        freeName('An item'),
+        identifierSchema('An item'),
         'a name',
         'Custom labels for what the step demonstrates, such as checklist items',
       ).optional(),
     },
-    mapping(`a step: one of ${STEPS.join(', ')}`),
+    expecting(`a step: one of ${STEP_KEYWORDS.join(', ')}`),
   )
-  .refine((s) => STEPS.filter((word) => s[word] !== undefined).length === 1, {
-    error: `expected exactly one of ${STEPS.join(', ')}`,
+  .refine((s) => STEP_KEYWORDS.filter((keyword) => s[keyword] !== undefined).length === 1, {
+    error: `expected exactly one of ${STEP_KEYWORDS.join(', ')}`,
   })
   .meta({
     description: 'One step; steps run in order',

@@ -1,21 +1,36 @@
 import * as z from 'zod';
-import { OWNER, PASSWORD } from '../model/vrrp.ts';
+import { VRRP_OWNER_PRIORITY, VRRP_PASSWORD_PATTERN } from '../model/vrrp.ts';
 import { parseAddress, parseSubnet } from '../net/cidr.ts';
-import { address, command, duration, freeName, mapping, nodeName, text, whole, within, yes } from './schema-words.ts';
+import {
+  addressSchema,
+  booleanSchema,
+  commandSchema,
+  describeDurationRange,
+  durationSchema,
+  expecting,
+  identifierSchema,
+  integerSchema,
+  nodeNameSchema,
+  stringSchema,
+} from './schema-words.ts';
 
 /** The range of preempt_delay (keepalived.conf(5)). */
-const DELAY = ['0s', '1000s'] as const;
+const DELAY_RANGE = ['0s', '1000s'] as const;
 
-const track = z
+const trackSchema = z
   .strictObject(
     {
-      script: command('A command on the director that fails if something is wrong').optional(),
-      segment: nodeName('A segment whose interface must be up').optional(),
-      interval: duration('Interval between runs of the script (default 1s)', '10ms', '60m').optional(),
-      rise: whole('Consecutive successes before the script counts as healthy again (default 1)', 1, 100).optional(),
-      fall: whole('Consecutive failures before the script counts as failed (default 1)', 1, 100).optional(),
+      script: commandSchema('A command on the director that fails if something is wrong').optional(),
+      segment: nodeNameSchema('A segment whose interface must be up').optional(),
+      interval: durationSchema('Interval between runs of the script (default 1s)', '10ms', '60m').optional(),
+      rise: integerSchema(
+        'Consecutive successes before the script counts as healthy again (default 1)',
+        1,
+        100,
+      ).optional(),
+      fall: integerSchema('Consecutive failures before the script counts as failed (default 1)', 1, 100).optional(),
       weight: z
-        .union([whole('Weight while failing', -253, -1), whole('Weight while healthy', 1, 253)], {
+        .union([integerSchema('Weight while failing', -253, -1), integerSchema('Weight while healthy', 1, 253)], {
           error: 'expected an integer from -253 to -1, or from 1 to 253',
         })
         .meta({
@@ -24,7 +39,7 @@ const track = z
         })
         .optional(),
     },
-    mapping('a tracked item: { segment: lan } or { script: COMMAND, weight: -50 }'),
+    expecting('a tracked item: { segment: lan } or { script: COMMAND, weight: -50 }'),
   )
   .refine((t) => (t.script === undefined) !== (t.segment === undefined), {
     error: 'expected exactly one of script, segment',
@@ -38,70 +53,72 @@ const track = z
   });
 
 /** An entry of the `vrrp` section. */
-export const vrrp = z
+export const vrrpSchema = z
   .strictObject(
     {
-      on: nodeName('The segment on which the directors send adverts'),
-      id: whole('virtual_router_id, the same on all directors', 1, 255),
-      version: whole('VRRP version (default 2; IPv6 needs 3)', 2, 3).optional(),
-      advert: duration('Advert interval (default 1s)', '10ms', '255s', '10ms').optional(),
-      password: text(
+      on: nodeNameSchema('The segment on which the directors send adverts'),
+      id: integerSchema('virtual_router_id, the same on all directors', 1, 255),
+      version: integerSchema('VRRP version (default 2; IPv6 needs 3)', 2, 3).optional(),
+      advert: durationSchema('Advert interval (default 1s)', '10ms', '255s', '10ms').optional(),
+      password: stringSchema(
         '1 to 8 letters, digits or . , : @ % & * ? + = / _ -',
         'auth_pass of VRRPv2',
         () => true,
-        PASSWORD,
+        VRRP_PASSWORD_PATTERN,
       ).optional(),
       priorities: z
         .record(
-          nodeName('A director'),
-          whole(
+          nodeNameSchema('A director'),
+          integerSchema(
             'VRRP priority. The highest becomes master; in a tie, the first master keeps the role. 255 is the address owner, which ignores weights and `preempt`',
             1,
-            OWNER,
+            VRRP_OWNER_PRIORITY,
           ),
-          mapping('directors with their priorities: { lb1: 100, lb2: 80 }'),
+          expecting('directors with their priorities: { lb1: 100, lb2: 80 }'),
         )
-        .refine((all) => Object.keys(all).length > 0, {
+        .refine((priorities) => Object.keys(priorities).length > 0, {
           error: 'expected at least one director with its priority: { lb1: 100, lb2: 80 }',
         })
         .meta({ description: 'The directors that share the addresses, each with its priority' }),
       addresses: z
         .array(
-          text(
+          stringSchema(
             'a service name, or an address such as 172.16.0.252',
             'A service, or an address',
             (v) => /^[A-Za-z][\w-]*$/.test(v) || parseAddress(v) !== undefined || parseSubnet(v) !== undefined,
           ),
-          mapping('a list of services and addresses'),
+          expecting('a list of services and addresses'),
         )
         .min(1, { error: 'expected at least one service or address' })
         .meta({
           description:
             'Virtual addresses, given as service names or literal addresses. With mixed families, adverts list only the IPv4 addresses, or with `version: 3` those in the family of the first entry (virtual_ipaddress_excluded)',
         }),
-      unicast: yes('Adverts are sent by unicast to the other members (unicast_peer)').optional(),
-      group: address('Multicast group of the adverts (vrrp_mcast_group4)').optional(),
+      unicast: booleanSchema('Adverts are sent by unicast to the other members (unicast_peer)').optional(),
+      group: addressSchema('Multicast group of the adverts (vrrp_mcast_group4)').optional(),
       preempt: z
-        .union([z.boolean(), duration('Preempt after this time', ...DELAY)], {
-          error: `expected true, false, or ${within(...DELAY)}`,
+        .union([z.boolean(), durationSchema('Preempt after this time', ...DELAY_RANGE)], {
+          error: `expected true, false, or ${describeDurationRange(...DELAY_RANGE)}`,
         })
         .meta({
           description:
             'Whether a higher-priority director takes over from a healthy master (default true), or the delay before it does',
         })
         .optional(),
-      startup: duration(
+      startup: durationSchema(
         'Delay before a director joins VRRP after startup (vrrp_startup_delay); the longest value applies to all instances',
-        ...DELAY,
+        ...DELAY_RANGE,
       ).optional(),
-      refresh: duration(
+      refresh: durationSchema(
         'Interval at which the master announces its addresses again (garp_master_refresh, default never)',
         '0s',
         '1440m',
         '1s',
       ).optional(),
-      sync: freeName('Instances that name the same group change state together (vrrp_sync_group)').optional(),
-      syncdaemon: yes("Synchronize the master's connection table to the backups (lvs_sync_daemon)").optional(),
+      sync: identifierSchema('Instances that name the same group change state together (vrrp_sync_group)').optional(),
+      syncdaemon: booleanSchema(
+        "Synchronize the master's connection table to the backups (lvs_sync_daemon)",
+      ).optional(),
       vmac: z
         .union([z.boolean(), z.literal('xmit_base')], { error: 'expected true, false or xmit_base' })
         .meta({
@@ -111,24 +128,24 @@ export const vrrp = z
         .optional(),
       ipvlan: z
         .record(
-          nodeName('A director'),
-          address("The director's address on the device, used as the source of adverts"),
-          mapping('directors with addresses: { lb1: 10.20.0.21, lb2: 10.20.0.22 }'),
+          nodeNameSchema('A director'),
+          addressSchema("The director's address on the device, used as the source of adverts"),
+          expecting('directors with addresses: { lb1: 10.20.0.21, lb2: 10.20.0.22 }'),
         )
         .meta({
           description:
             'Put the virtual addresses on an IPvlan device (use_ipvlan). Each director needs a separate address on it',
         })
         .optional(),
-      promote: yes(
+      promote: booleanSchema(
         'Keep secondary addresses on an interface when the primary address is removed (promote_secondaries)',
       ).optional(),
       track: z
-        .array(track, mapping('a list of tracked items'))
+        .array(trackSchema, expecting('a list of tracked items'))
         .meta({ description: 'Scripts and interfaces that affect the priority' })
         .optional(),
     },
-    mapping('a VRRP instance: { on: ..., id: ..., priorities: ..., addresses: ... }'),
+    expecting('a VRRP instance: { on: ..., id: ..., priorities: ..., addresses: ... }'),
   )
   .meta({
     description: 'A VRRP instance: directors that share VIPs, one of them master',

@@ -18,10 +18,10 @@ import { describeAliasConflict, describeDeprecation, getOldNames, upgradeLabFile
 import { fail, ok, type Result } from '../result.ts';
 import { Redactor } from '../secrets.ts';
 import { type Diagnostic, DiagnosticCollector, redactDiagnostic, type SourceLocation } from './diagnostic.ts';
-import { excess, excessOf, LIMITS, type LimitViolation } from './limits.ts';
+import { describeExceededLimit, findLimitViolation, LAB_FILE_LIMITS, type LimitViolation } from './limits.ts';
 import { findSourceSecrets, type SourceSecrets } from './source-secrets.ts';
-import { syntaxMistakes } from './syntax.ts';
-import { megabytes } from './take.ts';
+import { getSyntaxErrors } from './syntax.ts';
+import { formatFileSize } from './take.ts';
 
 /** The keys and indexes from the document root to a value. */
 export type YamlPath = readonly (string | number)[];
@@ -48,7 +48,7 @@ export interface LabSource {
   at(
     path: YamlPath,
     message: string,
-    where?: 'key' | 'value',
+    anchor?: 'key' | 'value',
     related?: { message: string; path: YamlPath },
   ): Diagnostic;
 }
@@ -57,7 +57,7 @@ export interface LabSource {
 export interface ShadowedValues {
   readonly source: LabSource;
   /** Returns whether a diagnostic lies in a shadowed value. The main pass finds all others. */
-  has(mistake: Diagnostic): boolean;
+  has(diagnostic: Diagnostic): boolean;
 }
 
 class YamlSource implements LabSource {
@@ -88,16 +88,16 @@ class YamlSource implements LabSource {
   at(
     path: YamlPath,
     message: string,
-    where: 'key' | 'value' = 'value',
+    anchor: 'key' | 'value' = 'value',
     related?: { message: string; path: YamlPath },
   ): Diagnostic {
-    const range = this.#range(path, where);
-    const other = related && this.#counter.linePos(this.#range(related.path, 'key')[0]).line;
+    const range = this.#range(path, anchor);
+    const relatedLine = related && this.#counter.linePos(this.#range(related.path, 'key')[0]).line;
     return this.span(
       range[0],
       range[1],
       message,
-      related && other ? { message: related.message, line: other } : undefined,
+      related && relatedLine ? { message: related.message, line: relatedLine } : undefined,
     );
   }
 
@@ -125,23 +125,24 @@ class YamlSource implements LabSource {
     return redactDiagnostic(diagnostic, this.#secrets.redactor);
   }
 
-  #range(path: YamlPath, where: 'key' | 'value'): readonly [number, number] {
+  #range(path: YamlPath, anchor: 'key' | 'value'): readonly [number, number] {
     let node: unknown = this.#document.contents;
     let range: readonly [number, number] =
       isNode(node) && node.range ? [node.range[0], Math.min(node.range[1], node.range[0] + 1)] : [0, 0];
     for (const [i, key] of path.entries()) {
       if (isAlias(node)) node = this.targets.get(node);
-      const last = i === path.length - 1;
+      const isLast = i === path.length - 1;
       if (isMap(node)) {
         const pair = findPair(node.items, String(key), path.slice(0, i));
         if (!pair) break;
-        const target = last && where === 'value' && isNode(pair.value) && pair.value.range ? pair.value : pair.key;
-        if (isNode(target) && target.range) range = spanOf(target, last && where === 'value' && target !== pair.key);
+        const target = isLast && anchor === 'value' && isNode(pair.value) && pair.value.range ? pair.value : pair.key;
+        if (isNode(target) && target.range)
+          range = getNodeRange(target, isLast && anchor === 'value' && target !== pair.key);
         node = pair.value;
       } else if (isSeq(node)) {
         const item: unknown = node.items[Number(key)];
         if (!isNode(item) || !item.range) break;
-        range = spanOf(item, true);
+        range = getNodeRange(item, true);
         node = item;
       } else break;
     }
@@ -150,7 +151,7 @@ class YamlSource implements LabSource {
 }
 
 /** Returns the offset at which an item of a mapping or list begins: at its key, or at itself. */
-function beginOf(item: unknown): number {
+function getItemStart(item: unknown): number {
   const node = isPair(item) ? item.key : item;
   return (isNode(node) && node.range?.[0]) || 0;
 }
@@ -159,12 +160,12 @@ function beginOf(item: unknown): number {
  * Returns a collection's items with their keys or indexes, starting at the last item that begins before `offset`. The
  * parser reports an unterminated item at the start of the next one.
  */
-function itemsFrom(node: unknown, offset: number): readonly (readonly [string, unknown])[] {
+function getItemsFrom(node: unknown, offset: number): readonly (readonly [string, unknown])[] {
   if (!isMap(node) && !isSeq(node)) return [];
   const items: readonly unknown[] = node.items;
   const first = Math.max(
     0,
-    items.findLastIndex((item) => beginOf(item) < offset),
+    items.findLastIndex((item) => getItemStart(item) < offset),
   );
   return items
     .slice(first)
@@ -176,21 +177,21 @@ function itemsFrom(node: unknown, offset: number): readonly (readonly [string, u
 }
 
 /** Returns the paths affected by a syntax error: from the entry that contains it to the end of its section. */
-function unreadAt(contents: unknown, offset: number): readonly string[] {
-  const [[section, entries] = ['', undefined]] = itemsFrom(contents, offset);
-  return [`${section}.`, ...itemsFrom(entries, offset).map(([entry]) => `${section}.${entry}`)];
+function findUnparsedPaths(contents: unknown, offset: number): readonly string[] {
+  const [[section, entries] = ['', undefined]] = getItemsFrom(contents, offset);
+  return [`${section}.`, ...getItemsFrom(entries, offset).map(([entry]) => `${section}.${entry}`)];
 }
 
 /** Returns the keys that precede a syntax error within the same entry. */
-function readBefore(contents: unknown, offset: number): readonly string[] {
-  const [[section, entries] = ['', undefined]] = itemsFrom(contents, offset);
-  const [[entry, parts] = ['', undefined]] = itemsFrom(entries, offset);
-  const all = itemsFrom(parts, 0);
-  return all.slice(0, all.length - itemsFrom(parts, offset).length).map(([key]) => `${section}.${entry}.${key}`);
+function findKeysBeforeError(contents: unknown, offset: number): readonly string[] {
+  const [[section, entries] = ['', undefined]] = getItemsFrom(contents, offset);
+  const [[entry, parts] = ['', undefined]] = getItemsFrom(entries, offset);
+  const all = getItemsFrom(parts, 0);
+  return all.slice(0, all.length - getItemsFrom(parts, offset).length).map(([key]) => `${section}.${entry}.${key}`);
 }
 
 /** Returns the range of a node. An empty value has no width, so its start is marked. */
-function spanOf(node: Node, isValue: boolean): readonly [number, number] {
+function getNodeRange(node: Node, isValue: boolean): readonly [number, number] {
   const [start, end] = node.range ?? [0, 0, 0];
   return isValue && !isScalar(node) && !isAlias(node) ? [start, start + 1] : [start, Math.max(end, start + 1)];
 }
@@ -253,8 +254,8 @@ class DocumentValidator {
    */
   #lookAtMerged(key: Node, value: unknown): void {
     const parts = isSeq(value) ? value.items : [value];
-    const whole = parts.map((part) => (isAlias(part) ? this.#anchors.get(part.source) : part));
-    if (whole.some((part) => part !== undefined && !isMap(part)))
+    const resolved = parts.map((part) => (isAlias(part) ? this.#anchors.get(part.source) : part));
+    if (resolved.some((part) => part !== undefined && !isMap(part)))
       this.#wrong(key, '"<<" needs a mapping, or a list of mappings');
   }
 
@@ -264,7 +265,7 @@ class DocumentValidator {
   }
 
   #wrong(node: Node, message: string): void {
-    const [start, end] = spanOf(node, true);
+    const [start, end] = getNodeRange(node, true);
     this.mistakes.add(() => this.#source.span(start, end, message));
   }
 }
@@ -274,7 +275,10 @@ function parse(text: string, counter: LineCounter): Document {
 }
 
 /** Parses the file again, keeping the first value of each duplicate key. Returns undefined if that fails. */
-function earlierOf({ file, unread, read }: LabSource, text: string): ShadowedValues | undefined {
+function parseShadowedValues(
+  { file, unread: unparsedPaths, read: keysBeforeError }: LabSource,
+  text: string,
+): ShadowedValues | undefined {
   const counter = new LineCounter();
   const document = parse(text, counter);
   const ranges: (readonly [number, number])[] = [];
@@ -283,45 +287,46 @@ function earlierOf({ file, unread, read }: LabSource, text: string): ShadowedVal
       const first = new Map<string, Pair>();
       map.items = map.items.filter((pair) => {
         const key = isScalar(pair.key) && typeof pair.key.value !== 'symbol' ? String(pair.key.value) : undefined;
-        const before = key === undefined ? undefined : first.get(key);
-        if (key !== undefined && !before) first.set(key, pair);
-        if (before) ranges.push([beginOf(before), (isNode(before.value) && before.value.range?.[1]) || 0]);
-        return !before;
+        const firstPair = key === undefined ? undefined : first.get(key);
+        if (key !== undefined && !firstPair) first.set(key, pair);
+        if (firstPair)
+          ranges.push([getItemStart(firstPair), (isNode(firstPair.value) && firstPair.value.range?.[1]) || 0]);
+        return !firstPair;
       });
     },
   });
   const source = new YamlSource(file, text, counter, document);
-  for (const part of unread) source.unread.add(part);
-  for (const part of read) source.read.add(part);
-  const walk = new DocumentValidator(source);
+  for (const part of unparsedPaths) source.unread.add(part);
+  for (const part of keysBeforeError) source.read.add(part);
+  const validator = new DocumentValidator(source);
   // Removing a later anchor with the same name can make an alias expand to more values.
-  if (walk.values(document.contents) > LIMITS.values || walk.mistakes.count > 0) return undefined;
+  if (validator.values(document.contents) > LAB_FILE_LIMITS.values || validator.mistakes.count > 0) return undefined;
   try {
     source.setValue(document.toJS({ maxAliasCount: -1 }));
   } catch {
     return undefined;
   }
-  const has = ({ place }: Diagnostic) => {
-    const at = place && (counter.lineStarts[place.line - 1] ?? 0) + place.column - 1;
-    return at !== undefined && ranges.some(([start, end]) => at >= start && at < end);
+  const has = ({ place: location }: Diagnostic) => {
+    const offset = location && (counter.lineStarts[location.line - 1] ?? 0) + location.column - 1;
+    return offset !== undefined && ranges.some(([start, end]) => offset >= start && offset < end);
   };
   return { source, has };
 }
 
 /** Parser errors that leave the document usable. */
-const READABLE: readonly string[] = ['DUPLICATE_KEY', 'MULTIPLE_DOCS'];
+const RECOVERABLE_ERRORS: readonly string[] = ['DUPLICATE_KEY', 'MULTIPLE_DOCS'];
 
 /**
  * Parses a lab file with source positions. Syntax errors and duplicate keys are collected in the source's
  * `diagnostics`, and the rest remains usable. Fails only if nothing is usable: binary, oversized or empty input, or
  * invalid aliases.
  */
-export function readSource(file: string, bytes: Buffer): Result<LabSource, readonly Diagnostic[]> {
-  if (bytes.length > LIMITS.bytes)
+export function parseLabSource(file: string, bytes: Buffer): Result<LabSource, readonly Diagnostic[]> {
+  if (bytes.length > LAB_FILE_LIMITS.bytes)
     return fail([
       {
         file,
-        message: `the file is ${megabytes(bytes.length)}; the limit for a lab file is ${megabytes(LIMITS.bytes)}`,
+        message: `the file is ${formatFileSize(bytes.length)}; the limit for a lab file is ${formatFileSize(LAB_FILE_LIMITS.bytes)}`,
       },
     ]);
   if (/^(\xff\xfe|\xfe\xff)/.test(bytes.toString('latin1', 0, 2)))
@@ -331,51 +336,54 @@ export function readSource(file: string, bytes: Buffer): Result<LabSource, reado
   try {
     text = new TextDecoder('utf-8', { fatal: true }).decode(bytes);
   } catch {
-    const shown = bytes.toString('utf8');
+    const lossyText = bytes.toString('utf8');
     const message = 'invalid UTF-8; save the file as UTF-8';
-    return fail([placed(file, shown, { at: shown.indexOf('\ufffd'), message })]);
+    return fail([createOffsetDiagnostic(file, lossyText, { at: lossyText.indexOf('\ufffd'), message })]);
   }
   if (/\r(?!\n)/.test(text)) return fail([{ file, message: 'the file has CR line endings; use LF or CRLF' }]);
-  const over = excessOf(text);
-  if (over) return fail([placed(file, text, over)]);
+  const violation = findLimitViolation(text);
+  if (violation) return fail([createOffsetDiagnostic(file, text, violation)]);
   const counter = new LineCounter();
   const document = parse(text, counter);
   const source = new YamlSource(file, text, counter, document);
-  const { mistakes } = source;
+  const { mistakes: diagnostics } = source;
   const { contents } = document;
-  const broken = document.errors.filter((e) => !READABLE.includes(e.code));
-  for (const { start, end, message } of syntaxMistakes(document, text))
-    mistakes.add(() => source.span(start, end, message));
-  for (const e of broken) for (const part of unreadAt(contents, e.pos[0])) source.unread.add(part);
-  if (broken.length > 0)
-    for (const part of readBefore(contents, Math.min(...broken.map((e) => e.pos[0])))) source.read.add(part);
+  const fatalErrors = document.errors.filter((e) => !RECOVERABLE_ERRORS.includes(e.code));
+  for (const { start, end, message } of getSyntaxErrors(document, text))
+    diagnostics.add(() => source.span(start, end, message));
+  for (const e of fatalErrors) for (const part of findUnparsedPaths(contents, e.pos[0])) source.unread.add(part);
+  if (fatalErrors.length > 0)
+    for (const part of findKeysBeforeError(contents, Math.min(...fatalErrors.map((e) => e.pos[0]))))
+      source.read.add(part);
   if (contents === null) {
-    if (mistakes.count > 0) return fail(mistakes.all());
+    if (diagnostics.count > 0) return fail(diagnostics.all());
     return fail([{ file, message: 'the file is empty; run `lab schema --reference` to list the available keys' }]);
   }
-  const walk = new DocumentValidator(source);
-  const values = walk.values(contents);
+  const validator = new DocumentValidator(source);
+  const valueCount = validator.values(contents);
   // An alias may refer to something in an unreadable part.
-  if (broken.length === 0) mistakes.take(walk.mistakes);
-  if (walk.mistakes.count > 0) return fail(mistakes.all());
-  if (values > LIMITS.values)
-    return fail([{ file, message: excess('keys and values (with aliases expanded)', LIMITS.values) }]);
+  if (fatalErrors.length === 0) diagnostics.take(validator.mistakes);
+  if (validator.mistakes.count > 0) return fail(diagnostics.all());
+  if (valueCount > LAB_FILE_LIMITS.values)
+    return fail([
+      { file, message: describeExceededLimit('keys and values (with aliases expanded)', LAB_FILE_LIMITS.values) },
+    ]);
   try {
     source.setValue(document.toJS({ maxAliasCount: -1 })); // Alias expansion was checked above.
   } catch (error) {
-    if (mistakes.count > 0) return fail(mistakes.all());
+    if (diagnostics.count > 0) return fail(diagnostics.all());
     return fail([{ file, message: `cannot resolve merge keys: ${lowerFirst((error as Error).message)}` }]);
   }
-  if (document.errors.some((e) => e.code === 'DUPLICATE_KEY')) source.earlier = earlierOf(source, text);
+  if (document.errors.some((e) => e.code === 'DUPLICATE_KEY')) source.earlier = parseShadowedValues(source, text);
   return ok(source);
 }
 
 /** Creates a diagnostic at an offset in unparsed text. */
-function placed(file: string, text: string, { at, message }: LimitViolation): Diagnostic {
-  const before = text.slice(0, at).split('\n');
-  const column = (before.at(-1) ?? '').length + 1;
-  const source = text.slice(at - column + 1).split('\n', 1)[0] ?? '';
-  const diagnostic = { file, message, place: { line: before.length, column, length: 1 }, source };
+function createOffsetDiagnostic(file: string, text: string, { at: offset, message }: LimitViolation): Diagnostic {
+  const precedingLines = text.slice(0, offset).split('\n');
+  const column = (precedingLines.at(-1) ?? '').length + 1;
+  const source = text.slice(offset - column + 1).split('\n', 1)[0] ?? '';
+  const diagnostic = { file, message, place: { line: precedingLines.length, column, length: 1 }, source };
   return redactDiagnostic(diagnostic, new Redactor().scan([source]));
 }
 

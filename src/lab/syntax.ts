@@ -8,7 +8,7 @@ export interface YamlSyntaxError {
 }
 
 /** Friendlier replacements for parser messages, by error code. */
-const BY_CODE: Readonly<Record<string, string>> = {
+const MESSAGES_BY_CODE: Readonly<Record<string, string>> = {
   DUPLICATE_KEY: 'duplicate key; remove one of them',
   TAB_AS_INDENT: 'a tab is used for indentation; YAML needs spaces',
   TAG_RESOLVE_FAILED: 'YAML tags are not supported; remove the part that begins with "!"',
@@ -19,7 +19,7 @@ const BY_CODE: Readonly<Record<string, string>> = {
 };
 
 /** Replacements for error codes that cover several problems, matched by the parser's message. */
-const BY_WORDS: readonly (readonly [RegExp, string])[] = [
+const MESSAGES_BY_PATTERN: readonly (readonly [RegExp, string])[] = [
   [/^Nested mappings/, 'invalid YAML: a value that contains ": " must be quoted'],
   [/^A block sequence/, 'invalid YAML: list items and keys are mixed at the same level; indent the list below its key'],
   [/^All mapping items/, 'invalid YAML: this line is indented differently from its sibling keys'],
@@ -30,28 +30,32 @@ const BY_WORDS: readonly (readonly [RegExp, string])[] = [
 /**
  * Finds the offset of an unclosed brace, bracket or quote. The parser reports only where it expected the closing one.
  */
-function openedAt(document: Document, text: string, { message, pos }: YAMLError): number | undefined {
+function findUnclosedDelimiter(document: Document, text: string, { message, pos }: YAMLError): number | undefined {
   const quote = /^Missing closing (["'])/.exec(message)?.[1];
   const closing = /end with an? ([}\]])$/.exec(message)?.[1];
-  let opened: number | undefined;
+  let openingOffset: number | undefined;
   visit(document, {
     Node: (_key, node) => {
       const [start, end] = node.range ?? [0, 0];
       if (start >= pos[0]) return;
       if (quote ? isScalar(node) && text[start] === quote : text[start] === (closing === '}' ? '{' : '['))
-        if (quote || text[end - 1] !== closing) opened = start;
+        if (quote || text[end - 1] !== closing) openingOffset = start;
     },
   });
-  return quote || closing ? opened : undefined;
+  return quote || closing ? openingOffset : undefined;
 }
 
-function told(document: Document, text: string, error: YAMLError): YamlSyntaxError {
-  const opened = openedAt(document, text, error);
-  if (opened !== undefined)
-    return { start: opened, end: opened + 1, message: `invalid YAML: this ${text[opened]} is not closed` };
+function translateError(document: Document, text: string, error: YAMLError): YamlSyntaxError {
+  const openingOffset = findUnclosedDelimiter(document, text, error);
+  if (openingOffset !== undefined)
+    return {
+      start: openingOffset,
+      end: openingOffset + 1,
+      message: `invalid YAML: this ${text[openingOffset]} is not closed`,
+    };
   const message =
-    BY_CODE[error.code] ??
-    BY_WORDS.find(([words]) => words.test(error.message))?.[1] ??
+    MESSAGES_BY_CODE[error.code] ??
+    MESSAGES_BY_PATTERN.find(([pattern]) => pattern.test(error.message))?.[1] ??
     `invalid YAML: ${error.message.charAt(0).toLowerCase()}${error.message.slice(1)}`;
   return { start: error.pos[0], end: Math.max(error.pos[1], error.pos[0] + 1), message };
 }
@@ -60,14 +64,14 @@ function told(document: Document, text: string, error: YAMLError): YamlSyntaxErr
  * Returns a document's syntax errors, without the follow-on errors that the parser reports on the same line or after an
  * unmatched closing bracket.
  */
-export function syntaxMistakes(document: Document, text: string): readonly YamlSyntaxError[] {
+export function getSyntaxErrors(document: Document, text: string): readonly YamlSyntaxError[] {
   // The parser only warns about unknown tags and directives, then ignores them.
-  const all: readonly YAMLError[] = [...document.errors, ...document.warnings];
-  const surplus = all.find((e) => e.code === 'UNEXPECTED_TOKEN');
-  const lineOf = (e: YAMLError) => text.lastIndexOf('\n', e.pos[0] - 1);
+  const errors: readonly YAMLError[] = [...document.errors, ...document.warnings];
+  const firstUnexpected = errors.find((e) => e.code === 'UNEXPECTED_TOKEN');
+  const getLineStart = (e: YAMLError) => text.lastIndexOf('\n', e.pos[0] - 1);
   const isFollowUp = (e: YAMLError) =>
-    (surplus !== undefined && e.code === 'UNEXPECTED_TOKEN' && e !== surplus) ||
+    (firstUnexpected !== undefined && e.code === 'UNEXPECTED_TOKEN' && e !== firstUnexpected) ||
     (/^(MULTILINE_IMPLICIT_KEY|MISSING_CHAR)$/.test(e.code) &&
-      all.some((o) => /^BLOCK_/.test(o.code) && lineOf(o) === lineOf(e)));
-  return all.filter((e) => !isFollowUp(e)).map((e) => told(document, text, e));
+      errors.some((o) => /^BLOCK_/.test(o.code) && getLineStart(o) === getLineStart(e)));
+  return errors.filter((e) => !isFollowUp(e)).map((e) => translateError(document, text, e));
 }

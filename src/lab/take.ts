@@ -31,56 +31,58 @@ export interface ReadLimits {
 }
 
 /** The read, write and execute bits (inode(7)). A copy has another owner, so it never inherits setuid, setgid or sticky. */
-const PERMISSIONS = 0o777;
+const PERMISSION_MASK = 0o777;
 /** Bytes per read call. */
-const CHUNK = 64 * 1024;
+const CHUNK_BYTES = 64 * 1024;
 
 /**
  * Reads a local file that may be untrusted. An error is a phrase to append to the file name, such as `is a FIFO`.
  * Opens only regular files, because opening a device can have side effects. Never blocks (some files in /proc would),
  * and enforces the limit regardless of the reported size. Fails if the path is swapped between the check and the read.
  */
-export function takeFile(path: string, bounds: ReadLimits): Result<FileContent, string> {
+export function readFileSafely(path: string, limits: ReadLimits): Result<FileContent, string> {
   try {
-    return take(path, bounds);
+    return readRegularFile(path, limits);
   } catch (error) {
-    return fail(refusalOf(error as NodeJS.ErrnoException));
+    return fail(describeFsError(error as NodeJS.ErrnoException));
   }
 }
 
 /** Size limit for a custom build, which is copied into an image. */
-const MOST_OF_A_BUILD = 4 * 1024 ** 3;
+const MAX_BUILD_BYTES = 4 * 1024 ** 3;
 
 /**
  * Returns the real path of a custom build. If `rootDir` is given, the build and all of its symlink targets must be
  * inside it. Dangling symlinks are ignored. Errors have the same form as in `readFileSafely`.
  */
-export function findBuild(
+export function locateCustomBuild(
   path: string,
   kind: 'file' | 'folder' | 'file or folder',
-  within: string | undefined,
+  rootDir: string | undefined,
 ): Result<string, string> {
   try {
-    const real = realpathSync(path);
-    if (within !== undefined && !lies(real, within)) return fail(outside(real));
-    const there = statSync(real);
-    const is = toBuildKind(there);
-    if (is === undefined || !kind.includes(is)) return fail(`is ${kindOf(there)}, not a ${kind}`);
+    const realPath = realpathSync(path);
+    if (rootDir !== undefined && !isInside(realPath, rootDir)) return fail(describeOutsidePath(realPath));
+    const stats = statSync(realPath);
+    const actualKind = toBuildKind(stats);
+    if (actualKind === undefined || !kind.includes(actualKind))
+      return fail(`is ${describeFileType(stats)}, not a ${kind}`);
     let bytes = 0;
-    for (const file of is === 'file' ? [real] : filesBelow(real)) {
-      const at = leadsTo(file);
-      if (at === undefined) continue;
-      if (within !== undefined && !lies(at, within))
+    for (const file of actualKind === 'file' ? [realPath] : walkFiles(realPath)) {
+      const target = tryRealpath(file);
+      if (target === undefined) continue;
+      if (rootDir !== undefined && !isInside(target, rootDir))
         return fail(
           `contains a symlink that points outside the lab's folder (${file}); remove it, or use --allow-outside`,
         );
-      const { size } = statSync(at);
+      const { size } = statSync(target);
       bytes += size;
-      if (bytes > MOST_OF_A_BUILD) return fail(`exceeds the size limit for a build (${megabytes(MOST_OF_A_BUILD)})`);
+      if (bytes > MAX_BUILD_BYTES)
+        return fail(`exceeds the size limit for a build (${formatFileSize(MAX_BUILD_BYTES)})`);
     }
-    return ok(real);
+    return ok(realPath);
   } catch (error) {
-    return fail(refusalOf(error as NodeJS.ErrnoException));
+    return fail(describeFsError(error as NodeJS.ErrnoException));
   }
 }
 
@@ -90,16 +92,16 @@ function toBuildKind(stats: Stats): 'file' | 'folder' | undefined {
 }
 
 /** Recursively yields every entry that is not a folder. */
-function* filesBelow(folder: string): Generator<string> {
+function* walkFiles(folder: string): Generator<string> {
   for (const entry of readdirSync(folder, { withFileTypes: true })) {
     const path = join(folder, entry.name);
-    if (entry.isDirectory()) yield* filesBelow(path);
+    if (entry.isDirectory()) yield* walkFiles(path);
     else yield path;
   }
 }
 
 /** Resolves symlinks. Returns undefined for a dangling link. */
-function leadsTo(link: string): string | undefined {
+function tryRealpath(link: string): string | undefined {
   try {
     return realpathSync(link);
   } catch {
@@ -107,35 +109,40 @@ function leadsTo(link: string): string | undefined {
   }
 }
 
-function outside(real: string): string {
-  return `is outside the lab's folder, at ${real}; copy it into the folder, or use --allow-outside`;
+function describeOutsidePath(realPath: string): string {
+  return `is outside the lab's folder, at ${realPath}; copy it into the folder, or use --allow-outside`;
 }
 
 /** Formats a byte count, for example `1.5 MB`. */
-export function megabytes(bytes: number): string {
+export function formatFileSize(bytes: number): string {
   return `${Number((bytes / 1024 / 1024).toFixed(1))} MB`;
 }
 
-function take(path: string, { within, most }: ReadLimits): Result<FileContent, string> {
-  const real = realpathSync(path);
-  if (within !== undefined && !lies(real, within)) return fail(outside(real));
-  const before = lstatSync(real);
-  if (!before.isFile()) return fail(`is ${kindOf(before)}, not a file`);
-  const fd = openSync(real, constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOFOLLOW | constants.O_NOCTTY);
+function readRegularFile(path: string, { within: rootDir, most: maxBytes }: ReadLimits): Result<FileContent, string> {
+  const realPath = realpathSync(path);
+  if (rootDir !== undefined && !isInside(realPath, rootDir)) return fail(describeOutsidePath(realPath));
+  const before = lstatSync(realPath);
+  if (!before.isFile()) return fail(`is ${describeFileType(before)}, not a file`);
+  const fd = openSync(realPath, constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOFOLLOW | constants.O_NOCTTY);
   try {
     const opened = fstatSync(fd);
-    if (opened.dev !== before.dev || opened.ino !== before.ino || (pathOf(fd) ?? realpathSync(path)) !== real)
+    if (
+      opened.dev !== before.dev ||
+      opened.ino !== before.ino ||
+      (getOpenFilePath(fd) ?? realpathSync(path)) !== realPath
+    )
       return fail('changed while it was being read');
-    const bytes = readUpTo(fd, most + 1);
-    if (bytes.length > most) return fail(`is ${sizeOf(opened, most)}; the limit is ${megabytes(most)}`);
-    return ok({ bytes, mode: opened.mode & PERMISSIONS });
+    const bytes = readUpTo(fd, maxBytes + 1);
+    if (bytes.length > maxBytes)
+      return fail(`is ${describeSize(opened, maxBytes)}; the limit is ${formatFileSize(maxBytes)}`);
+    return ok({ bytes, mode: opened.mode & PERMISSION_MASK });
   } finally {
     closeSync(fd);
   }
 }
 
 /** Returns the path of an open file, which is immune to symlink races. Returns undefined on systems without /proc. */
-function pathOf(fd: number): string | undefined {
+function getOpenFilePath(fd: number): string | undefined {
   try {
     return readlinkSync(`/proc/self/fd/${fd}`);
   } catch {
@@ -143,29 +150,29 @@ function pathOf(fd: number): string | undefined {
   }
 }
 
-function lies(path: string, folder: string): boolean {
-  const way = relative(folder, path);
-  return way !== '..' && !way.startsWith(`..${sep}`) && !isAbsolute(way);
+function isInside(path: string, folder: string): boolean {
+  const relativePath = relative(folder, path);
+  return relativePath !== '..' && !relativePath.startsWith(`..${sep}`) && !isAbsolute(relativePath);
 }
 
-function readUpTo(fd: number, most: number): Buffer {
+function readUpTo(fd: number, maxBytes: number): Buffer {
   const chunks: Buffer[] = [];
-  for (let left = most; left > 0; ) {
-    const chunk = Buffer.allocUnsafe(Math.min(CHUNK, left));
-    const got = readSync(fd, chunk, 0, chunk.length, null);
-    if (got === 0) break;
-    chunks.push(chunk.subarray(0, got));
-    left -= got;
+  for (let remaining = maxBytes; remaining > 0; ) {
+    const chunk = Buffer.allocUnsafe(Math.min(CHUNK_BYTES, remaining));
+    const bytesRead = readSync(fd, chunk, 0, chunk.length, null);
+    if (bytesRead === 0) break;
+    chunks.push(chunk.subarray(0, bytesRead));
+    remaining -= bytesRead;
   }
   return Buffer.concat(chunks);
 }
 
 /** Formats the size that a file reports, which can be wrong for files in /proc. */
-function sizeOf(stats: Stats, most: number): string {
-  return stats.size > most ? megabytes(stats.size) : `more than ${megabytes(most)}`;
+function describeSize(stats: Stats, maxBytes: number): string {
+  return stats.size > maxBytes ? formatFileSize(stats.size) : `more than ${formatFileSize(maxBytes)}`;
 }
 
-function kindOf(stats: Stats): string {
+function describeFileType(stats: Stats): string {
   if (stats.isFile()) return 'a file';
   if (stats.isDirectory()) return 'a folder';
   if (stats.isFIFO()) return 'a FIFO';
@@ -174,7 +181,7 @@ function kindOf(stats: Stats): string {
   return 'a special file';
 }
 
-function refusalOf(error: NodeJS.ErrnoException): string {
+function describeFsError(error: NodeJS.ErrnoException): string {
   switch (error.code) {
     case 'ENOENT':
     case 'ENOTDIR':

@@ -1,5 +1,5 @@
 import { MODES } from '../model/words.ts';
-import { modes, modesThat, routesBack } from '../modes/index.ts';
+import { describeMatchingModes, modes, requiresDirectorAsGateway } from '../modes/index.ts';
 import type { ModeDefinition } from '../modes/mode.ts';
 
 /** The modes that `lab init` offers. */
@@ -28,7 +28,7 @@ interface AddressPlan {
   readonly at: (side: 'wan' | 'lan', host: number) => string;
 }
 
-const PLANS: Readonly<Record<LabTemplate['family'], AddressPlan>> = {
+const ADDRESS_PLANS: Readonly<Record<LabTemplate['family'], AddressPlan>> = {
   '4': {
     wan: '10.0.0.0/24',
     lan: '192.168.100.0/24',
@@ -43,7 +43,7 @@ const PLANS: Readonly<Record<LabTemplate['family'], AddressPlan>> = {
   },
 };
 
-const HOST = {
+const HOST_NUMBERS = {
   director: 1,
   backup: 12,
   rs1: 2,
@@ -57,86 +57,88 @@ const HOST = {
 } as const;
 
 /** Returns the template's forwarding mode, or undefined for SNAT, which has no service. */
-function modeOf({ mode }: LabTemplate): ModeDefinition | undefined {
+function getModeDefinition({ mode }: LabTemplate): ModeDefinition | undefined {
   return mode === 'snat' ? undefined : modes[mode];
 }
 
 /** Returns an error message if the combination of options is unsupported. */
-export function refusal(t: LabTemplate): string | undefined {
-  if (t.ha === 'none') return undefined;
-  const mode = modeOf(t);
-  if (!mode) return `${t.mode} has no VIP for VRRP to move`;
-  if (routesBack(mode.wire))
-    return `with ${t.mode} the real servers need a gateway address that fails over with the VIP, which lab init does not generate yet; ${modesThat((m) => !routesBack(m.wire), 'and')} do not need one`;
-  if (t.family === '6') return '`lab init` supports VRRP only for IPv4';
+export function validateTemplate(template: LabTemplate): string | undefined {
+  if (template.ha === 'none') return undefined;
+  const mode = getModeDefinition(template);
+  if (!mode) return `${template.mode} has no VIP for VRRP to move`;
+  if (requiresDirectorAsGateway(mode.wire))
+    return `with ${template.mode} the real servers need a gateway address that fails over with the VIP, which lab init does not generate yet; ${describeMatchingModes((m) => !requiresDirectorAsGateway(m.wire), 'and')} do not need one`;
+  if (template.family === '6') return '`lab init` supports VRRP only for IPv4';
   return undefined;
 }
 
 /** Generates a working lab file from options that passed `validateTemplate`. */
-export function fromTemplate(t: LabTemplate): string {
-  const plan = PLANS[t.family];
-  const mode = modeOf(t);
-  const lines = mode ? balancedLab(t, mode, plan) : snatLab(t, plan);
-  return `lab: ${t.name}\nsource: lab init (${t.mode}, ${t.arm}-arm, IPv${t.family}${t.ha === 'vrrp' ? ', VRRP' : ''})\n\n${lines.join('\n')}\n`;
+export function renderTemplate(template: LabTemplate): string {
+  const plan = ADDRESS_PLANS[template.family];
+  const mode = getModeDefinition(template);
+  const lines = mode ? renderBalancedLab(template, mode, plan) : renderSnatLab(template, plan);
+  return `lab: ${template.name}\nsource: lab init (${template.mode}, ${template.arm}-arm, IPv${template.family}${template.ha === 'vrrp' ? ', VRRP' : ''})\n\n${lines.join('\n')}\n`;
 }
 
 /**
  * Renders the segments. In a one-arm lab, modes that route between client and real server need both subnets on the one
  * segment.
  */
-function segments(t: LabTemplate, plan: AddressPlan): string[] {
-  const mode = modeOf(t);
-  const routed = !mode || routesBack(mode.wire);
-  if (t.arm === 'two') return ['segments:', `  wan: ${plan.wan}`, `  lan: ${plan.lan}`];
+function renderSegments(template: LabTemplate, plan: AddressPlan): string[] {
+  const mode = getModeDefinition(template);
+  const routed = !mode || requiresDirectorAsGateway(mode.wire);
+  if (template.arm === 'two') return ['segments:', `  wan: ${plan.wan}`, `  lan: ${plan.lan}`];
   return ['segments:', `  lan: ${routed ? `[${plan.wan}, ${plan.lan}]` : plan.lan}`];
 }
 
-function balancedLab(t: LabTemplate, mode: ModeDefinition, plan: AddressPlan): string[] {
-  const { at } = plan;
-  const routed = routesBack(mode.wire);
-  const clients = t.arm === 'two' || routed ? 'wan' : 'lan';
-  const wire = t.arm === 'two' ? 'wan' : 'lan';
-  const vip = at(clients, HOST.vip);
-  const straight = mode.wire.reply === 'others';
-  const gateway = t.arm === 'two' && straight;
-  const director = (name: string, host: number, lip: number) => {
-    const own =
-      t.arm === 'two'
-        ? `wan: ${at('wan', host)}, lan: ${at('lan', host)}`
-        : `lan: ${routed ? `[${at('wan', host)}, ${at('lan', host)}]` : at('lan', host)}`;
-    return `  ${name}: { kind: director, ${own}${mode.needsLips ? `, lips: [${at('lan', lip)}]` : ''} }`;
+function renderBalancedLab(template: LabTemplate, mode: ModeDefinition, plan: AddressPlan): string[] {
+  const { at: hostAddress } = plan;
+  const routed = requiresDirectorAsGateway(mode.wire);
+  const clientSide = template.arm === 'two' || routed ? 'wan' : 'lan';
+  const clientSegment = template.arm === 'two' ? 'wan' : 'lan';
+  const vip = hostAddress(clientSide, HOST_NUMBERS.vip);
+  const repliesDirectly = mode.wire.reply === 'others';
+  const needsGateway = template.arm === 'two' && repliesDirectly;
+  const renderDirector = (name: string, host: number, lip: number) => {
+    const addresses =
+      template.arm === 'two'
+        ? `wan: ${hostAddress('wan', host)}, lan: ${hostAddress('lan', host)}`
+        : `lan: ${routed ? `[${hostAddress('wan', host)}, ${hostAddress('lan', host)}]` : hostAddress('lan', host)}`;
+    return `  ${name}: { kind: director, ${addresses}${mode.needsLips ? `, lips: [${hostAddress('lan', lip)}]` : ''} }`;
   };
-  const back =
-    routed || gateway ? `, routes: { ${plan.default}: ${at('lan', routed ? HOST.director : HOST.gateway)} }` : '';
-  const protocols = t.protocol === 'both' ? ['tcp', 'udp'] : [t.protocol];
-  const service = (protocol: string) => {
+  const returnRoute =
+    routed || needsGateway
+      ? `, routes: { ${plan.default}: ${hostAddress('lan', routed ? HOST_NUMBERS.director : HOST_NUMBERS.gateway)} }`
+      : '';
+  const protocols = template.protocol === 'both' ? ['tcp', 'udp'] : [template.protocol];
+  const renderService = (protocol: string) => {
     const name = protocol === 'tcp' ? 'web' : 'echo';
-    return `  ${name}: { vip: ${vip}, port: 80, protocol: ${protocol}, mode: ${t.mode}, scheduler: rr, reals: { rs1: 1, rs2: 1 } }`;
+    return `  ${name}: { vip: ${vip}, port: 80, protocol: ${protocol}, mode: ${template.mode}, scheduler: rr, reals: { rs1: 1, rs2: 1 } }`;
   };
   const names = protocols.map((p) => (p === 'tcp' ? 'web' : 'echo'));
   return [
-    ...segments(t, plan),
+    ...renderSegments(template, plan),
     '',
     'nodes:',
-    `  client: { kind: client, ${wire}: ${at(clients, HOST.client)} }`,
-    director('lb1', HOST.director, HOST.lip),
-    ...(t.ha === 'vrrp' ? [director('lb2', HOST.backup, HOST.backupLip)] : []),
-    ...(gateway
+    `  client: { kind: client, ${clientSegment}: ${hostAddress(clientSide, HOST_NUMBERS.client)} }`,
+    renderDirector('lb1', HOST_NUMBERS.director, HOST_NUMBERS.lip),
+    ...(template.ha === 'vrrp' ? [renderDirector('lb2', HOST_NUMBERS.backup, HOST_NUMBERS.backupLip)] : []),
+    ...(needsGateway
       ? [
           "  # the real servers' route to the client, bypassing the director",
-          `  gw: { kind: switch, wan: ${at('wan', HOST.gateway)}, lan: ${at('lan', HOST.gateway)} }`,
+          `  gw: { kind: switch, wan: ${hostAddress('wan', HOST_NUMBERS.gateway)}, lan: ${hostAddress('lan', HOST_NUMBERS.gateway)} }`,
         ]
       : []),
-    `  rs1: { kind: realserver, lan: ${at('lan', HOST.rs1)}${back} }`,
-    `  rs2: { kind: realserver, lan: ${at('lan', HOST.rs2)}${back} }`,
+    `  rs1: { kind: realserver, lan: ${hostAddress('lan', HOST_NUMBERS.rs1)}${returnRoute} }`,
+    `  rs2: { kind: realserver, lan: ${hostAddress('lan', HOST_NUMBERS.rs2)}${returnRoute} }`,
     '',
     'services:',
-    ...protocols.map(service),
-    ...(t.ha === 'vrrp'
+    ...protocols.map(renderService),
+    ...(template.ha === 'vrrp'
       ? [
           '',
           'vrrp:',
-          `  VI_1: { on: ${wire}, id: 51, priorities: { lb1: 100, lb2: 90 }, addresses: [${names.join(', ')}] }`,
+          `  VI_1: { on: ${clientSegment}, id: 51, priorities: { lb1: 100, lb2: 90 }, addresses: [${names.join(', ')}] }`,
           '',
           'scenario:',
           ...names.map((n) => `  - contract: ${n}`),
@@ -146,22 +148,22 @@ function balancedLab(t: LabTemplate, mode: ModeDefinition, plan: AddressPlan): s
   ];
 }
 
-function snatLab(t: LabTemplate, plan: AddressPlan): string[] {
-  const { at } = plan;
-  const own =
-    t.arm === 'two'
-      ? `wan: ${at('wan', HOST.director)}, lan: ${at('lan', HOST.director)}`
-      : `lan: [${at('wan', HOST.director)}, ${at('lan', HOST.director)}]`;
-  const protocols = t.protocol === 'both' ? 'tcp, udp, icmp' : `${t.protocol}, icmp`;
+function renderSnatLab(template: LabTemplate, plan: AddressPlan): string[] {
+  const { at: hostAddress } = plan;
+  const addresses =
+    template.arm === 'two'
+      ? `wan: ${hostAddress('wan', HOST_NUMBERS.director)}, lan: ${hostAddress('lan', HOST_NUMBERS.director)}`
+      : `lan: [${hostAddress('wan', HOST_NUMBERS.director)}, ${hostAddress('lan', HOST_NUMBERS.director)}]`;
+  const protocols = template.protocol === 'both' ? 'tcp, udp, icmp' : `${template.protocol}, icmp`;
   return [
-    ...segments(t, plan),
+    ...renderSegments(template, plan),
     '',
     'nodes:',
-    `  www: { kind: host, ${t.arm === 'two' ? 'wan' : 'lan'}: ${at('wan', HOST.www)}, serve: [80/tcp, 80/udp] }`,
-    `  lb1: { kind: director, ${own} }`,
-    `  host1: { kind: host, lan: ${at('lan', HOST.rs1)}, routes: { ${plan.default}: ${at('lan', HOST.director)} } }`,
+    `  www: { kind: host, ${template.arm === 'two' ? 'wan' : 'lan'}: ${hostAddress('wan', HOST_NUMBERS.www)}, serve: [80/tcp, 80/udp] }`,
+    `  lb1: { kind: director, ${addresses} }`,
+    `  host1: { kind: host, lan: ${hostAddress('lan', HOST_NUMBERS.rs1)}, routes: { ${plan.default}: ${hostAddress('lan', HOST_NUMBERS.director)} } }`,
     '',
     'snat:',
-    `  out: { from: ${plan.lan}, to: ${at('wan', HOST.director)}, out: ${t.arm === 'two' ? 'wan' : 'lan'}, protocols: [${protocols}] }`,
+    `  out: { from: ${plan.lan}, to: ${hostAddress('wan', HOST_NUMBERS.director)}, out: ${template.arm === 'two' ? 'wan' : 'lan'}, protocols: [${protocols}] }`,
   ];
 }

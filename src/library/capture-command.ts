@@ -1,9 +1,9 @@
 import { Failure } from '../failure.ts';
-import { linksOf, nodeOf } from '../model/lookup.ts';
-import { portName } from '../model/port-name.ts';
-import { OPENERS } from '../nodes/realserver.ts';
+import { getLinks, getNode } from '../model/lookup.ts';
+import { getFabricPortName } from '../model/port-name.ts';
+import { DECAPSULATION_DEVICES } from '../nodes/realserver.ts';
 import type { RunningLab } from '../plan/lab-state.ts';
-import { mustHaveNode } from '../plan/observe.ts';
+import { requireNodeContainer } from '../plan/observe.ts';
 
 /** Where to capture: the container, the device in it, and whether the device is in its guest kernel. */
 interface CapturePoint {
@@ -16,38 +16,39 @@ interface CapturePoint {
  * Returns the tcpdump command for a capture location, and the container to run it in.
  * @throws Failure if the location does not exist.
  */
-export async function captureCommand(
+export async function buildTcpdumpCommand(
   running: RunningLab,
-  where: string,
+  location: string,
   filter: readonly string[],
   { pcap, count }: { readonly pcap: boolean; readonly count?: number },
 ): Promise<{ readonly container: string; readonly argv: readonly string[] }> {
-  const ear = await find(running, where);
+  const point = await findCapturePoint(running, location);
   const tcpdump = [
     'tcpdump',
     ...['-Z', 'root'],
-    ...['-i', ear.device],
+    ...['-i', point.device],
     '-nn',
     '--immediate-mode',
     ...(count === undefined ? [] : ['-c', String(count)]),
     ...(pcap ? ['-U', '-w', '-'] : ['-l']),
     ...filter,
   ];
-  return { container: ear.container, argv: ear.inGuest ? ['nodectl', 'exec', '--', ...tcpdump] : tcpdump };
+  return { container: point.container, argv: point.inGuest ? ['nodectl', 'exec', '--', ...tcpdump] : tcpdump };
 }
 
-async function find(running: RunningLab, where: string): Promise<CapturePoint> {
+async function findCapturePoint(running: RunningLab, location: string): Promise<CapturePoint> {
   const { lab, fabric } = running;
-  const [name = '', device] = where.split(':');
+  const [name = '', device] = location.split(':');
   if (device === undefined && lab.segments.some((s) => s.name === name))
     return { container: fabric.id, device: name, inGuest: false };
-  const container = await mustHaveNode(running, name);
-  const node = nodeOf(lab, name);
-  const card = node.interfaces.findIndex((i) => i.name === device || i.segment === device);
-  if (card >= 0) return { container: fabric.id, device: portName(name, card), inGuest: false };
-  const links = linksOf(node).map((l) => l.name);
-  const inside = ['any', 'lo', ...OPENERS, ...links];
-  if (device !== undefined && !inside.includes(device)) {
+  const container = await requireNodeContainer(running, name);
+  const node = getNode(lab, name);
+  const interfaceIndex = node.interfaces.findIndex((i) => i.name === device || i.segment === device);
+  if (interfaceIndex >= 0)
+    return { container: fabric.id, device: getFabricPortName(name, interfaceIndex), inGuest: false };
+  const links = getLinks(node).map((l) => l.name);
+  const nodeDevices = ['any', 'lo', ...DECAPSULATION_DEVICES, ...links];
+  if (device !== undefined && !nodeDevices.includes(device)) {
     throw new Failure('no-device', {
       node: name,
       device,

@@ -4,25 +4,26 @@ import { Failure } from '../failure.ts';
 import type { Capture } from './options.ts';
 
 /** tcpdump writes the pcap file header once it has started capturing. */
-const HEADER_BYTES = 24;
+const PCAP_HEADER_BYTES = 24;
 
 /** Wraps a tcpdump process, resolving once it is capturing. `interrupt` must make the process exit. */
-export async function capturing(run: ExecStream, interrupt: () => Promise<unknown>): Promise<Capture> {
-  let said = '';
-  run.stderr.setEncoding('utf8').on('data', (text: string) => {
-    said += text;
+export async function waitForCaptureStart(tcpdump: ExecStream, interrupt: () => Promise<unknown>): Promise<Capture> {
+  let stderr = '';
+  tcpdump.stderr.setEncoding('utf8').on('data', (text: string) => {
+    stderr += text;
   });
-  while (run.stdout.readableLength < HEADER_BYTES) {
-    if (run.stdout.readableEnded || run.stdout.destroyed) throw new Failure('capture-refused', { said: said.trim() });
-    await Promise.race([once(run.stdout, 'readable'), once(run.stdout, 'end')]);
+  while (tcpdump.stdout.readableLength < PCAP_HEADER_BYTES) {
+    if (tcpdump.stdout.readableEnded || tcpdump.stdout.destroyed)
+      throw new Failure('capture-refused', { said: stderr.trim() });
+    await Promise.race([once(tcpdump.stdout, 'readable'), once(tcpdump.stdout, 'end')]);
   }
   const stop = async () => {
     await interrupt();
   };
   const dispose = async () => {
     await stop();
-    run.stdout.resume(); // discard unread output
-    await run.exit;
+    tcpdump.stdout.resume(); // discard unread output
+    await tcpdump.exit;
   };
-  return { pcap: run.stdout, stop, [Symbol.asyncDispose]: dispose };
+  return { pcap: tcpdump.stdout, stop, [Symbol.asyncDispose]: dispose };
 }

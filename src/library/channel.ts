@@ -3,44 +3,44 @@ export class EventChannel<T> {
   readonly #listeners = new Set<(value: T | undefined) => void>();
   #ended = false;
 
-  constructor(always?: (value: T) => void) {
-    if (always) this.#listeners.add((value) => (value === undefined ? undefined : always(value)));
+  constructor(onValue?: (value: T) => void) {
+    if (onValue) this.#listeners.add((value) => (value === undefined ? undefined : onValue(value)));
   }
 
   readonly send = (value: T): void => {
-    for (const tell of this.#listeners) tell(value);
+    for (const listener of this.#listeners) listener(value);
   };
 
   /** Closes the channel. Values already queued are still delivered. */
   end(): void {
     this.#ended = true;
-    for (const tell of this.#listeners) tell(undefined);
+    for (const listener of this.#listeners) listener(undefined);
   }
 
   /** Iterates over values sent from now on, until the channel or the iterator is closed. */
   listen(): AsyncIterableIterator<T> {
-    const waiting: (T | undefined)[] = this.#ended ? [undefined] : [];
+    const queue: (T | undefined)[] = this.#ended ? [undefined] : [];
     let wake: () => void = () => undefined;
-    const tell = (value: T | undefined) => {
-      waiting.push(value);
+    const listener = (value: T | undefined) => {
+      queue.push(value);
       wake();
     };
-    this.#listeners.add(tell);
-    const leave = () => this.#listeners.delete(tell);
-    return (async function* heard() {
+    this.#listeners.add(listener);
+    const unsubscribe = () => this.#listeners.delete(listener);
+    return (async function* iterate() {
       try {
         for (;;) {
-          while (waiting.length > 0) {
-            const value = waiting.shift();
+          while (queue.length > 0) {
+            const value = queue.shift();
             if (value === undefined) return;
             yield value;
           }
-          await new Promise<void>((woken) => {
-            wake = woken;
+          await new Promise<void>((resolve) => {
+            wake = resolve;
           });
         }
       } finally {
-        leave();
+        unsubscribe();
       }
     })();
   }

@@ -1,18 +1,18 @@
 import { resolve } from 'node:path';
-import { adviceOn, findDeprecations } from '../advice/advise.ts';
-import { counted } from '../counted.ts';
-import { hugeMbOf } from '../drivers/index.ts';
+import { findDeprecations, lintLab } from '../advice/advise.ts';
+import { pluralize } from '../counted.ts';
+import { requiredHugePagesMb } from '../drivers/index.ts';
 import { Failure } from '../failure.ts';
-import { PLAIN, VERSIONED } from '../kernels/index.ts';
+import { CUSTOMIZABLE_KERNEL, HOST_KERNEL } from '../kernels/index.ts';
 import { formatDiagnostic } from '../lab/diagnostic.ts';
-import { labNames } from '../lab/names.ts';
+import { listLabNames } from '../lab/names.ts';
 import { findLabFile, readLabFile } from '../lab/read.ts';
-import { needsKernel } from '../layout/kernel-needs.ts';
+import { hasKernelRequirements } from '../layout/kernel-needs.ts';
 import type { Lab } from '../model/lab.ts';
 import type { DriverName, KernelChoice, PortBackend } from '../model/words.ts';
-import { adviceBrief } from '../output/advice.ts';
+import { summarizeLintWarnings } from '../output/advice.ts';
 import { warnDeprecatedInFile } from '../output/deprecation-warnings.ts';
-import { complain } from '../output/print.ts';
+import { printError } from '../output/print.ts';
 
 /** Command-line overrides for a lab. */
 export interface LabOptions {
@@ -34,7 +34,7 @@ export interface LabOptions {
 }
 
 /** Overrides LAB_DPVS, LAB_KEEPALIVED, LAB_QEMU and LAB_FRR with the corresponding options. */
-export function useBuild({
+export function applyBuildOverrides({
   dpvs,
   keepalived,
   qemu,
@@ -47,7 +47,7 @@ export function useBuild({
 }
 
 /** The name becomes part of container names. The lab file schema has the same rule. */
-function checkName(name: string): void {
+function validateLabName(name: string): void {
   if (!/^[a-z][a-z0-9-]{0,40}$/.test(name)) {
     throw new Failure('invalid-lab-name', { name });
   }
@@ -58,28 +58,30 @@ function checkName(name: string): void {
  * @throws Failure listing all errors in the file.
  */
 export function loadLab(argument: string, options: LabOptions = {}, { printWarnings = false } = {}): Lab {
-  useBuild(options);
-  if (options.name !== undefined) checkName(options.name);
+  applyBuildOverrides(options);
+  if (options.name !== undefined) validateLabName(options.name);
   const file = findLabFile(argument);
   const result = readLabFile(file, options);
   if (!result.ok)
     throw new Failure('invalid-lab-file', {
       mistakes: result.error.map(formatDiagnostic).join('\n'),
-      summary: `${counted(result.error.length, 'error')} in ${file}`,
+      summary: `${pluralize(result.error.length, 'error')} in ${file}`,
     });
   warnDeprecatedInFile(advises ? findDeprecations(result.value) : result.value.source.deprecations);
-  const brief = printWarnings ? adviceBrief(argument, adviceOn(result.value)) : '';
-  if (brief !== '') complain(brief);
-  const lab = { ...result.value.lab, ...(labNames().includes(argument) ? {} : { from: resolve(argument) }) };
+  const warnings = printWarnings ? summarizeLintWarnings(argument, lintLab(result.value)) : '';
+  if (warnings !== '') printError(warnings);
+  const lab = { ...result.value.lab, ...(listLabNames().includes(argument) ? {} : { from: resolve(argument) }) };
   // `--qemu` implies `--kernel qemu`.
-  const kernel = options.kernel ?? (options.qemu === undefined ? undefined : VERSIONED);
+  const kernel = options.kernel ?? (options.qemu === undefined ? undefined : CUSTOMIZABLE_KERNEL);
   if (kernel === undefined) return lab;
   // `--kernel` applies to nodes that need a kernel. It does not override a kernel set in the lab file, or one required
   // to pass NICs to a userspace program.
   return {
     ...lab,
     nodes: lab.nodes.map((n) =>
-      n.kernel === 'auto' && hugeMbOf(n) === undefined && (kernel === PLAIN || needsKernel(lab, n))
+      n.kernel === 'auto' &&
+      requiredHugePagesMb(n) === undefined &&
+      (kernel === HOST_KERNEL || hasKernelRequirements(lab, n))
         ? { ...n, kernel }
         : n,
     ),

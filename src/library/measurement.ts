@@ -1,8 +1,8 @@
 import { Failure } from '../failure.ts';
-import { faultIn } from '../faults/every.ts';
+import { parseFaultOrThrow } from '../faults/every.ts';
 import type { Lab } from '../model/lab.ts';
-import { clientOf, serviceOf } from '../model/lookup.ts';
-import { type FaultStep, MOST_FLOWS } from '../model/step.ts';
+import { getPrimaryClient, getService } from '../model/lookup.ts';
+import { type FaultStep, MAX_FLOWS } from '../model/step.ts';
 
 export interface MeasurementSpec {
   readonly fault: string;
@@ -16,21 +16,21 @@ export interface MeasurementSpec {
 }
 
 /** @throws Failure if `runs` or `flows` is out of range. */
-export function mustBeMeasurable({ runs, flows }: MeasurementSpec): void {
+export function validateMeasurement({ runs, flows }: MeasurementSpec): void {
   if (runs < 1 || !Number.isInteger(runs)) throw new Failure('too-few-runs', {});
-  if (flows < 1 || flows > MOST_FLOWS) throw new Failure('flows-out-of-range', { flows, most: MOST_FLOWS });
+  if (flows < 1 || flows > MAX_FLOWS) throw new Failure('flows-out-of-range', { flows, most: MAX_FLOWS });
 }
 
 /** @throws Failure if the service or a client does not exist. */
-export function stepOf(lab: Lab, options: MeasurementSpec): FaultStep {
+export function buildMeasurementStep(lab: Lab, options: MeasurementSpec): FaultStep {
   const service = options.service ?? lab.services[0]?.name;
   if (service === undefined || !lab.services.some((s) => s.name === service))
     throw new Failure('no-service', { lab: lab.name, service });
   return {
     kind: 'fault',
-    fault: faultIn(lab, options.fault),
+    fault: parseFaultOrThrow(lab, options.fault),
     service,
-    clients: askers(lab, service, options.clients),
+    clients: selectClients(lab, service, options.clients),
     flows: options.flows,
     sticks: false,
     outage: 'budget',
@@ -41,9 +41,9 @@ export function stepOf(lab: Lab, options: MeasurementSpec): FaultStep {
 }
 
 /** @throws Failure if a requested client does not exist. */
-function askers(lab: Lab, service: string, wanted: readonly string[] | undefined): readonly string[] {
+function selectClients(lab: Lab, service: string, requested: readonly string[] | undefined): readonly string[] {
   const clients = lab.nodes.filter((n) => n.kind === 'client').map((n) => n.name);
-  const stranger = wanted?.find((name) => !clients.includes(name));
-  if (stranger !== undefined) throw new Failure('no-client', { lab: lab.name, client: stranger, clients });
-  return wanted === undefined ? [clientOf(lab, serviceOf(lab, service)).name] : [...new Set(wanted)];
+  const unknownClient = requested?.find((name) => !clients.includes(name));
+  if (unknownClient !== undefined) throw new Failure('no-client', { lab: lab.name, client: unknownClient, clients });
+  return requested === undefined ? [getPrimaryClient(lab, getService(lab, service)).name] : [...new Set(requested)];
 }

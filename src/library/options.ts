@@ -105,7 +105,7 @@ export interface ExecResult {
  * Picks the options that override the lab file.
  * @internal
  */
-export function labOptions({
+export function pickLabOptions({
   name,
   kernel,
   driver,

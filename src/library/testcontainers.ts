@@ -2,10 +2,10 @@
 
 import { Failure } from '../failure.ts';
 import type { Lab as LabModel } from '../model/lab.ts';
-import { servedPorts } from '../model/lookup.ts';
+import { getRealServerPorts } from '../model/lookup.ts';
 import { Lab } from './lab.ts';
 import { loadLab } from './load-lab.ts';
-import { labOptions, type UpOptions } from './options.ts';
+import { pickLabOptions, type UpOptions } from './options.ts';
 
 /** A started container, as testcontainers returns it (`StartedTestContainer`). */
 export interface StartedContainer {
@@ -14,9 +14,9 @@ export interface StartedContainer {
 }
 
 /** The Testcontainers reaper uses this label to remove a session's containers. */
-const SESSION = 'org.testcontainers.session-id';
+const SESSION_LABEL = 'org.testcontainers.session-id';
 /** Short, because the container's own wait strategy has already passed. */
-const LISTENS_S = '5';
+const LISTEN_TIMEOUT_SECONDS = '5';
 
 type NodeRole = 'realserver' | 'client';
 
@@ -59,16 +59,16 @@ export class TestLab {
 
   /** Starts the lab. Real server containers must listen on their services' target ports. See `Lab.up` for errors. */
   async start(): Promise<Lab> {
-    const model = loadLab(this.#lab, labOptions(this.#options));
-    const places = placesOf(model, this.#guests);
-    const sessions = this.#guests.flatMap(({ container }) => container.getLabels()[SESSION] ?? []);
+    const model = loadLab(this.#lab, pickLabOptions(this.#options));
+    const containersByNode = assignContainers(model, this.#guests);
+    const sessions = this.#guests.flatMap(({ container }) => container.getLabels()[SESSION_LABEL] ?? []);
     const lab = await Lab.up(this.#lab, {
       ...this.#options,
-      containers: Object.fromEntries([...places].map(([node, container]) => [node, container.getId()])),
-      labels: { ...(sessions[0] === undefined ? {} : { [SESSION]: sessions[0] }), ...this.#options.labels },
+      containers: Object.fromEntries([...containersByNode].map(([node, container]) => [node, container.getId()])),
+      labels: { ...(sessions[0] === undefined ? {} : { [SESSION_LABEL]: sessions[0] }), ...this.#options.labels },
     });
     try {
-      await mustListen(lab, model, [...places.keys()]);
+      await assertListening(lab, model, [...containersByNode.keys()]);
       return lab;
     } catch (error) {
       await lab[Symbol.asyncDispose]();
@@ -78,24 +78,26 @@ export class TestLab {
 }
 
 /** Maps nodes to containers. A container with no explicit node gets the next free node of its kind. */
-function placesOf(lab: LabModel, guests: readonly Attachment[]): ReadonlyMap<string, StartedContainer> {
-  const places = new Map(guests.flatMap(({ node, container }) => (node === undefined ? [] : [[node, container]])));
-  for (const { kind, container, node } of guests) {
+function assignContainers(lab: LabModel, attachments: readonly Attachment[]): ReadonlyMap<string, StartedContainer> {
+  const containersByNode = new Map(
+    attachments.flatMap(({ node, container }) => (node === undefined ? [] : [[node, container]])),
+  );
+  for (const { kind, container, node } of attachments) {
     if (node !== undefined) continue;
     const nodes = lab.nodes.filter((n) => n.kind === kind).map((n) => n.name);
-    const free = nodes.find((n) => !places.has(n));
+    const free = nodes.find((n) => !containersByNode.has(n));
     if (free === undefined) throw new Failure('too-many-containers', { lab: lab.name, kind, nodes });
-    places.set(free, container);
+    containersByNode.set(free, container);
   }
-  return places;
+  return containersByNode;
 }
 
 /** @throws Failure if a container is not listening on a port that a service forwards to. */
-async function mustListen(lab: Lab, { services }: LabModel, nodes: readonly string[]): Promise<void> {
+async function assertListening(lab: Lab, { services }: LabModel, nodes: readonly string[]): Promise<void> {
   for (const service of services)
-    for (const real of service.reals.filter((r) => nodes.includes(r.node)))
-      for (const port of servedPorts(service, real).map((p) => `${service.protocol}:${p}`)) {
-        const { code } = await lab.exec(real.node, 'timeout', LISTENS_S, 'nodectl', 'await', port);
-        if (code !== 0) throw new Failure('container-silent', { node: real.node, port, service: service.name });
+    for (const realServer of service.reals.filter((r) => nodes.includes(r.node)))
+      for (const port of getRealServerPorts(service, realServer).map((p) => `${service.protocol}:${p}`)) {
+        const { code } = await lab.exec(realServer.node, 'timeout', LISTEN_TIMEOUT_SECONDS, 'nodectl', 'await', port);
+        if (code !== 0) throw new Failure('container-silent', { node: realServer.node, port, service: service.name });
       }
 }

@@ -1,27 +1,27 @@
-import { firstAnswers } from '../checks/answer.ts';
-import { driverOf } from '../drivers/index.ts';
+import { waitForFirstResponses } from '../checks/answer.ts';
+import { getDriver } from '../drivers/index.ts';
 import type { Engine } from '../engine/engine.ts';
-import { eachLine } from '../engine/line-reader.ts';
+import { forEachLine } from '../engine/line-reader.ts';
 import type { Event, EventSink } from '../events.ts';
-import { faultIn } from '../faults/every.ts';
+import { parseFaultOrThrow } from '../faults/every.ts';
 import { healAll } from '../faults/heal.ts';
-import { faults } from '../faults/index.ts';
+import { faultDefinitions } from '../faults/index.ts';
 import { parseFault } from '../faults/parse.ts';
 import { startLab } from '../faults/start.ts';
-import { injectToStay } from '../faults/stay.ts';
+import { injectPersistentFault } from '../faults/stay.ts';
 import type { Lab } from '../model/lab.ts';
 import { collectLabSecrets } from '../model/lab-secrets.ts';
-import { directors, realName } from '../model/lookup.ts';
-import { byCommand } from '../plan/changes.ts';
+import { getDirectors, getRealServerName } from '../model/lookup.ts';
+import { createCommandChange } from '../plan/changes.ts';
 import { LabExecutor } from '../plan/hand.ts';
 import { takeDown } from '../plan/lifecycle.ts';
-import { mustHaveNode, mustRun } from '../plan/observe.ts';
+import { requireNodeContainer, requireRunningLab } from '../plan/observe.ts';
 import type { UiRequest } from './asked.ts';
 import type { LogEntry, PageMessage } from './data.ts';
 import type { LabFiles } from './lab-files.ts';
 
-const START_MS = 60_000;
-const LOG_LINES = 300;
+const BOOT_TIMEOUT_MS = 60_000;
+const MAX_LOG_LINES = 300;
 
 export interface ActionContext {
   readonly engine: Engine;
@@ -34,8 +34,8 @@ export interface ActionContext {
    */
   readonly load: (argument: string) => Lab;
   /** Adds an entry to a lab's event log. Times use the engine's clock. */
-  readonly note: (lab: string, kind: LogEntry['kind'], text: string, at?: number) => void;
-  readonly mark: (lab: string, kind: 'fault' | 'heal', text: string, at: number) => void;
+  readonly note: (lab: string, kind: LogEntry['kind'], text: string, timeUs?: number) => void;
+  readonly mark: (lab: string, kind: 'fault' | 'heal', text: string, timeUs: number) => void;
   /** Pauses polling during `work`, because a partly started lab would appear broken. */
   readonly unwatched: <T>(lab: string, work: () => Promise<T>) => Promise<T>;
   /** Sends a message to the requesting page. */
@@ -47,106 +47,110 @@ type ActionHandlers = {
   readonly [K in Exclude<UiRequest['type'], 'watch' | 'test' | 'stop-test' | 'capture' | 'stop-capture'>]: Action<K>;
 };
 type Action<K extends UiRequest['type']> = (
-  asked: Extract<UiRequest, { type: K }>,
-  means: ActionContext,
+  request: Extract<UiRequest, { type: K }>,
+  context: ActionContext,
 ) => Promise<string>;
 
-export const actions: ActionHandlers = {
-  fault: async ({ lab, fault: text }, { engine, signal, mark }) => {
-    const hand = new LabExecutor(engine, await mustRun(engine, lab), signal);
-    const wanted = faultIn(hand.lab, text);
-    const at = await injectToStay(hand, wanted);
-    mark(lab, 'fault', text, at);
-    return faults[wanted.kind].words(wanted)[0];
+export const uiActions: ActionHandlers = {
+  fault: async ({ lab, fault: text }, { engine, signal, mark: addMarker }) => {
+    const executor = new LabExecutor(engine, await requireRunningLab(engine, lab), signal);
+    const fault = parseFaultOrThrow(executor.lab, text);
+    const timeUs = await injectPersistentFault(executor, fault);
+    addMarker(lab, 'fault', text, timeUs);
+    return faultDefinitions[fault.kind].words(fault)[0];
   },
 
-  heal: async ({ lab, fault: text }, { engine, signal, mark }) => {
-    const hand = new LabExecutor(engine, await mustRun(engine, lab), signal);
-    const parsed = text === undefined ? undefined : parseFault(text, hand.lab);
-    const done: string[] = [];
+  heal: async ({ lab, fault: text }, { engine, signal, mark: addMarker }) => {
+    const executor = new LabExecutor(engine, await requireRunningLab(engine, lab), signal);
+    const parsed = text === undefined ? undefined : parseFault(text, executor.lab);
+    const descriptions: string[] = [];
     // Other changes, such as a weight, cannot be healed individually, so they heal everything.
-    await healAll(hand, parsed?.ok ? parsed.value : undefined, START_MS, (healed) => {
-      done.push(healed.text);
-      if (text !== undefined && healed.at !== undefined) mark(lab, 'heal', `${text} healed`, healed.at);
+    await healAll(executor, parsed?.ok ? parsed.value : undefined, BOOT_TIMEOUT_MS, (healed) => {
+      descriptions.push(healed.text);
+      if (text !== undefined && healed.at !== undefined) addMarker(lab, 'heal', `${text} healed`, healed.at);
     });
-    return done.join('; ');
+    return descriptions.join('; ');
   },
 
   weight: async ({ lab, service: name, real: node, weight }, { engine, signal }) => {
-    const hand = new LabExecutor(engine, await mustRun(engine, lab), signal);
-    const service = hand.lab.services.find((s) => s.name === name);
-    const real = service?.reals.find((r) => realName(r) === node);
-    if (!service || !real) throw new Error(`${node} is not a real server of service ${name}`);
-    const running = directors(hand.lab).filter((d) => hand.running.nodes.get(d.name)?.running);
-    const set = running.map((director) => {
-      const control = driverOf(director).control((command) => hand.run(director.name, command), director);
-      const what = `weight of ${node} in ${name} on ${director.name}`;
+    const executor = new LabExecutor(engine, await requireRunningLab(engine, lab), signal);
+    const service = executor.lab.services.find((s) => s.name === name);
+    const realServer = service?.reals.find((r) => getRealServerName(r) === node);
+    if (!service || !realServer) throw new Error(`${node} is not a real server of service ${name}`);
+    const running = getDirectors(executor.lab).filter((d) => executor.running.nodes.get(d.name)?.running);
+    const updates = running.map((director) => {
+      const admin = getDriver(director).control((command) => executor.run(director.name, command), director);
+      const description = `weight of ${node} in ${name} on ${director.name}`;
       return {
         director: director.name,
-        command: control.setWeight(service, real, weight),
-        change: byCommand(what, director.name, control.restoreWeight(service, real, real.weight)),
+        command: admin.setWeight(service, realServer, weight),
+        change: createCommandChange(
+          description,
+          director.name,
+          admin.restoreWeight(service, realServer, realServer.weight),
+        ),
       };
     });
-    const changes = set.map((s) => s.change);
-    if (weight === real.weight) await hand.changes.undo(changes);
+    const changes = updates.map((s) => s.change);
+    if (weight === realServer.weight) await executor.changes.undo(changes);
     else
-      await hand.changes.make(changes, (steady) =>
-        Promise.all(set.map(({ director, command }) => steady.run(director, command))),
+      await executor.changes.make(changes, (uninterruptible) =>
+        Promise.all(updates.map(({ director, command }) => uninterruptible.run(director, command))),
       );
     return `set the weight of ${node} in ${name} to ${weight} on ${running.map((d) => d.name).join(' and ')}`;
   },
 
-  up: async ({ lab: name }, means) => {
-    const { engine, signal, files, load, tell, unwatched } = means;
-    const wanted = load(files.argumentOf(name));
-    const emit = telling(wanted.name, means);
-    if (wanted.name !== name) tell({ type: 'go', lab: wanted.name });
-    const { outcome, running } = await unwatched(wanted.name, () =>
-      startLab(engine, wanted, { emit, signal, recreate: false, bootDeadline: START_MS }),
+  up: async ({ lab: name }, context) => {
+    const { engine, signal, files, load, tell: send, unwatched: withWatchPaused } = context;
+    const model = load(files.argumentOf(name));
+    const emit = createLogEmitter(model.name, context);
+    if (model.name !== name) send({ type: 'go', lab: model.name });
+    const { outcome, running } = await withWatchPaused(model.name, () =>
+      startLab(engine, model, { emit, signal, recreate: false, bootDeadline: BOOT_TIMEOUT_MS }),
     );
-    if (outcome !== 'unchanged') await firstAnswers(engine, running, emit, signal);
-    return outcome === 'unchanged' ? `${wanted.name} is already running` : `${wanted.name} is up`;
+    if (outcome !== 'unchanged') await waitForFirstResponses(engine, running, emit, signal);
+    return outcome === 'unchanged' ? `${model.name} is already running` : `${model.name} is up`;
   },
 
-  down: async ({ lab }, means) => {
-    await takeDown(means.engine, lab, telling(lab, means));
+  down: async ({ lab }, context) => {
+    await takeDown(context.engine, lab, createLogEmitter(lab, context));
     return `${lab} is down`;
   },
 
-  logs: async ({ lab, node }, { engine, tell }) => {
-    const running = await mustRun(engine, lab);
-    const container = await mustHaveNode(running, node);
-    const stream = await engine.logs(container.id, { follow: false, tail: LOG_LINES, timestamps: false });
+  logs: async ({ lab, node }, { engine, tell: send }) => {
+    const running = await requireRunningLab(engine, lab);
+    const container = await requireNodeContainer(running, node);
+    const stream = await engine.logs(container.id, { follow: false, tail: MAX_LOG_LINES, timestamps: false });
     const lines: string[] = [];
-    eachLine(stream, (line) => lines.push(line));
-    await new Promise((ended) => stream.once('close', ended).once('end', ended));
-    tell({ type: 'output', lab, node, text: collectLabSecrets(running.lab).redact(lines.join('\n')) });
+    forEachLine(stream, (line) => lines.push(line));
+    await new Promise((resolve) => stream.once('close', resolve).once('end', resolve));
+    send({ type: 'output', lab, node, text: collectLabSecrets(running.lab).redact(lines.join('\n')) });
     return `last ${lines.length} log lines of ${node}`;
   },
 
-  edit: async ({ lab }, { files, tell }) => {
-    tell({ type: 'file', lab, file: files.read(lab) });
+  edit: async ({ lab }, { files, tell: send }) => {
+    send({ type: 'file', lab, file: files.read(lab) });
     return '';
   },
 
-  check: async ({ lab, id, text }, { files, tell }) => {
-    tell({ type: 'remarks', lab, text: id, remarks: files.check(lab, text) });
+  check: async ({ lab, id, text }, { files, tell: send }) => {
+    send({ type: 'remarks', lab, text: id, remarks: files.check(lab, text) });
     return '';
   },
 
-  save: async ({ id, lab, text, version, start }, means) => {
-    const file = means.files.save(lab, text, version);
-    means.tell({ type: 'file', lab, file });
-    return start ? actions.up({ type: 'up', id, lab }, means) : `saved ${file.path}`;
+  save: async ({ id, lab, text, version, start }, context) => {
+    const file = context.files.save(lab, text, version);
+    context.tell({ type: 'file', lab, file });
+    return start ? uiActions.up({ type: 'up', id, lab }, context) : `saved ${file.path}`;
   },
 };
 
 /** Returns an emitter that writes startup and shutdown events to the lab's event log. */
-function telling(lab: string, { note }: ActionContext): EventSink {
+function createLogEmitter(lab: string, { note: log }: ActionContext): EventSink {
   return (event: Event) => {
     if (event.type === 'node' && (event.state === 'ready' || event.state === 'failed'))
-      note(lab, 'node', `${event.node} is ${event.state}${event.detail === undefined ? '' : `: ${event.detail}`}`);
-    if (event.type === 'note' || event.type === 'wait') note(lab, 'told', event.text);
-    if (event.type === 'lab') note(lab, 'lab', `${lab} is ${event.state}: ${event.detail}`);
+      log(lab, 'node', `${event.node} is ${event.state}${event.detail === undefined ? '' : `: ${event.detail}`}`);
+    if (event.type === 'note' || event.type === 'wait') log(lab, 'told', event.text);
+    if (event.type === 'lab') log(lab, 'lab', `${lab} is ${event.state}: ${event.detail}`);
   };
 }

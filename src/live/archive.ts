@@ -7,9 +7,9 @@ import { pack } from 'tar-stream';
 import { getCopyMode } from '../permissions.ts';
 
 /** Streams a folder's files (not its subfolders) as a .tar.gz with the top-level folder `name`. */
-export function archive(folder: string, name: string): Readable {
+export function createTarball(folder: string, name: string): Readable {
   const tar = pack();
-  const fill = async () => {
+  const addFiles = async () => {
     for (const file of readdirSync(folder, { withFileTypes: true }).filter((e) => e.isFile())) {
       const path = join(folder, file.name);
       const { size, mtime, mode } = statSync(path);
@@ -20,8 +20,8 @@ export function archive(folder: string, name: string): Readable {
     }
     tar.finalize();
   };
-  fill().catch((error: Error) => tar.destroy(error));
-  const packed = createGzip();
-  pipeline(tar, packed).catch((error: Error) => packed.destroy(error));
-  return packed;
+  addFiles().catch((error: Error) => tar.destroy(error));
+  const gzip = createGzip();
+  pipeline(tar, gzip).catch((error: Error) => gzip.destroy(error));
+  return gzip;
 }

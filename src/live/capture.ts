@@ -1,16 +1,16 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Engine } from '../engine/engine.ts';
-import { openWire, type PacketCapture } from '../fabric/capture.ts';
+import { type PacketCapture, startPacketCapture } from '../fabric/capture.ts';
 import { collectLabSecrets } from '../model/lab-secrets.ts';
 import { createRedactingSink } from '../net/pcap.ts';
 import type { FramePage } from '../page/data.ts';
-import { decoded } from '../page/frames.ts';
-import { mustRun } from '../plan/observe.ts';
+import { toFramePage } from '../page/frames.ts';
+import { requireRunningLab } from '../plan/observe.ts';
 
-const EVERY_MS = 250;
-const MOST = 20_000;
-const ALL = 'greater 0';
+const FLUSH_INTERVAL_MS = 250;
+const MAX_PACKETS = 20_000;
+const MATCH_ALL_FILTER = 'greater 0';
 
 /** Captures and decodes a segment's packets for the live UI. */
 export class LiveCapture {
@@ -21,12 +21,16 @@ export class LiveCapture {
   readonly done: Promise<void>;
 
   private constructor(
-    { id, wire, bytes }: { readonly id: string; readonly wire: PacketCapture; readonly bytes: readonly Buffer[] },
-    work: (wire: PacketCapture, signal: AbortSignal) => Promise<void>,
+    {
+      id,
+      wire: capture,
+      bytes,
+    }: { readonly id: string; readonly wire: PacketCapture; readonly bytes: readonly Buffer[] },
+    work: (capture: PacketCapture, signal: AbortSignal) => Promise<void>,
   ) {
     this.id = id;
     this.#bytes = bytes;
-    this.done = work(wire, this.#stop.signal).finally(() => wire.close());
+    this.done = work(capture, this.#stop.signal).finally(() => capture.close());
   }
 
   /**
@@ -38,27 +42,28 @@ export class LiveCapture {
     engine: Engine,
     name: string,
     { segment, filter }: { readonly segment: string; readonly filter: string },
-    tell: (captured: { readonly id: string; readonly frames: readonly FramePage[]; readonly runs: boolean }) => void,
+    onPackets: (batch: { readonly id: string; readonly frames: readonly FramePage[]; readonly runs: boolean }) => void,
   ): Promise<LiveCapture> {
-    const { lab, fabric } = await mustRun(engine, name);
+    const { lab, fabric } = await requireRunningLab(engine, name);
     if (!lab.segments.some((s) => s.name === segment)) throw new Error(`there is no segment "${segment}" in ${name}`);
-    const words = ['--', filter.trim() === '' ? ALL : filter];
+    const filterArgs = ['--', filter.trim() === '' ? MATCH_ALL_FILTER : filter];
     const bytes: Buffer[] = [];
     const id = randomUUID();
     const savePackets = createRedactingSink((_, chunk) => bytes.push(chunk), collectLabSecrets(lab));
-    const wire = await openWire(engine, fabric.id, [segment], savePackets, { filter: words });
-    return new LiveCapture({ id, wire, bytes }, async (captured, signal) => {
-      let [zero, count, next] = [0, 0, 0];
-      while (!signal.aborted && !captured.ended && count < MOST) {
-        const packets = captured.since(next).filter((p) => p.kind !== 'mark');
-        zero ||= packets[0]?.at ?? 0;
-        next = captured.newest + 1;
-        captured.forget(next);
+    const capture = await startPacketCapture(engine, fabric.id, [segment], savePackets, { filter: filterArgs });
+    return new LiveCapture({ id, wire: capture, bytes }, async (source, signal) => {
+      let [originUs, count, nextUs] = [0, 0, 0];
+      while (!signal.aborted && !source.ended && count < MAX_PACKETS) {
+        const packets = source.since(nextUs).filter((p) => p.kind !== 'mark');
+        originUs ||= packets[0]?.at ?? 0;
+        nextUs = source.newest + 1;
+        source.forget(nextUs);
         count += packets.length;
-        if (packets.length > 0) tell({ id, frames: packets.map((p) => decoded(lab, p, { zero })), runs: true });
-        await delay(EVERY_MS, undefined, { signal }).catch(() => undefined); // aborted by stop()
+        if (packets.length > 0)
+          onPackets({ id, frames: packets.map((p) => toFramePage(lab, p, { zero: originUs })), runs: true });
+        await delay(FLUSH_INTERVAL_MS, undefined, { signal }).catch(() => undefined); // aborted by stop()
       }
-      tell({ id, frames: [], runs: false });
+      onPackets({ id, frames: [], runs: false });
     });
   }
 

@@ -3,73 +3,83 @@ import type { LiveService, LiveState, LogEntry } from './data.ts';
 type Change = Pick<LogEntry, 'kind' | 'text'>;
 
 /** Describes the differences between two polls of a lab, for the event log and `lab watch`. */
-export function changesBetween(before: LiveState | undefined, after: LiveState): readonly Change[] {
-  const isOther = before?.trouble !== after.trouble;
+export function describeStateChanges(before: LiveState | undefined, after: LiveState): readonly Change[] {
+  const problemChanged = before?.trouble !== after.trouble;
   if (!before && after.up === 'gone') return [{ kind: 'lab', text: 'the lab is not running' }];
-  if (!before || before.up !== after.up || (isOther && after.up !== 'running'))
-    return [{ kind: 'lab', text: upWords(after) }, ...(after.up === 'running' ? firstWords(before, after) : [])];
+  if (!before || before.up !== after.up || (problemChanged && after.up !== 'running'))
+    return [
+      { kind: 'lab', text: describeLabStatus(after) },
+      ...(after.up === 'running' ? describeInitialState(before, after) : []),
+    ];
   return [
-    ...(isOther ? [{ kind: 'lab', text: upWords(after) } as const] : []),
+    ...(problemChanged ? [{ kind: 'lab', text: describeLabStatus(after) } as const] : []),
     ...after.nodes.flatMap((node): Change[] => {
       const old = before.nodes.find((n) => n.name === node.name);
       return old && old.state !== node.state ? [{ kind: 'node', text: `${node.name} is ${node.state}` }] : [];
     }),
     ...after.masters.flatMap(({ instance, nodes }): Change[] => {
       const old = before.masters.find((m) => m.instance === instance);
-      return old && old.nodes.join() !== nodes.join() ? [{ kind: 'master', text: masterWords(instance, nodes) }] : [];
+      return old && old.nodes.join() !== nodes.join()
+        ? [{ kind: 'master', text: describeInstanceMasters(instance, nodes) }]
+        : [];
     }),
-    ...faultChanges(before.active, after.active),
+    ...describeFaultChanges(before.active, after.active),
     ...after.tables.flatMap(({ node, services }) =>
       services.flatMap((service): Change[] => {
         const old = before.tables.find((t) => t.node === node)?.services.find((s) => s.entry === service.entry);
-        return old ? serverChanges(node, old, service).map((text) => ({ kind: 'table', text })) : [];
+        return old ? describeRealServerChanges(node, old, service).map((text) => ({ kind: 'table', text })) : [];
       }),
     ),
   ];
 }
 
-export function masterWords(instance: string, nodes: readonly string[]): string {
+export function describeInstanceMasters(instance: string, nodes: readonly string[]): string {
   if (nodes.length === 0) return `${instance} has no master`;
   return nodes.length === 1
     ? `${nodes[0]} is master of ${instance}`
     : `${nodes.join(' and ')} are masters of ${instance}`;
 }
 
-function upWords({ up, trouble }: LiveState): string {
-  const words = {
+function describeLabStatus({ up: status, trouble: problem }: LiveState): string {
+  const description = {
     running: 'the lab is running',
     broken: 'the lab is broken',
     gone: 'the lab was removed',
     unknown: 'unknown',
-  }[up];
-  if (up === 'unknown') return trouble ?? words;
-  if (trouble === undefined) return words;
-  return up === 'running' ? trouble : `${words}: ${trouble}`;
+  }[status];
+  if (status === 'unknown') return problem ?? description;
+  if (problem === undefined) return description;
+  return status === 'running' ? problem : `${description}: ${problem}`;
 }
 
 /** When a lab appears or reappears, reports its masters and the faults injected or healed in the meantime. */
-function firstWords(before: LiveState | undefined, { masters, active }: LiveState): readonly Change[] {
+function describeInitialState(
+  before: LiveState | undefined,
+  { masters, active: activeChanges }: LiveState,
+): readonly Change[] {
   return [
     ...masters
       .filter((m) => m.nodes.length > 0)
-      .map((m): Change => ({ kind: 'master', text: masterWords(m.instance, m.nodes) })),
-    ...faultChanges(before?.active ?? [], active),
+      .map((m): Change => ({ kind: 'master', text: describeInstanceMasters(m.instance, m.nodes) })),
+    ...describeFaultChanges(before?.active ?? [], activeChanges),
   ];
 }
 
-function faultChanges(before: readonly string[], after: readonly string[]): readonly Change[] {
+function describeFaultChanges(before: readonly string[], after: readonly string[]): readonly Change[] {
   return [
-    ...missingIn(before, after).map((text): Change => ({ kind: 'fault', text: `${text} is active` })),
-    ...missingIn(after, before).map((text): Change => ({ kind: 'heal', text: `${text} is healed` })),
+    ...findAdded(before, after).map((text): Change => ({ kind: 'fault', text: `${text} is active` })),
+    ...findAdded(after, before).map((text): Change => ({ kind: 'heal', text: `${text} is healed` })),
   ];
 }
 
-function serverChanges(director: string, before: LiveService, after: LiveService): readonly string[] {
-  const of = (service: LiveService, address: string) => service.reals.find((r) => r.address === address);
+function describeRealServerChanges(director: string, before: LiveService, after: LiveService): readonly string[] {
+  const findRealServer = (service: LiveService, address: string) => service.reals.find((r) => r.address === address);
   return [
-    ...before.reals.filter((r) => !of(after, r.address)).map((r) => `${director} removed ${r.node} from ${after.name}`),
+    ...before.reals
+      .filter((r) => !findRealServer(after, r.address))
+      .map((r) => `${director} removed ${r.node} from ${after.name}`),
     ...after.reals.flatMap((r) => {
-      const old = of(before, r.address);
+      const old = findRealServer(before, r.address);
       if (!old) return [`${director} added ${r.node} to ${after.name} with weight ${r.weight}`];
       return old.weight === r.weight
         ? []
@@ -78,6 +88,6 @@ function serverChanges(director: string, before: LiveService, after: LiveService
   ];
 }
 
-function missingIn(before: readonly string[], after: readonly string[]): readonly string[] {
+function findAdded(before: readonly string[], after: readonly string[]): readonly string[] {
   return after.filter((text) => !before.includes(text));
 }

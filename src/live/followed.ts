@@ -1,11 +1,11 @@
 import type { TableWatchCommand } from '../drivers/driver.ts';
 import type { ServiceTable } from '../drivers/service-table.ts';
 import type { ExecStream } from '../engine/engine.ts';
-import { eachLine } from '../engine/line-reader.ts';
+import { forEachLine } from '../engine/line-reader.ts';
 import { type LabExecutor, ObservationError } from '../plan/hand.ts';
 
 /** Directors print their table every second; after this long without one, the director is unresponsive. */
-const SILENT_MS = 3000;
+const SILENCE_TIMEOUT_MS = 3000;
 
 interface TableStream {
   readonly run: ExecStream | undefined;
@@ -29,63 +29,67 @@ export class ServiceTableStreams {
    * Returns a running director's latest table, waiting for the first if needed. Returns undefined if it is
    * unresponsive.
    */
-  async table(hand: LabExecutor, node: string, followed: TableWatchCommand): Promise<ServiceTable | undefined> {
-    const following = this.#each.get(node) ?? (await this.#follow(hand, node, followed));
-    await following.first;
-    return following.table;
+  async table(executor: LabExecutor, node: string, source: TableWatchCommand): Promise<ServiceTable | undefined> {
+    const stream = this.#each.get(node) ?? (await this.#follow(executor, node, source));
+    await stream.first;
+    return stream.table;
   }
 
-  async #follow(hand: LabExecutor, node: string, { command, read }: TableWatchCommand): Promise<TableStream> {
-    const run = await hand.spawn(node, command).catch(() => undefined); // the node has just exited; the next poll will notice
+  async #follow(
+    executor: LabExecutor,
+    node: string,
+    { command, read: parse }: TableWatchCommand,
+  ): Promise<TableStream> {
+    const run = await executor.spawn(node, command).catch(() => undefined); // the node has just exited; the next poll will notice
     if (this.#closed) run?.stdin.end(); // closed while spawning
-    let began = () => {};
-    const first = new Promise<void>((resolve) => {
-      began = resolve;
+    let markReady = () => {};
+    const ready = new Promise<void>((resolve) => {
+      markReady = resolve;
     });
-    const following: TableStream = { run, first, table: undefined };
-    this.#each.set(node, following);
-    const take = (table: ServiceTable | undefined) => {
-      const news = table !== undefined || following.table !== undefined;
-      following.table = table;
-      began();
-      if (news && this.#each.get(node) === following) this.#onTable(node, table);
+    const stream: TableStream = { run, first: ready, table: undefined };
+    this.#each.set(node, stream);
+    const update = (table: ServiceTable | undefined) => {
+      const shouldNotify = table !== undefined || stream.table !== undefined;
+      stream.table = table;
+      markReady();
+      if (shouldNotify && this.#each.get(node) === stream) this.#onTable(node, table);
     };
-    const silence = setTimeout(() => take(undefined), SILENT_MS).unref();
-    const over = () => {
-      clearTimeout(silence);
-      take(undefined);
-      if (this.#each.get(node) === following) this.#each.delete(node);
+    const silenceTimer = setTimeout(() => update(undefined), SILENCE_TIMEOUT_MS).unref();
+    const onExit = () => {
+      clearTimeout(silenceTimer);
+      update(undefined);
+      if (this.#each.get(node) === stream) this.#each.delete(node);
     };
     if (!run) {
-      over();
-      return following;
+      onExit();
+      return stream;
     }
     let lines: string[] = [];
-    eachLine(run.stdout, (line) => {
+    forEachLine(run.stdout, (line) => {
       if (line !== '') {
         lines.push(line);
         return;
       }
-      silence.refresh();
-      take(readable(read, node, lines.join('\n')));
+      silenceTimer.refresh();
+      update(tryParseTable(parse, node, lines.join('\n')));
       lines = [];
     });
     run.stderr.resume();
-    run.exit.then(over, over);
-    return following;
+    run.exit.then(onExit, onExit);
+    return stream;
   }
 
   /** Stops the processes. */
   close(): void {
     this.#closed = true;
-    const all = [...this.#each.values()];
+    const streams = [...this.#each.values()];
     this.#each.clear();
-    for (const { run } of all) run?.stdin.end();
+    for (const { run } of streams) run?.stdin.end();
   }
 }
 
 /** Returns undefined if the output is not a service table. */
-function readable(read: TableWatchCommand['read'], director: string, text: string): ServiceTable | undefined {
+function tryParseTable(read: TableWatchCommand['read'], director: string, text: string): ServiceTable | undefined {
   try {
     return { ...read(text), director };
   } catch (error) {

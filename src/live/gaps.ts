@@ -2,8 +2,8 @@ import { formatMs } from '../net/duration.ts';
 import type { ProbeSample } from '../scenario/outage.ts';
 
 /** The consecutive failures that start a gap, and the consecutive successes that end it. */
-const LOST = 2;
-const ANSWERED = 3;
+const FAILURE_THRESHOLD = 2;
+const RECOVERY_THRESHOLD = 3;
 
 /**
  * Detects service gaps in a client's probe samples. A gap lasts from the start of the first failed connection to the
@@ -26,15 +26,15 @@ export class GapDetector {
     if (!ok) {
       this.#answered = 0;
       this.#since ??= at;
-      if (++this.#lost < LOST || this.#reported) return undefined;
+      if (++this.#lost < FAILURE_THRESHOLD || this.#reported) return undefined;
       this.#reported = true;
       return { at: this.#since, text: `${this.#client} is getting no response` };
     }
     if (this.#since === undefined || at < this.#since) return undefined;
     if (this.#answered++ === 0) this.#again = at;
-    if (this.#answered < ANSWERED) return undefined;
+    if (this.#answered < RECOVERY_THRESHOLD) return undefined;
     const lost = this.#lost;
-    const gap = this.#again - this.#since;
+    const gapUs = this.#again - this.#since;
     const reported = this.#reported;
     this.#lost = 0;
     this.#since = undefined;
@@ -43,7 +43,7 @@ export class GapDetector {
     if (!reported) return undefined;
     return {
       at: this.#again,
-      text: `${this.#client} is getting responses again: ${lost} lost in ${formatMs(gap / 1000)}`,
+      text: `${this.#client} is getting responses again: ${lost} lost in ${formatMs(gapUs / 1000)}`,
     };
   }
 }

@@ -4,10 +4,10 @@ import type { IncomingHttpHeaders } from 'node:http';
 /**
  * The WebSocket subprotocol. The token is sent as a second subprotocol, because browsers cannot set WebSocket headers.
  */
-export const PROTOCOL = 'lvslab';
+export const WEBSOCKET_PROTOCOL = 'lvslab';
 
 /** For example `/file/report/NAME/report.html` or `/file/capture/ID`. */
-export const FILES = '/file/';
+export const DOWNLOAD_PATH_PREFIX = '/file/';
 
 /** The parts of a request that access control uses. */
 export interface GuardedRequest {
@@ -27,8 +27,8 @@ export interface RequestRejection {
  * rebinding) and Origin must match it. Everything except the page itself requires the token: the page contains no lab
  * data, and browsers never send the URL fragment that holds the token.
  */
-export function refused(
-  { method, path, headers, socket }: GuardedRequest,
+export function checkRequestAccess(
+  { method, path, headers, socket: isWebSocket }: GuardedRequest,
   port: number,
   token: string,
 ): RequestRejection | undefined {
@@ -36,32 +36,32 @@ export function refused(
   const host = headers.host ?? '';
   if (!hosts.includes(host)) return { status: 403, why: `the Host header must be ${hosts[0]}` };
   const { origin } = headers;
-  if (origin === undefined ? socket : origin !== `http://${host}`)
+  if (origin === undefined ? isWebSocket : origin !== `http://${host}`)
     return { status: 403, why: 'the Origin header does not match this server' };
   const site = headers['sec-fetch-site'];
   // The browser arrives from a local redirect file, which counts as another site. The page itself contains no data.
-  const opensPage = !socket && path === '/' && headers['sec-fetch-dest'] === 'document';
+  const opensPage = !isWebSocket && path === '/' && headers['sec-fetch-dest'] === 'document';
   if (!opensPage && site !== undefined && site !== 'same-origin' && site !== 'none')
     return { status: 403, why: 'cross-site requests are not allowed' };
-  if (!socket && path === '/') return method === 'GET' ? undefined : { status: 405, why: 'only GET is allowed' };
-  if (!isToken(socket ? offered(headers) : bearer(headers), token))
+  if (!isWebSocket && path === '/') return method === 'GET' ? undefined : { status: 405, why: 'only GET is allowed' };
+  if (!tokensMatch(isWebSocket ? getWebSocketToken(headers) : getBearerToken(headers), token))
     return { status: 401, why: 'the token is missing or invalid; open the URL that `lab ui` printed' };
-  const there = socket ? path === '/live' : path.startsWith(FILES);
-  if (!there) return { status: 404, why: 'not found' };
+  const isKnownPath = isWebSocket ? path === '/live' : path.startsWith(DOWNLOAD_PATH_PREFIX);
+  if (!isKnownPath) return { status: 404, why: 'not found' };
   return method === 'GET' ? undefined : { status: 405, why: 'only GET is allowed' };
 }
 
-function offered(headers: IncomingHttpHeaders): string {
-  const words = (headers['sec-websocket-protocol'] ?? '').split(',').map((word) => word.trim());
-  return words[0] === PROTOCOL && words.length === 2 ? (words[1] ?? '') : '';
+function getWebSocketToken(headers: IncomingHttpHeaders): string {
+  const protocols = (headers['sec-websocket-protocol'] ?? '').split(',').map((word) => word.trim());
+  return protocols[0] === WEBSOCKET_PROTOCOL && protocols.length === 2 ? (protocols[1] ?? '') : '';
 }
 
-function bearer(headers: IncomingHttpHeaders): string {
+function getBearerToken(headers: IncomingHttpHeaders): string {
   return /^Bearer (\S+)$/.exec(headers.authorization ?? '')?.[1] ?? '';
 }
 
 /** Compares in constant time. */
-function isToken(given: string, token: string): boolean {
-  const [a, b] = [Buffer.from(given), Buffer.from(token)];
+function tokensMatch(candidate: string, token: string): boolean {
+  const [a, b] = [Buffer.from(candidate), Buffer.from(token)];
   return a.length === b.length && timingSafeEqual(a, b);
 }

@@ -4,17 +4,17 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ContainerEvent, Engine } from '../engine/engine.ts';
-import { eventually } from '../eventually.ts';
+import { pollUntil } from '../eventually.ts';
 import { LABEL } from '../model/docker-labels.ts';
 import type { Lab } from '../model/lab.ts';
 import { PAGE_FILE } from '../page/write.ts';
-import { observeAll, stateOf } from '../plan/observe.ts';
-import { type ActionContext, actions } from './actions.ts';
-import { archive } from './archive.ts';
-import { readAsked, type UiRequest } from './asked.ts';
+import { describeDeploymentState, listDeployments } from '../plan/observe.ts';
+import { type ActionContext, uiActions } from './actions.ts';
+import { createTarball } from './archive.ts';
+import { parseUiRequest, type UiRequest } from './asked.ts';
 import { LiveCapture } from './capture.ts';
 import type { LogEntry, PageMessage } from './data.ts';
-import { FILES } from './guard.ts';
+import { DOWNLOAD_PATH_PREFIX } from './guard.ts';
 import type { LabFiles } from './lab-files.ts';
 import { WakeableTimer } from './nudge.ts';
 import { ShellSessions } from './shells.ts';
@@ -24,14 +24,14 @@ import { LabWatcher } from './watch.ts';
 /**
  * Polling intervals for the list of labs: with engine events, without them, and the minimum during a burst of changes.
  */
-const TOLD_MS = 10_000;
-const LABS_MS = 2000;
-const LEAST_MS = 250;
+const SUBSCRIBED_POLL_INTERVAL_MS = 10_000;
+const POLL_INTERVAL_MS = 2000;
+const MIN_POLL_INTERVAL_MS = 250;
 /** How long to keep watching a lab after its last viewer leaves, so that the event log survives a page reload. */
 const LINGER_MS = 20_000;
 
 /** Requests whose result goes only to the sender, not to the shared event log. */
-const QUIET: readonly UiRequest['type'][] = ['watch', 'logs', 'capture', 'stop-capture', 'edit', 'check'];
+const UNLOGGED_REQUESTS: readonly UiRequest['type'][] = ['watch', 'logs', 'capture', 'stop-capture', 'edit', 'check'];
 
 /** A connected browser page. */
 export interface Viewer {
@@ -89,59 +89,59 @@ export class UiHub {
 
   /** Opens a connected page's latest capture, or a lab's latest test report, by URL path. */
   file(path: string): Readable | undefined {
-    const [kind, name = '', file = ''] = path.slice(FILES.length).split('/');
+    const [kind, name = '', file = ''] = path.slice(DOWNLOAD_PATH_PREFIX.length).split('/');
     if (kind === 'capture') {
       const capture = [...this.#captures.values()].find((c) => c.id === name);
       return capture && Readable.from([capture.pcap]);
     }
     const folder = kind === 'report' ? this.#tests.get(name)?.report : undefined;
     if (folder === undefined) return undefined;
-    return file === PAGE_FILE ? createReadStream(join(folder, PAGE_FILE)) : archive(folder, name);
+    return file === PAGE_FILE ? createReadStream(join(folder, PAGE_FILE)) : createTarball(folder, name);
   }
 
   /** Handles a request from a page and sends the result. */
   async hear(viewer: Viewer, text: string): Promise<void> {
-    const read = readAsked(text);
-    if (!read.ok) return viewer.tell({ type: 'done', id: -1, ok: false, text: `invalid request: ${read.error}` });
-    const { value: asked } = read;
-    if ('shell' in asked) return this.#shells.get(viewer)?.hear(asked);
-    const doing = this.#answer(viewer, asked);
-    this.#under.add(doing);
-    await doing;
-    this.#under.delete(doing);
+    const parsed = parseUiRequest(text);
+    if (!parsed.ok) return viewer.tell({ type: 'done', id: -1, ok: false, text: `invalid request: ${parsed.error}` });
+    const { value: request } = parsed;
+    if ('shell' in request) return this.#shells.get(viewer)?.hear(request);
+    const handling = this.#answer(viewer, request);
+    this.#under.add(handling);
+    await handling;
+    this.#under.delete(handling);
   }
 
-  async #answer(viewer: Viewer, asked: UiRequest): Promise<void> {
-    const { id, lab, type } = asked;
-    if (!QUIET.includes(type)) this.#watches.get(lab)?.stir();
-    const done = await this.#do(viewer, asked).then(
+  async #answer(viewer: Viewer, request: UiRequest): Promise<void> {
+    const { id, lab, type } = request;
+    if (!UNLOGGED_REQUESTS.includes(type)) this.#watches.get(lab)?.stir();
+    const result = await this.#do(viewer, request).then(
       (text) => ({ ok: true, text, note: text }),
       ({ message: text }: Error) => ({ ok: false, text, note: `${type}: ${text}` }),
     );
-    viewer.tell({ type: 'done', id, ok: done.ok, text: done.text });
-    if (QUIET.includes(type)) return;
-    this.#watches.get(lab)?.note('told', done.note);
+    viewer.tell({ type: 'done', id, ok: result.ok, text: result.text });
+    if (UNLOGGED_REQUESTS.includes(type)) return;
+    this.#watches.get(lab)?.note('told', result.note);
     this.#watches.get(lab)?.nudge();
     this.#next.nudge();
   }
 
-  async #do(viewer: Viewer, asked: UiRequest): Promise<string> {
-    switch (asked.type) {
+  async #do(viewer: Viewer, request: UiRequest): Promise<string> {
+    switch (request.type) {
       case 'watch':
-        return this.#watch(viewer, asked.lab);
+        return this.#watch(viewer, request.lab);
       case 'test':
-        return this.#test(asked.lab);
+        return this.#test(request.lab);
       case 'capture':
-        return this.#capture(viewer, asked);
+        return this.#capture(viewer, request);
       case 'stop-capture':
         await this.#captures.get(viewer)?.stop();
         return 'capture stopped';
       case 'stop-test':
-        this.#tests.get(asked.lab)?.stop();
+        this.#tests.get(request.lab)?.stop();
         return 'stopping the test';
       default: {
-        const action = actions[asked.type] as (asked: UiRequest, means: ActionContext) => Promise<string>;
-        return action(asked, this.#means(viewer));
+        const action = uiActions[request.type] as (request: UiRequest, context: ActionContext) => Promise<string>;
+        return action(request, this.#means(viewer));
       }
     }
   }
@@ -150,22 +150,22 @@ export class UiHub {
     const { engine, signal, files, load } = this.#options;
     return {
       ...{ engine, signal, files, load, tell: viewer.tell },
-      note: (lab: string, kind: LogEntry['kind'], text: string, at?: number) =>
-        this.#watches.get(lab)?.note(kind, text, at),
+      note: (lab: string, kind: LogEntry['kind'], text: string, timeUs?: number) =>
+        this.#watches.get(lab)?.note(kind, text, timeUs),
       unwatched: (lab, work) => {
         this.#away.add(lab);
         return work().finally(() => this.#away.delete(lab));
       },
-      mark: (lab, kind, text, at) => this.#watches.get(lab)?.mark(kind, text, at),
+      mark: (lab, kind, text, timeUs) => this.#watches.get(lab)?.mark(kind, text, timeUs),
     };
   }
 
   #watch(viewer: Viewer, lab: string): string {
-    const before = this.#viewers.get(viewer);
+    const previousLab = this.#viewers.get(viewer);
     this.#viewers.set(viewer, lab);
-    if (before !== lab) void this.#unwatch(before);
-    const watch = this.#watches.get(lab) ?? this.#newWatch(lab);
-    for (const message of watch.all()) viewer.tell(message);
+    if (previousLab !== lab) void this.#unwatch(previousLab);
+    const watcher = this.#watches.get(lab) ?? this.#newWatch(lab);
+    for (const message of watcher.all()) viewer.tell(message);
     const test = this.#tests.get(lab);
     if (test) viewer.tell({ type: 'test', lab, test: test.view });
     return '';
@@ -173,48 +173,48 @@ export class UiHub {
 
   #newWatch(lab: string): LabWatcher {
     const { engine, probe } = this.#options;
-    const watch = new LabWatcher(engine, lab, {
+    const watcher = new LabWatcher(engine, lab, {
       probe,
       tell: (message) => this.#tellOf(lab, message),
       away: () => this.#away.has(lab),
     });
-    this.#watches.set(lab, watch);
-    watch.testing = this.#tests.get(lab)?.view.runs ?? false;
-    return watch;
+    this.#watches.set(lab, watcher);
+    watcher.testing = this.#tests.get(lab)?.view.runs ?? false;
+    return watcher;
   }
 
   /** Stops a lab's watcher unless it has a viewer again within `LINGER_MS`. */
   async #unwatch(lab: string | undefined): Promise<void> {
     if (lab === undefined) return;
-    const back = () => ([...this.#viewers.values()].includes(lab) ? true : undefined);
+    const hasViewer = () => ([...this.#viewers.values()].includes(lab) ? true : undefined);
     const { signal } = this.#stop;
-    const stays = await eventually(back, { within: LINGER_MS, every: 250, signal }).catch(() => true); // `close` stops the watcher itself
-    const watch = this.#watches.get(lab);
-    if (stays || !watch) return;
+    const keepWatching = await pollUntil(hasViewer, { within: LINGER_MS, every: 250, signal }).catch(() => true); // `close` stops the watcher itself
+    const watcher = this.#watches.get(lab);
+    if (keepWatching || !watcher) return;
     this.#watches.delete(lab);
-    await watch.stop();
+    await watcher.stop();
   }
 
   async #test(lab: string): Promise<string> {
     if (this.#tests.get(lab)?.view.runs) throw new Error(`a test of ${lab} is already running`);
     const test = new LabTest((view) => {
       this.#tellOf(lab, { type: 'test', lab, test: view });
-      const watch = this.#watches.get(lab);
-      if (watch && !view.runs) watch.testing = false;
+      const watcher = this.#watches.get(lab);
+      if (watcher && !view.runs) watcher.testing = false;
     });
     this.#tests.get(lab)?.forget();
     this.#tests.set(lab, test);
-    const watch = this.#watches.get(lab);
-    if (watch) watch.testing = true;
+    const watcher = this.#watches.get(lab);
+    if (watcher) watcher.testing = true;
     return `test of ${lab}: ${await test.run(this.#options.engine, lab)}`;
   }
 
   /** Starts a capture for a page, replacing its previous one. */
-  async #capture(viewer: Viewer, asked: Extract<UiRequest, { type: 'capture' }>): Promise<string> {
-    const { lab, segment } = asked;
+  async #capture(viewer: Viewer, request: Extract<UiRequest, { type: 'capture' }>): Promise<string> {
+    const { lab, segment } = request;
     await this.#captures.get(viewer)?.stop();
-    const capture = await LiveCapture.open(this.#options.engine, lab, asked, ({ id, ...captured }) =>
-      viewer.tell({ type: 'packets', lab, ...captured, file: `${FILES}capture/${id}` }),
+    const capture = await LiveCapture.open(this.#options.engine, lab, request, ({ id, ...batch }) =>
+      viewer.tell({ type: 'packets', lab, ...batch, file: `${DOWNLOAD_PATH_PREFIX}capture/${id}` }),
     );
     if (this.#viewers.has(viewer)) this.#captures.set(viewer, capture);
     else await capture.stop();
@@ -232,13 +232,17 @@ export class UiHub {
     while (!signal.aborted) {
       if (this.#viewers.size > 0) {
         void this.#follow();
-        const known = files.names;
-        const message = await observeAll(engine).then(
-          (all): PageMessage => ({ type: 'labs', labs: all.map((r) => ({ name: r.name, state: stateOf(r) })), known }),
+        const available = files.names;
+        const message = await listDeployments(engine).then(
+          (all): PageMessage => ({
+            type: 'labs',
+            labs: all.map((r) => ({ name: r.name, state: describeDeploymentState(r) })),
+            known: available,
+          }),
           (error: Error): PageMessage => ({
             type: 'labs',
             labs: this.#labs?.labs ?? [],
-            known,
+            known: available,
             trouble: error.message,
           }),
         );
@@ -246,9 +250,9 @@ export class UiHub {
           this.#labs = message;
           for (const viewer of this.#viewers.keys()) viewer.tell(message);
         }
-        await delay(LEAST_MS, undefined, { signal }).catch(() => undefined); // aborted by close()
+        await delay(MIN_POLL_INTERVAL_MS, undefined, { signal }).catch(() => undefined); // aborted by close()
       }
-      await this.#next.wait(this.#follows ? TOLD_MS : LABS_MS, signal);
+      await this.#next.wait(this.#follows ? SUBSCRIBED_POLL_INTERVAL_MS : POLL_INTERVAL_MS, signal);
     }
   }
 
@@ -256,13 +260,13 @@ export class UiHub {
   async #follow(): Promise<void> {
     if (this.#follows) return;
     this.#follows = true;
-    const tell = ({ what }: ContainerEvent) => {
-      if (what !== 'command') this.#next.nudge();
+    const onEvent = ({ what: kind }: ContainerEvent) => {
+      if (kind !== 'command') this.#next.nudge();
     };
-    const began = performance.now();
-    await this.#options.engine.follow(LABEL.lab, tell, this.#stop.signal).catch(() => undefined); // the next poll resubscribes
+    const startMs = performance.now();
+    await this.#options.engine.follow(LABEL.lab, onEvent, this.#stop.signal).catch(() => undefined); // the next poll resubscribes
     this.#follows = false;
-    if (performance.now() - began > LABS_MS) this.#next.nudge(); // lost the connection to the engine
+    if (performance.now() - startMs > POLL_INTERVAL_MS) this.#next.nudge(); // lost the connection to the engine
   }
 
   /** Stops tests (undoing their changes), waits for pending requests, then stops all captures, shells and watchers. */
@@ -272,7 +276,7 @@ export class UiHub {
     await Promise.allSettled([...this.#under, this.#looking]);
     await Promise.allSettled([...this.#captures.values()].map((capture) => capture.stop()));
     await Promise.allSettled([...this.#shells.values()].map((shells) => shells.close()));
-    await Promise.all([...this.#watches.values()].map((watch) => watch.stop()));
+    await Promise.all([...this.#watches.values()].map((watcher) => watcher.stop()));
     for (const test of this.#tests.values()) test.forget();
   }
 }

@@ -1,7 +1,7 @@
-import { changesTable } from '../drivers/keepalived-words.ts';
-import { type Engine, LOOK } from '../engine/engine.ts';
-import { eachLine } from '../engine/line-reader.ts';
-import { changeIn, FOLLOW_JOURNAL, wordsOf } from '../plan/journal.ts';
+import { isTableChangeLine } from '../drivers/keepalived-words.ts';
+import { type Engine, READ_ONLY_LANE } from '../engine/engine.ts';
+import { forEachLine } from '../engine/line-reader.ts';
+import { describeJournalEntry, FOLLOW_JOURNAL_COMMAND, parseJournalEntry } from '../plan/journal.ts';
 
 export interface ChangeCallbacks {
   readonly change: () => void;
@@ -19,9 +19,9 @@ export class ChangeListener {
   readonly #signal: AbortSignal;
   readonly #heard = new Set<string>();
 
-  constructor(engine: Engine, told: ChangeCallbacks, signal: AbortSignal) {
+  constructor(engine: Engine, callbacks: ChangeCallbacks, signal: AbortSignal) {
     this.#engine = engine;
-    this.#told = told;
+    this.#told = callbacks;
     this.#signal = signal;
   }
 
@@ -30,15 +30,15 @@ export class ChangeListener {
     if (this.#heard.has(fabric)) return;
     this.#heard.add(fabric);
     try {
-      const command = ['nodectl', 'exec', '--tether', '--', ...FOLLOW_JOURNAL];
-      const run = await this.#engine.execStream(fabric, command, { lane: LOOK });
+      const command = ['nodectl', 'exec', '--tether', '--', ...FOLLOW_JOURNAL_COMMAND];
+      const run = await this.#engine.execStream(fabric, command, { lane: READ_ONLY_LANE });
       const end = () => run.stdin.end();
       this.#signal.addEventListener('abort', end, { once: true });
       if (this.#signal.aborted) end();
       for (const output of [run.stdout, run.stderr]) output.on('data', this.#told.change);
-      eachLine(run.stdout, (line) => {
-        const change = changeIn(line);
-        if (change) this.#told.noted(wordsOf(change));
+      forEachLine(run.stdout, (line) => {
+        const change = parseJournalEntry(line);
+        if (change) this.#told.noted(describeJournalEntry(change));
       });
       await run.exit.finally(() => this.#signal.removeEventListener('abort', end));
     } catch {
@@ -54,10 +54,10 @@ export class ChangeListener {
     try {
       const options = { follow: true, tail: 0, timestamps: false, signal: this.#signal };
       const log = await this.#engine.logs(id, options);
-      eachLine(log, (line) => {
-        if (changesTable(line)) this.#told.change();
+      forEachLine(log, (line) => {
+        if (isTableChangeLine(line)) this.#told.change();
       });
-      await new Promise((ended) => log.once('close', ended).once('end', ended));
+      await new Promise((resolve) => log.once('close', resolve).once('end', resolve));
     } catch {
       // The container has just exited; the next poll will notice.
     }

@@ -10,9 +10,9 @@ export class WakeableTimer {
   }
 
   /** Resolves after `durationMs`, on `wake`, or when `signal` is aborted. */
-  async wait(ms: number, signal: AbortSignal): Promise<void> {
-    const either = AbortSignal.any([this.#nudged.signal, signal]);
-    await delay(ms, undefined, { signal: either }).catch(() => undefined); // waking early is not an error
+  async wait(durationMs: number, signal: AbortSignal): Promise<void> {
+    const combined = AbortSignal.any([this.#nudged.signal, signal]);
+    await delay(durationMs, undefined, { signal: combined }).catch(() => undefined); // waking early is not an error
     this.#nudged = new AbortController();
   }
 }

@@ -5,14 +5,14 @@ import type { Duplex } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { WebSocketServer } from 'ws';
 import { Failure } from '../failure.ts';
-import { LIMITS } from '../lab/limits.ts';
-import { PROTOCOL, refused } from './guard.ts';
+import { LAB_FILE_LIMITS } from '../lab/limits.ts';
+import { checkRequestAccess, WEBSOCKET_PROTOCOL } from './guard.ts';
 import type { UiHub } from './hub.ts';
 
 /** Large enough for a lab file as JSON, even if every character is an escaped quote. */
-const MOST_BYTES = 2 * LIMITS.bytes + 1024;
+const MAX_REQUEST_BYTES = 2 * LAB_FILE_LIMITS.bytes + 1024;
 /** A page with more unread data than this is disconnected. It reconnects when it wakes up. */
-const MOST_WAITING = 8 * 1024 * 1024;
+const MAX_BUFFERED_BYTES = 8 * 1024 * 1024;
 
 const HEADERS = {
   'Cache-Control': 'no-store',
@@ -31,42 +31,51 @@ export interface UiServer {
 }
 
 /** Serves the UI and its WebSocket on the loopback address, protected by a token. Port 0 selects a free port. */
-export async function servePage(hub: UiHub, html: string, port: number): Promise<UiServer> {
+export async function startUiServer(hub: UiHub, html: string, port: number): Promise<UiServer> {
   const token = randomBytes(24).toString('base64url');
-  let bound = port;
-  const check = (request: IncomingMessage, socket: boolean) =>
-    refused({ method: request.method ?? '', path: request.url ?? '', headers: request.headers, socket }, bound, token);
+  let boundPort = port;
+  const check = (request: IncomingMessage, isWebSocket: boolean) =>
+    checkRequestAccess(
+      { method: request.method ?? '', path: request.url ?? '', headers: request.headers, socket: isWebSocket },
+      boundPort,
+      token,
+    );
   const server = createServer((request, response) => {
-    const no = check(request, false);
+    const rejection = check(request, false);
     const path = request.url ?? '';
-    const file = no || path === '/' ? undefined : hub.file(path);
-    const head = (status: number, type: string) => response.writeHead(status, { ...HEADERS, 'Content-Type': type });
+    const file = rejection || path === '/' ? undefined : hub.file(path);
+    const writeHead = (status: number, type: string) =>
+      response.writeHead(status, { ...HEADERS, 'Content-Type': type });
     if (file) {
-      head(200, 'application/octet-stream');
+      writeHead(200, 'application/octet-stream');
       pipeline(file, response).catch(() => response.destroy()); // the client disconnected or the file was removed
-    } else if (no || path !== '/') {
-      head(no?.status ?? 404, 'text/plain; charset=utf-8').end(`${no?.why ?? 'this file is no longer available'}\n`);
-    } else head(200, 'text/html; charset=utf-8').end(html);
+    } else if (rejection || path !== '/') {
+      writeHead(rejection?.status ?? 404, 'text/plain; charset=utf-8').end(
+        `${rejection?.why ?? 'this file is no longer available'}\n`,
+      );
+    } else writeHead(200, 'text/html; charset=utf-8').end(html);
   });
   const sockets = new WebSocketServer({
     noServer: true,
-    maxPayload: MOST_BYTES,
-    handleProtocols: () => PROTOCOL,
+    maxPayload: MAX_REQUEST_BYTES,
+    handleProtocols: () => WEBSOCKET_PROTOCOL,
   });
   // Node removes its own error listener from a socket that requests an upgrade; a reset would then crash the process.
   server.on('connection', (socket) => socket.on('error', () => socket.destroy()));
   server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
-    const no = check(request, true);
-    if (no) {
+    const rejection = check(request, true);
+    if (rejection) {
       socket.once('finish', () => socket.destroy()); // a client that never closes must not block shutdown
-      socket.end(`HTTP/1.1 ${no.status} Refused\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n${no.why}\n`);
+      socket.end(
+        `HTTP/1.1 ${rejection.status} Refused\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n${rejection.why}\n`,
+      );
       return;
     }
     sockets.handleUpgrade(request, socket, head, (page) => {
       const viewer = {
         tell: (message: unknown) => {
           if (page.readyState !== page.OPEN) return;
-          if (page.bufferedAmount > MOST_WAITING) page.terminate();
+          if (page.bufferedAmount > MAX_BUFFERED_BYTES) page.terminate();
           else page.send(JSON.stringify(message));
         },
       };
@@ -78,21 +87,21 @@ export async function servePage(hub: UiHub, html: string, port: number): Promise
       hub.join(viewer);
     });
   });
-  await new Promise<void>((listening, failed) => {
+  await new Promise<void>((resolve, reject) => {
     // The listener stays: a later error, such as a failed accept, affects only one connection.
     server.on('error', (error: NodeJS.ErrnoException) =>
-      failed(new Failure('no-port', { port, code: error.code ?? error.message })),
+      reject(new Failure('no-port', { port, code: error.code ?? error.message })),
     );
-    server.listen(port, '127.0.0.1', listening);
+    server.listen(port, '127.0.0.1', resolve);
   });
-  bound = (server.address() as AddressInfo).port;
+  boundPort = (server.address() as AddressInfo).port;
   return {
-    address: `http://127.0.0.1:${bound}/#${token}`,
-    port: bound,
+    address: `http://127.0.0.1:${boundPort}/#${token}`,
+    port: boundPort,
     close: async () => {
       for (const page of sockets.clients) page.terminate();
       server.closeAllConnections();
-      await new Promise((closed) => server.close(closed));
+      await new Promise((resolve) => server.close(resolve));
     },
   };
 }

@@ -1,24 +1,24 @@
 import { SCHEDULING_MARGIN_MS } from '../checks/adverts.ts';
-import { senders } from '../checks/sender.ts';
-import { openWire, type PacketCapture } from '../fabric/capture.ts';
+import { findAdvertSenders } from '../checks/sender.ts';
+import { type PacketCapture, startPacketCapture } from '../fabric/capture.ts';
 import type { Lab } from '../model/lab.ts';
 import type { VrrpInstance } from '../model/vrrp.ts';
 import type { Packet } from '../net/packet.ts';
 import type { LaneData, Timeline, TimelineMarker } from '../page/data.ts';
-import { packed } from '../page/samples.ts';
-import { lanesOf } from '../page/timeline.ts';
+import { packSamples } from '../page/samples.ts';
+import { buildVrrpLanes } from '../page/timeline.ts';
 import type { LabExecutor } from '../plan/hand.ts';
 import type { ProbeSample } from '../scenario/outage.ts';
 import type { LiveMasters } from './data.ts';
 import { LiveProbe, type ProbeCallbacks } from './probe.ts';
 
 /** The span of the timeline. Older samples and adverts are discarded. */
-const STRIP_MS = 30_000;
+const TIMELINE_WINDOW_MS = 30_000;
 /** More than the window can hold, so no samples are dropped. */
-const ALL = 10_000;
+const MAX_SAMPLES = 10_000;
 /** Matches VRRP adverts and address announcements. `FILTER` also matches them inside a VLAN. */
-const ANNOUNCING = 'arp or icmp6 or ip proto 112 or ip6 proto 112';
-const FILTER = [`${ANNOUNCING} or (vlan and (${ANNOUNCING}))`];
+const FAILOVER_TRAFFIC = 'arp or icmp6 or ip proto 112 or ip6 proto 112';
+const FILTER = [`${FAILOVER_TRAFFIC} or (vlan and (${FAILOVER_TRAFFIC}))`];
 
 /** The packet capture and probe for one deployment of a lab. */
 export class LiveSession {
@@ -31,30 +31,33 @@ export class LiveSession {
 
   private constructor(
     lab: Lab,
-    wire: PacketCapture | undefined,
-    ahead: number,
-    { sample: tell, late }: ProbeCallbacks,
+    capture: PacketCapture | undefined,
+    clockOffsetUs: number,
+    { sample: forwardSample, late: onLate }: ProbeCallbacks,
   ) {
     this.#lab = lab;
-    this.#wire = wire;
-    this.#ahead = ahead;
-    const sample = (each: ProbeSample) => {
-      this.#samples.push(each);
-      tell(each);
+    this.#wire = capture;
+    this.#ahead = clockOffsetUs;
+    const onSample = (result: ProbeSample) => {
+      this.#samples.push(result);
+      forwardSample(result);
     };
-    this.probe = new LiveProbe({ sample, late });
+    this.probe = new LiveProbe({ sample: onSample, late: onLate });
   }
 
   /** Starts capturing on the VRRP segments. `callbacks` receive the probe's results. */
-  static async open(hand: LabExecutor, hearer: ProbeCallbacks, heard: () => void): Promise<LiveSession> {
-    const { engine, running, lab, signal } = hand;
+  static async open(executor: LabExecutor, callbacks: ProbeCallbacks, onPackets: () => void): Promise<LiveSession> {
+    const { engine, running, lab, signal } = executor;
     const segments = [...new Set(lab.vrrp.map((v) => v.segment))];
-    const ahead = (await hand.now()) - Date.now() * 1000;
-    const wire =
+    const clockOffsetUs = (await executor.now()) - Date.now() * 1000;
+    const capture =
       segments.length === 0
         ? undefined
-        : await openWire(engine, running.fabric.id, segments, () => queueMicrotask(heard), { signal, filter: FILTER });
-    return new LiveSession(lab, wire, ahead, hearer);
+        : await startPacketCapture(engine, running.fabric.id, segments, () => queueMicrotask(onPackets), {
+            signal,
+            filter: FILTER,
+          });
+    return new LiveSession(lab, capture, clockOffsetUs, callbacks);
   }
 
   /** Whether the engine has closed the capture. */
@@ -70,47 +73,55 @@ export class LiveSession {
   /** Returns the directors currently sending adverts for each VRRP instance. */
   masters(): readonly LiveMasters[] {
     return this.#lab.vrrp.map((vrrp) => {
-      const fresh = 1.5 * vrrp.advert + SCHEDULING_MARGIN_MS;
+      const maxAgeMs = 1.5 * vrrp.advert + SCHEDULING_MARGIN_MS;
       return {
         instance: vrrp.name,
-        nodes: mastersIn(this.#lab, vrrp, this.#wire?.since(this.now - fresh * 1000) ?? []),
+        nodes: findMasters(this.#lab, vrrp, this.#wire?.since(this.now - maxAgeMs * 1000) ?? []),
       };
     });
   }
 
   /** Returns the last 30 seconds, with times relative to now. The times in `marks` are in microseconds. */
   strip(marks: readonly TimelineMarker[]): Timeline {
-    const { now } = this;
-    const from = now - STRIP_MS * 1000;
-    this.#samples = this.#samples.filter((s) => s.end >= from);
-    this.#wire?.forget(from);
-    const after = (at: number) => Math.round((at - now) / 100) / 10;
-    const inView = this.#samples.filter((s) => s.at >= from);
-    const of = (...kinds: readonly ProbeSample['kind'][]) =>
-      packed(
+    const { now: nowUs } = this;
+    const fromUs = nowUs - TIMELINE_WINDOW_MS * 1000;
+    this.#samples = this.#samples.filter((s) => s.end >= fromUs);
+    this.#wire?.forget(fromUs);
+    const toRelativeMs = (timeUs: number) => Math.round((timeUs - nowUs) / 100) / 10;
+    const inView = this.#samples.filter((s) => s.at >= fromUs);
+    const samplesOfKind = (...kinds: readonly ProbeSample['kind'][]) =>
+      packSamples(
         inView.filter((s) => kinds.includes(s.kind)),
-        now,
-        ALL,
+        nowUs,
+        MAX_SAMPLES,
       );
     return {
       title: 'Last 30 seconds',
-      from: -STRIP_MS,
+      from: -TIMELINE_WINDOW_MS,
       to: 0,
       probes:
         this.probe.client !== undefined || inView.length > 0
-          ? [{ client: this.probe.client ?? 'client', fresh: of('new'), held: of('held', 'stream') }]
+          ? [
+              {
+                client: this.probe.client ?? 'client',
+                fresh: samplesOfKind('new'),
+                held: samplesOfKind('held', 'stream'),
+              },
+            ]
           : [],
-      marks: marks.filter((m) => m.at >= from).map((m) => ({ ...m, at: after(m.at) })),
-      lanes: lanesOf(this.#lab, this.#wire?.since(from) ?? [], after).map((lane) => this.#upToNow(lane)),
+      marks: marks.filter((m) => m.at >= fromUs).map((m) => ({ ...m, at: toRelativeMs(m.at) })),
+      lanes: buildVrrpLanes(this.#lab, this.#wire?.since(fromUs) ?? [], toRelativeMs).map((lane) =>
+        this.#upToNow(lane),
+      ),
       outages: [],
     };
   }
 
   /** Extends the current master's interval from its last advert to the present. */
   #upToNow(lane: LaneData): LaneData {
-    const is = this.masters().some((m) => m.instance === lane.instance && m.nodes.includes(lane.node));
+    const isMaster = this.masters().some((m) => m.instance === lane.instance && m.nodes.includes(lane.node));
     const last = lane.reigns.at(-1);
-    return is && last ? { ...lane, reigns: [...lane.reigns.slice(0, -1), { ...last, to: 0 }] } : lane;
+    return isMaster && last ? { ...lane, reigns: [...lane.reigns.slice(0, -1), { ...last, to: 0 }] } : lane;
   }
 
   /** Stops the probe and the capture. Does not wait for the capture if the lab is `gone`. */
@@ -121,10 +132,10 @@ export class LiveSession {
 }
 
 /** Returns the senders of adverts, except those that stopped before another one started. */
-function mastersIn(lab: Lab, vrrp: VrrpInstance, packets: readonly Packet[]): readonly string[] {
-  const begins = senders(lab, vrrp, [...packets].reverse()); // reversed, so that each sender's "newest" advert is its first
-  const heard = senders(lab, vrrp, packets).filter(
-    ({ node, newest }) => !begins.some((b) => b.node !== node && b.newest.at > newest.at),
+function findMasters(lab: Lab, vrrp: VrrpInstance, packets: readonly Packet[]): readonly string[] {
+  const firstAdverts = findAdvertSenders(lab, vrrp, [...packets].reverse()); // reversed, so that each sender's "newest" advert is its first
+  const current = findAdvertSenders(lab, vrrp, packets).filter(
+    ({ node, newest }) => !firstAdverts.some((b) => b.node !== node && b.newest.at > newest.at),
   );
-  return heard.map((s) => s.node.name).sort();
+  return current.map((s) => s.node.name).sort();
 }

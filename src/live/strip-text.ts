@@ -7,35 +7,41 @@ const WIDTH = 60;
  * Renders a timeline as text. In client rows, `▂` is a response and `×` a lost connection; in director rows, `█` is
  * master.
  */
-export function stripText({ from, to, probes, lanes }: Timeline): readonly string[] {
-  const step = (to - from) / WIDTH;
-  const each = Array.from({ length: WIDTH }, (_, i) => ({ begin: from + i * step, end: from + (i + 1) * step }));
-  const name = (text: string) => text.padEnd(12);
-  const since = `${Math.round((to - from) / 1000)} s ago`;
+export function renderTimelineText({ from: startMs, to: endMs, probes, lanes }: Timeline): readonly string[] {
+  const bucketMs = (endMs - startMs) / WIDTH;
+  const buckets = Array.from({ length: WIDTH }, (_, i) => ({
+    begin: startMs + i * bucketMs,
+    end: startMs + (i + 1) * bucketMs,
+  }));
+  const padLabel = (text: string) => text.padEnd(12);
+  const startLabel = `${Math.round((endMs - startMs) / 1000)} s ago`;
   return [
-    `${name('')} ${since}${'now'.padStart(WIDTH - since.length)}`,
-    ...probes.map(({ client, fresh }) => {
-      const all = starts(fresh);
-      const sign = ({ begin, end }: { begin: number; end: number }) => {
-        const here = all.filter((a) => a.at >= begin && a.at < end);
-        if (here.some((a) => !a.ok)) return '×';
-        return here.length > 0 ? '▂' : ' ';
+    `${padLabel('')} ${startLabel}${'now'.padStart(WIDTH - startLabel.length)}`,
+    ...probes.map(({ client, fresh: newConnections }) => {
+      const connections = decodeSamples(newConnections);
+      const getSymbol = ({ begin, end }: { begin: number; end: number }) => {
+        const inBucket = connections.filter((a) => a.at >= begin && a.at < end);
+        if (inBucket.some((a) => !a.ok)) return '×';
+        return inBucket.length > 0 ? '▂' : ' ';
       };
-      return `${name(client)} ${each.map(sign).join('')}`;
+      return `${padLabel(client)} ${buckets.map(getSymbol).join('')}`;
     }),
-    ...lanes.map(({ node, reigns }) => {
-      const sign = ({ begin, end }: { begin: number; end: number }) =>
-        reigns.some((r) => r.from < end && r.to >= begin) ? '█' : '·';
-      return `${name(node)} ${each.map(sign).join('')}`;
+    ...lanes.map(({ node, reigns: activeIntervals }) => {
+      const getSymbol = ({ begin, end }: { begin: number; end: number }) =>
+        activeIntervals.some((r) => r.from < end && r.to >= begin) ? '█' : '·';
+      return `${padLabel(node)} ${buckets.map(getSymbol).join('')}`;
     }),
   ];
 }
 
-function starts({ at, lost }: PackedSamples): readonly { readonly at: number; readonly ok: boolean }[] {
-  const failed = new Set(lost);
-  let now = 0;
-  return at.map((step, i) => {
-    now += step;
-    return { at: now / 10, ok: !failed.has(i) };
+function decodeSamples({
+  at: startDeltasTenthMs,
+  lost: lostIndexes,
+}: PackedSamples): readonly { readonly at: number; readonly ok: boolean }[] {
+  const failed = new Set(lostIndexes);
+  let elapsed = 0;
+  return startDeltasTenthMs.map((delta, i) => {
+    elapsed += delta;
+    return { at: elapsed / 10, ok: !failed.has(i) };
   });
 }

@@ -6,11 +6,11 @@ import type { CheckResult, Event } from '../events.ts';
 import { Failure } from '../failure.ts';
 import type { CheckPage } from '../page/data.ts';
 import { writeHtml } from '../page/write.ts';
-import { mustRun } from '../plan/observe.ts';
+import { requireRunningLab } from '../plan/observe.ts';
 import { testLab } from '../scenario/test-lab.ts';
 import type { TestView } from './data.ts';
 
-const START_MS = 60_000;
+const BOOT_TIMEOUT_MS = 60_000;
 
 /** A scenario test started from the UI. Calls `onUpdate` whenever a check starts or finishes. */
 export class LabTest {
@@ -19,8 +19,8 @@ export class LabTest {
   #view: TestView = { runs: true, step: 'starting', checks: [] };
   #folder: string | undefined;
 
-  constructor(tell: (view: TestView) => void) {
-    this.#tell = tell;
+  constructor(onUpdate: (view: TestView) => void) {
+    this.#tell = onUpdate;
   }
 
   get view(): TestView {
@@ -38,25 +38,33 @@ export class LabTest {
 
   /** Tests a running lab and returns a summary. The lab keeps running, and the test's changes are always undone. */
   async run(engine: Engine, name: string): Promise<string> {
-    let ended: string;
-    let reported = false;
+    let outcome: string;
+    let hasReport = false;
     try {
-      const { lab } = await mustRun(engine, name);
+      const { lab } = await requireRunningLab(engine, name);
       const folder = mkdtempSync(join(tmpdir(), 'lvslab-ui-'));
       this.#folder = folder;
-      const run = { report: folder, lab, argument: name, runs: true, keep: true, bail: false, bootDeadline: START_MS };
+      const run = {
+        report: folder,
+        lab,
+        argument: name,
+        runs: true,
+        keep: true,
+        bail: false,
+        bootDeadline: BOOT_TIMEOUT_MS,
+      };
       const { report, failure } = await testLab(engine, run, (event) => this.#heard(event), this.#stop.signal);
       const { passed, failed, inconclusive, skipped } = report.counts;
       const counts = `${passed} passed, ${failed} failed, ${inconclusive} inconclusive, ${skipped} skipped`;
-      const why = this.#stop.signal.aborted ? ' by request' : `: ${(failure as Error | undefined)?.message}`;
-      ended = failure === undefined ? counts : `${counts}; ended early${why}`;
+      const reason = this.#stop.signal.aborted ? ' by request' : `: ${(failure as Error | undefined)?.message}`;
+      outcome = failure === undefined ? counts : `${counts}; ended early${reason}`;
       writeHtml(folder);
-      reported = true;
+      hasReport = true;
     } catch (error) {
-      ended = (error as Error).message;
+      outcome = (error as Error).message;
     }
-    this.#become({ ...this.#view, runs: false, step: '', ended, reported });
-    return ended;
+    this.#become({ ...this.#view, runs: false, step: '', ended: outcome, reported: hasReport });
+    return outcome;
   }
 
   /** Aborts the test and undoes its changes. */
@@ -71,7 +79,7 @@ export class LabTest {
     if (event.type === 'check')
       this.#become({
         ...this.#view,
-        checks: [...this.#view.checks, checkPage(event.result, this.#view.checks.length)],
+        checks: [...this.#view.checks, toCheckPage(event.result, this.#view.checks.length)],
       });
   }
 
@@ -81,7 +89,7 @@ export class LabTest {
   }
 }
 
-function checkPage(result: CheckResult, index: number): CheckPage {
+function toCheckPage(result: CheckResult, index: number): CheckPage {
   const { id, subject, verdict, expected: promised, actual: seen, ms, metrics: figures } = result;
   return {
     key: String(index),

@@ -1,39 +1,39 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { driverOf } from '../drivers/index.ts';
+import { getDriver } from '../drivers/index.ts';
 import type { ServiceTable } from '../drivers/service-table.ts';
 import type { ContainerEvent, Engine } from '../engine/engine.ts';
-import { everyFault } from '../faults/every.ts';
-import { graphOf } from '../graph/graph.ts';
+import { listAllFaults } from '../faults/every.ts';
+import { buildGraph } from '../graph/graph.ts';
 import { LABEL } from '../model/docker-labels.ts';
 import type { Lab } from '../model/lab.ts';
-import { directors } from '../model/lookup.ts';
+import { getDirectors } from '../model/lookup.ts';
 import type { TimelineMarker } from '../page/data.ts';
-import { pictureOf } from '../page/picture.ts';
-import { brokenOf } from '../plan/broken.ts';
+import { buildDiagram } from '../page/picture.ts';
+import { findDeploymentProblems } from '../plan/broken.ts';
 import { LabExecutor } from '../plan/hand.ts';
 import type { LabDeployment, RunningLab } from '../plan/lab-state.ts';
-import { observe } from '../plan/observe.ts';
+import { inspectDeployment } from '../plan/observe.ts';
 import type { ProbeSample } from '../scenario/outage.ts';
-import { changesBetween } from './changes.ts';
+import { describeStateChanges } from './changes.ts';
 import type { LiveNode, LiveState, LiveTable, LogEntry, PageMessage, StaticLabInfo } from './data.ts';
 import { ServiceTableStreams } from './followed.ts';
 import { GapDetector } from './gaps.ts';
 import { ChangeListener } from './listen.ts';
-import { lookAt, servicesOf } from './look.ts';
+import { pollLab, toLiveServices } from './look.ts';
 import { WakeableTimer } from './nudge.ts';
 import { LiveSession } from './session.ts';
 
 /** Polling intervals. The longer one applies when every change also arrives as a notification. */
-const LOOK_MS = 1000;
-const NOTIFIED_MS = 5000;
+const POLL_INTERVAL_MS = 1000;
+const SUBSCRIBED_POLL_INTERVAL_MS = 5000;
 /** Intervals between timeline updates. */
-const STRIP_MS = 200;
-const CALM_MS = 5000;
+const BUSY_REDRAW_INTERVAL_MS = 200;
+const IDLE_REDRAW_INTERVAL_MS = 5000;
 /** How long probing and redrawing stay fast after an event. */
-const LIVELY_MS = 5000;
-const MOST_LOG = 300;
+const BUSY_PERIOD_MS = 5000;
+const MAX_LOG_ENTRIES = 300;
 /** Identical markers within this window are one event, reported by both an action and a poll. */
-const SAME_MARK_MS = 5000;
+const DUPLICATE_MARKER_WINDOW_MS = 5000;
 
 export interface LabWatcherOptions {
   /** Whether to probe a service continuously. */
@@ -79,11 +79,15 @@ export class LabWatcher {
     this.#engine = engine;
     this.#options = options;
     this.#state = { name, up: 'unknown', nodes: [], masters: [], tables: [], active: [], probe: '' };
-    const change = () => {
+    const onChange = () => {
       this.stir();
       this.nudge();
     };
-    this.#listener = new ChangeListener(engine, { change, noted: (text) => this.#note(text) }, this.#stop.signal);
+    this.#listener = new ChangeListener(
+      engine,
+      { change: onChange, noted: (text) => this.#note(text) },
+      this.#stop.signal,
+    );
     this.#done = Promise.all([this.#looking(), this.#strips()]);
   }
 
@@ -107,9 +111,9 @@ export class LabWatcher {
 
   /** Speeds up probing and redrawing for `BUSY_PERIOD_MS`. */
   stir(): void {
-    const calm = performance.now() >= this.#lively;
-    this.#lively = performance.now() + LIVELY_MS;
-    if (calm) queueMicrotask(() => this.#draw()); // wait until the current state update is complete
+    const wasIdle = performance.now() >= this.#lively;
+    this.#lively = performance.now() + BUSY_PERIOD_MS;
+    if (wasIdle) queueMicrotask(() => this.#draw()); // wait until the current state update is complete
   }
 
   /** Pauses the probe during a test, which would otherwise count the probe's packets. */
@@ -119,22 +123,22 @@ export class LabWatcher {
   }
 
   /** Adds an event log entry. `timeUs` uses the engine's wall clock and defaults to now. */
-  note(kind: LogEntry['kind'], text: string, at?: number): void {
-    const time = (at ?? this.#now()) / 1000;
-    const entry = { at: time, kind, text };
+  note(kind: LogEntry['kind'], text: string, timeUs?: number): void {
+    const timeMs = (timeUs ?? this.#now()) / 1000;
+    const entry = { at: timeMs, kind, text };
     if (kind !== 'told') this.stir();
     this.#log.push(entry);
-    this.#log.splice(0, Math.max(0, this.#log.length - MOST_LOG));
+    this.#log.splice(0, Math.max(0, this.#log.length - MAX_LOG_ENTRIES));
     this.#options.tell({ type: 'log', lab: this.name, entries: [entry] });
   }
 
   /** Marks a fault or heal on the timeline. A marker with an exact time replaces one detected by polling. */
-  mark(kind: 'fault' | 'heal', text: string, at?: number): void {
-    const time = at ?? this.#now();
-    const same = (m: TimelineMarker) =>
-      m.kind === kind && m.text === text && Math.abs(m.at - time) < SAME_MARK_MS * 1000;
-    if (at === undefined && this.#marks.some(same)) return;
-    this.#marks = [...this.#marks.filter((m) => !same(m)), { kind, text, at: time }].slice(-50);
+  mark(kind: 'fault' | 'heal', text: string, timeUs?: number): void {
+    const markerTimeUs = timeUs ?? this.#now();
+    const isDuplicate = (m: TimelineMarker) =>
+      m.kind === kind && m.text === text && Math.abs(m.at - markerTimeUs) < DUPLICATE_MARKER_WINDOW_MS * 1000;
+    if (timeUs === undefined && this.#marks.some(isDuplicate)) return;
+    this.#marks = [...this.#marks.filter((m) => !isDuplicate(m)), { kind, text, at: markerTimeUs }].slice(-50);
   }
 
   /** Stops watching, including the probe and captures. */
@@ -150,26 +154,29 @@ export class LabWatcher {
 
   async #looking(): Promise<void> {
     const { signal } = this.#stop;
-    let failed = 0;
+    let failures = 0;
     while (!signal.aborted) {
-      const began = performance.now();
+      const startMs = performance.now();
       try {
         if (!this.#options.away?.()) {
           void this.#follow();
-          const running = await observe(this.#engine, this.name);
-          if (isWhole(running)) await this.#look(new LabExecutor(this.#engine, running, signal), began);
+          const running = await inspectDeployment(this.#engine, this.name);
+          if (isRunningLab(running)) await this.#look(new LabExecutor(this.#engine, running, signal), startMs);
           else await this.#absent(running);
         }
-        failed = 0;
+        failures = 0;
       } catch (error) {
         if (signal.aborted) break;
         await this.#close({ gone: true });
-        if (++failed > 1) this.#lost(error as Error); // a single failure may only mean that the lab was removed mid-poll
+        if (++failures > 1) this.#lost(error as Error); // a single failure may only mean that the lab was removed mid-poll
       }
       // Spend at most half the time polling: a poll's own commands cause engine events, which trigger more polls.
-      const took = Math.min(LOOK_MS / 2, performance.now() - began);
-      await delay(took, undefined, { signal }).catch(() => undefined); // aborted by stop()
-      await this.#next.wait((this.#notified && this.#follows && failed === 0 ? NOTIFIED_MS : LOOK_MS) - took, signal);
+      const pauseMs = Math.min(POLL_INTERVAL_MS / 2, performance.now() - startMs);
+      await delay(pauseMs, undefined, { signal }).catch(() => undefined); // aborted by stop()
+      await this.#next.wait(
+        (this.#notified && this.#follows && failures === 0 ? SUBSCRIBED_POLL_INTERVAL_MS : POLL_INTERVAL_MS) - pauseMs,
+        signal,
+      );
     }
   }
 
@@ -178,14 +185,14 @@ export class LabWatcher {
     if (this.#follows) return;
     this.#follows = true;
     const label = `${LABEL.lab}=${this.name}`;
-    const tell = ({ id, what }: ContainerEvent) => {
-      if (what === 'ended') this.#end(id);
+    const onEvent = ({ id, what: kind }: ContainerEvent) => {
+      if (kind === 'ended') this.#end(id);
       this.nudge();
     };
-    const began = performance.now();
-    await this.#engine.follow(label, tell, this.#stop.signal).catch(() => undefined); // the next poll resubscribes
+    const startMs = performance.now();
+    await this.#engine.follow(label, onEvent, this.#stop.signal).catch(() => undefined); // the next poll resubscribes
     this.#follows = false;
-    if (performance.now() - began > LOOK_MS) this.nudge(); // the engine disconnected or is restarting
+    if (performance.now() - startMs > POLL_INTERVAL_MS) this.nudge(); // the engine disconnected or is restarting
   }
 
   /** Publishes the exit immediately, without waiting for a poll. */
@@ -198,63 +205,66 @@ export class LabWatcher {
   }
 
   /** Corrects a poll result for nodes that exited after the poll started. */
-  #corrected(nodes: readonly LiveNode[], began: number): readonly LiveNode[] {
-    const ended = [...this.#containers.values()].filter((c) => (c.ended ?? 0) > began).map((c) => c.node);
-    return nodes.map((n) => (ended.includes(n.name) ? { ...n, state: 'ended' } : n));
+  #corrected(nodes: readonly LiveNode[], startMs: number): readonly LiveNode[] {
+    const exitedNodes = [...this.#containers.values()].filter((c) => (c.ended ?? 0) > startMs).map((c) => c.node);
+    return nodes.map((n) => (exitedNodes.includes(n.name) ? { ...n, state: 'ended' } : n));
   }
 
   /** Returns the changes recorded after a poll started, which it may have missed. */
-  #notedSince(began: number): readonly string[] {
-    return [...this.#noted].filter(([, at]) => at > began).map(([text]) => text);
+  #notedSince(startMs: number): readonly string[] {
+    return [...this.#noted].filter(([, timeMs]) => timeMs > startMs).map(([text]) => text);
   }
 
-  async #look(hand: LabExecutor, began: number): Promise<void> {
-    const fabric = hand.running.fabric.id;
+  async #look(executor: LabExecutor, startMs: number): Promise<void> {
+    const fabric = executor.running.fabric.id;
     if (this.#open?.fabric !== fabric || this.#open.session.deaf) {
       await this.#close({ gone: true });
-      const gaps = new Map<string, GapDetector>();
-      const hear = (sample: ProbeSample) => {
+      const detectors = new Map<string, GapDetector>();
+      const onSample = (sample: ProbeSample) => {
         if (!sample.ok) this.stir();
         if (sample.kind !== 'new') return;
         const name = this.#open?.session.probe.client ?? 'client';
-        const own = gaps.get(name) ?? new GapDetector(name);
-        gaps.set(name, own);
-        const gap = own.next(sample);
+        const detector = detectors.get(name) ?? new GapDetector(name);
+        detectors.set(name, detector);
+        const gap = detector.next(sample);
         if (gap) this.note('gap', gap.text, gap.at);
       };
-      const session = await LiveSession.open(hand, { sample: hear, late: () => this.stir() }, () => this.#seeMasters());
-      const tables = new ServiceTableStreams((node, table) => this.#seeTable(hand.lab, node, table));
+      const session = await LiveSession.open(executor, { sample: onSample, late: () => this.stir() }, () =>
+        this.#seeMasters(),
+      );
+      const tables = new ServiceTableStreams((node, table) => this.#seeTable(executor.lab, node, table));
       this.#open = { fabric, session, tables };
       this.#facts = {
         name: this.name,
-        source: hand.lab.source,
-        picture: pictureOf(hand.lab),
-        graph: graphOf(hand.lab),
-        faults: everyFault(hand.lab),
-        segments: hand.lab.segments.map((s) => s.name),
+        source: executor.lab.source,
+        picture: buildDiagram(executor.lab),
+        graph: buildGraph(executor.lab),
+        faults: listAllFaults(executor.lab),
+        segments: executor.lab.segments.map((s) => s.name),
       };
       this.#options.tell({ type: 'facts', lab: this.name, facts: this.#facts });
     }
     const { session, tables } = this.#open;
-    for (const [node, { id }] of hand.running.nodes) if (!this.#containers.has(id)) this.#containers.set(id, { node });
+    for (const [node, { id }] of executor.running.nodes)
+      if (!this.#containers.has(id)) this.#containers.set(id, { node });
     void this.#listener.hearJournal(fabric);
-    const asked = directors(hand.lab).filter((node) => driverOf(node).followed === undefined);
-    for (const { name } of asked) {
-      const container = hand.running.nodes.get(name);
+    const polledDirectors = getDirectors(executor.lab).filter((node) => getDriver(node).followed === undefined);
+    for (const { name } of polledDirectors) {
+      const container = executor.running.nodes.get(name);
       if (container?.running) void this.#listener.hear(container.id);
     }
-    this.#notified = asked.length === 0;
-    const looked = await lookAt(hand, tables);
-    let off: string | undefined;
-    if (!this.#options.probe) off = 'probing is disabled (--no-probe)';
-    else if (this.#testing) off = 'probing is paused during the test';
-    await session.probe.keep(hand, off);
+    this.#notified = polledDirectors.length === 0;
+    const snapshot = await pollLab(executor, tables);
+    let disabledReason: string | undefined;
+    if (!this.#options.probe) disabledReason = 'probing is disabled (--no-probe)';
+    else if (this.#testing) disabledReason = 'probing is paused during the test';
+    await session.probe.keep(executor, disabledReason);
     const state: LiveState = {
       name: this.name,
       up: 'running',
-      ...looked,
-      nodes: this.#corrected(looked.nodes, began),
-      active: [...new Set([...looked.active, ...this.#notedSince(began)])],
+      ...snapshot,
+      nodes: this.#corrected(snapshot.nodes, startMs),
+      active: [...new Set([...snapshot.active, ...this.#notedSince(startMs)])],
       masters: session.masters(),
       probe: session.probe.words,
     };
@@ -264,12 +274,12 @@ export class LabWatcher {
   async #absent(running: LabDeployment): Promise<void> {
     await this.#close({ gone: true });
     const gone = running.containers.length === 0;
-    const [worst] = gone ? [] : brokenOf(running);
+    const [firstProblem] = gone ? [] : findDeploymentProblems(running);
     const nodes = this.#state.nodes.map((n) => ({ ...n, state: running.nodes.get(n.name)?.state ?? 'gone' }));
-    const nothing = { masters: [], tables: [], active: [], probe: '' };
+    const emptyState = { masters: [], tables: [], active: [], probe: '' };
     this.#become({
-      ...{ name: this.name, up: gone ? 'gone' : 'broken', nodes, ...nothing },
-      ...(worst ? { trouble: worst.problem } : {}),
+      ...{ name: this.name, up: gone ? 'gone' : 'broken', nodes, ...emptyState },
+      ...(firstProblem ? { trouble: firstProblem.problem } : {}),
     });
   }
 
@@ -282,10 +292,10 @@ export class LabWatcher {
     this.#state = state;
     this.#seen = state;
     if (JSON.stringify(before) === JSON.stringify(state)) return;
-    for (const { kind, text } of changesBetween(before && { ...before, tables: this.#tables }, state))
+    for (const { kind, text } of describeStateChanges(before && { ...before, tables: this.#tables }, state))
       this.note(kind, text);
-    const unseen = this.#tables.filter((old) => !state.tables.some((t) => t.node === old.node));
-    this.#tables = state.up === 'running' ? [...state.tables, ...unseen] : [];
+    const staleTables = this.#tables.filter((old) => !state.tables.some((t) => t.node === old.node));
+    this.#tables = state.up === 'running' ? [...state.tables, ...staleTables] : [];
     if (before?.up === 'running' && state.up === 'running') {
       for (const text of state.active) if (!before.active.includes(text)) this.mark('fault', text);
       for (const text of before.active) if (!state.active.includes(text)) this.mark('heal', `${text} healed`);
@@ -296,20 +306,21 @@ export class LabWatcher {
   /** Publishes a new fault or change immediately, without waiting for a poll. */
   #note(text: string): void {
     this.#noted.set(text, performance.now());
-    const { up, active } = this.#state;
-    if (up === 'running' && !active.includes(text)) this.#become({ ...this.#state, active: [...active, text] });
+    const { up: status, active: activeChanges } = this.#state;
+    if (status === 'running' && !activeChanges.includes(text))
+      this.#become({ ...this.#state, active: [...activeChanges, text] });
   }
 
   /** Publishes configuration changes immediately; counters wait for the next timeline update. */
   #seeTable(lab: Lab, node: string, table: ServiceTable | undefined): void {
-    const services = table ? servicesOf(lab, table) : [];
+    const services = table ? toLiveServices(lab, table) : [];
     if (table) this.#newest.set(node, { node, services });
     else this.#newest.delete(node);
-    const known = this.#state.tables.some((t) => t.node === node);
-    if (known !== services.length > 0) this.nudge(); // the director stopped or resumed responding
-    if (!known || services.length === 0) return;
+    const hadTable = this.#state.tables.some((t) => t.node === node);
+    if (hadTable !== services.length > 0) this.nudge(); // the director stopped or resumed responding
+    if (!hadTable || services.length === 0) return;
     const next = this.#withNewest(this.#state);
-    if (changesBetween(this.#state, next).length > 0) this.#become(next);
+    if (describeStateChanges(this.#state, next).length > 0) this.#become(next);
   }
 
   #withNewest(state: LiveState): LiveState {
@@ -325,17 +336,17 @@ export class LabWatcher {
 
   async #strips(): Promise<void> {
     const { signal } = this.#stop;
-    let [drawn, lively] = [0, false];
+    let [lastDrawMs, isBusy] = [0, false];
     while (!signal.aborted) {
       this.#seeMasters(); // a master may have stopped sending adverts
       const now = performance.now();
-      const before = lively;
-      lively = now < this.#lively;
-      if (lively || before || now - drawn >= CALM_MS) {
+      const wasBusy = isBusy;
+      isBusy = now < this.#lively;
+      if (isBusy || wasBusy || now - lastDrawMs >= IDLE_REDRAW_INTERVAL_MS) {
         this.#draw();
-        drawn = now;
+        lastDrawMs = now;
       }
-      await delay(STRIP_MS, undefined, { signal }).catch(() => undefined); // aborted by stop()
+      await delay(BUSY_REDRAW_INTERVAL_MS, undefined, { signal }).catch(() => undefined); // aborted by stop()
     }
   }
 
@@ -349,16 +360,16 @@ export class LabWatcher {
   }
 
   async #close(lab: { readonly gone: boolean }): Promise<void> {
-    const open = this.#open;
+    const connection = this.#open;
     this.#open = undefined;
     this.#notified = false;
     this.#newest.clear();
     this.#noted.clear();
-    open?.tables.close();
-    await open?.session.close(lab);
+    connection?.tables.close();
+    await connection?.session.close(lab);
   }
 }
 
-function isWhole(running: LabDeployment): running is RunningLab {
+function isRunningLab(running: LabDeployment): running is RunningLab {
   return running.lab !== undefined && running.fabric?.running === true;
 }

@@ -8,9 +8,9 @@ export const HASH_ENTRIES = 256;
  * giving each `weight` buckets, until the table is full (ip_vs_sh_reassign in ip_vs_sh.c). The server order is unknown,
  * so assume the worst case.
  */
-export function leastShares({ reals }: Pick<Service, 'reals'>): readonly number[] {
-  const entries = reals.map((r) => Math.max(1, r.weight));
-  const all = entries.reduce((sum, n) => sum + n, 0);
-  const [rounds, rest] = [Math.floor(HASH_ENTRIES / all), HASH_ENTRIES % all];
-  return entries.map((own) => (rounds * own + Math.max(0, rest - (all - own))) / HASH_ENTRIES);
+export function minSourceHashShares({ reals: realServers }: Pick<Service, 'reals'>): readonly number[] {
+  const entries = realServers.map((r) => Math.max(1, r.weight));
+  const total = entries.reduce((sum, n) => sum + n, 0);
+  const [rounds, rest] = [Math.floor(HASH_ENTRIES / total), HASH_ENTRIES % total];
+  return entries.map((weight) => (rounds * weight + Math.max(0, rest - (total - weight))) / HASH_ENTRIES);
 }

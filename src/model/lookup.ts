@@ -1,4 +1,4 @@
-import { contains, linkLocalOf, parseAddress, parseDestination, parseSubnet } from '../net/cidr.ts';
+import { macToLinkLocal, parseAddress, parseDestination, parseSubnet, subnetContains } from '../net/cidr.ts';
 import type { RoutingDomain } from './bgp.ts';
 import type { HealthCheck } from './health.ts';
 import type { Lab } from './lab.ts';
@@ -11,123 +11,127 @@ import type { Mode } from './words.ts';
 export type Link = Interface | Device;
 
 /** Returns all links of a node, its interfaces first. */
-export function linksOf(node: Pick<LabNode, 'interfaces' | 'devices'>): readonly Link[] {
+export function getLinks(node: Pick<LabNode, 'interfaces' | 'devices'>): readonly Link[] {
   return [...node.interfaces, ...node.devices];
 }
 
 /**
  * Returns the segment that a link is attached to, following its lower devices. Returns an empty string for a tunnel.
  */
-export function segmentOf(node: LabNode, link: Link): string {
+export function getLinkSegment(node: LabNode, link: Link): string {
   if ('segment' in link) return link.segment;
-  const below = 'over' in link ? linksOf(node).find((l) => l.name === link.over[0]) : undefined;
-  return below ? segmentOf(node, below) : '';
+  const lowerLink = 'over' in link ? getLinks(node).find((l) => l.name === link.over[0]) : undefined;
+  return lowerLink ? getLinkSegment(node, lowerLink) : '';
 }
 
 /** Returns the addresses assigned to a node, excluding VIPs and LIPs. */
-export function addressesOf(node: LabNode): readonly string[] {
-  return linksOf(node).flatMap((l) => l.addresses.map((a) => a.address));
+export function getNodeAddresses(node: LabNode): readonly string[] {
+  return getLinks(node).flatMap((l) => l.addresses.map((a) => a.address));
 }
 
 /** Returns whether an address is assigned to one of the node's links. */
 export function hasAddress({ interfaces, devices }: Pick<LabNode, 'interfaces' | 'devices'>, address: string): boolean {
-  const holds = (link: Link) => link.addresses.some((own) => own.address === address);
-  return interfaces.some(holds) || devices.some(holds);
+  const linkHasAddress = (link: Link) => link.addresses.some((assigned) => assigned.address === address);
+  return interfaces.some(linkHasAddress) || devices.some(linkHasAddress);
 }
 
 /**
  * Returns the MAC addresses of a node's links. If `lab` is given, includes the virtual MACs of the node's VRRP
  * instances.
  */
-export function macsOf(node: LabNode, lab?: Pick<Lab, 'vrrp'>): readonly string[] {
-  return [...linksOf(node).map((l) => l.mac), ...(lab ? instancesOf(lab, node).flatMap(virtualMacs) : [])];
+export function getNodeMacs(node: LabNode, lab?: Pick<Lab, 'vrrp'>): readonly string[] {
+  return [...getLinks(node).map((l) => l.mac), ...(lab ? getNodeVrrpInstances(lab, node).flatMap(getVirtualMacs) : [])];
 }
 
 /**
  * Returns the MAC address to create an interface with. A DPDK bond inherits the address of its first slave, so that
  * slave is given the bond's address.
  */
-export function firstMacOf({ devices }: Pick<LabNode, 'devices'>, card: Interface): string {
-  return (devices.find((d) => d.kind === 'bond' && d.over[0] === card.name) ?? card).mac;
+export function getInitialMac({ devices }: Pick<LabNode, 'devices'>, iface: Interface): string {
+  return (devices.find((d) => d.kind === 'bond' && d.over[0] === iface.name) ?? iface).mac;
 }
 
 /**
  * Returns the virtual MACs of a VRRP instance (keepalived's use_vmac): 00:00:5e:00:01:VRID for IPv4 and
  * 00:00:5e:00:02:VRID for IPv6 (RFC 5798 §7.3).
  */
-export function virtualMacs({ id }: Pick<VrrpInstance, 'id'>): readonly string[] {
-  const last = id.toString(16).padStart(2, '0');
-  return [`00:00:5e:00:01:${last}`, `00:00:5e:00:02:${last}`];
+export function getVirtualMacs({ id }: Pick<VrrpInstance, 'id'>): readonly string[] {
+  const lastByte = id.toString(16).padStart(2, '0');
+  return [`00:00:5e:00:01:${lastByte}`, `00:00:5e:00:02:${lastByte}`];
 }
 
 /** Describes the node or VRRP master that owns a MAC address. Falls back to the address itself. */
-export function nameOfMac(lab: Pick<Lab, 'nodes' | 'vrrp'>, mac: string): string {
-  const node = lab.nodes.find((n) => macsOf(n).includes(mac));
+export function describeMacOwner(lab: Pick<Lab, 'nodes' | 'vrrp'>, mac: string): string {
+  const node = lab.nodes.find((n) => getNodeMacs(n).includes(mac));
   if (node) return node.name;
-  const masters = lab.vrrp.filter((v) => virtualMacs(v).includes(mac)).map((v) => v.name);
+  const masters = lab.vrrp.filter((v) => getVirtualMacs(v).includes(mac)).map((v) => v.name);
   return masters.length > 0 ? `the master of ${masters.join(' or ')} (${mac})` : mac;
 }
 
 /** Finds the node that has an address. Also matches MAC-derived link-local addresses, which IPv6 uses as next hops. */
-export function nodeAt(lab: Pick<Lab, 'nodes'>, address: string): LabNode | undefined {
-  const derived = address.startsWith('fe80:');
+export function findNodeByAddress(lab: Pick<Lab, 'nodes'>, address: string): LabNode | undefined {
+  const isLinkLocal = address.startsWith('fe80:');
   return lab.nodes.find(
     (n) =>
-      hasAddress(n, address) || (derived && linksOf(n).some((l) => l.mac !== '' && linkLocalOf(l.mac) === address)),
+      hasAddress(n, address) ||
+      (isLinkLocal && getLinks(n).some((l) => l.mac !== '' && macToLinkLocal(l.mac) === address)),
   );
 }
 
 /** Returns the link of a node whose subnet contains an address, if any. */
-export function linkTo(node: LabNode, address: string): Link | undefined {
-  return linksOf(node).find((link) => isNear(link, address));
+export function findSubnetLink(node: LabNode, address: string): Link | undefined {
+  return getLinks(node).find((link) => isOnSubnet(link, address));
 }
 
-function isNear({ addresses }: Link, address: string): boolean {
+function isOnSubnet({ addresses }: Link, address: string): boolean {
   const target = parseAddress(address);
-  return addresses.some((own) => {
-    const subnet = parseSubnet(`${own.address}/${own.prefix}`);
-    return target !== undefined && subnet !== undefined && contains(subnet, target);
+  return addresses.some((assigned) => {
+    const subnet = parseSubnet(`${assigned.address}/${assigned.prefix}`);
+    return target !== undefined && subnet !== undefined && subnetContains(subnet, target);
   });
 }
 
 /** Finds a node's route to an address by longest prefix match. */
-export function routeTo(node: LabNode, address: string): Route | undefined {
+export function findRoute(node: LabNode, address: string): Route | undefined {
   const target = parseAddress(address);
   if (!target) return undefined;
-  const leading = node.routes.flatMap((route) => {
+  const matches = node.routes.flatMap((route) => {
     const subnet = parseDestination(route.to, 4);
-    return subnet && contains(subnet, target) ? [{ route, prefix: subnet.prefix }] : [];
+    return subnet && subnetContains(subnet, target) ? [{ route, prefix: subnet.prefix }] : [];
   });
-  return leading.sort((a, b) => b.prefix - a.prefix)[0]?.route;
+  return matches.sort((a, b) => b.prefix - a.prefix)[0]?.route;
 }
 
 /** Finds the link that reaches an address without a gateway, through a connected subnet or a device route. */
-export function linkBeside(node: LabNode, address: string): Link | undefined {
-  return linkTo(node, address) ?? (routeTo(node, address)?.via === undefined ? linkTowards(node, address) : undefined);
+export function findDirectLink(node: LabNode, address: string): Link | undefined {
+  return (
+    findSubnetLink(node, address) ??
+    (findRoute(node, address)?.via === undefined ? findEgressLink(node, address) : undefined)
+  );
 }
 
 /** Finds the outgoing link for an address: the link on its subnet, or else the link of the most specific route. */
-export function linkTowards(node: LabNode, address: string): Link | undefined {
-  const near = linkTo(node, address);
-  const route = near ? undefined : routeTo(node, address);
-  if (!route) return near;
+export function findEgressLink(node: LabNode, address: string): Link | undefined {
+  const subnetLink = findSubnetLink(node, address);
+  const route = subnetLink ? undefined : findRoute(node, address);
+  if (!route) return subnetLink;
   const { via, dev } = route;
-  if (dev !== undefined) return linksOf(node).find((l) => l.name === dev);
-  return via === undefined ? undefined : linkTo(node, via);
+  if (dev !== undefined) return getLinks(node).find((l) => l.name === dev);
+  return via === undefined ? undefined : findSubnetLink(node, via);
 }
 
 /** Returns the outgoing link for an address, or the node's first interface if the lab file has no route to it. */
-export function linkOut(node: LabNode, address: string): Link {
-  return linkTowards(node, address) ?? found(node.interfaces[0], `interface of ${node.name}`);
+export function getEgressLinkOrFirst(node: LabNode, address: string): Link {
+  return findEgressLink(node, address) ?? requireDefined(node.interfaces[0], `interface of ${node.name}`);
 }
 
-export function familyOf(address: string): 4 | 6 {
+export function getAddressFamily(address: string): 4 | 6 {
   return address.includes(':') ? 6 : 4;
 }
 
 /** Returns the family of a service's real servers, which is the VIP's unless the director translates (NAT64). */
-export function innerFamily({ vip, reals }: Service): 4 | 6 {
-  return familyOf(reals[0]?.address ?? vip);
+export function getRealServerFamily({ vip, reals: realServers }: Service): 4 | 6 {
+  return getAddressFamily(realServers[0]?.address ?? vip);
 }
 
 /** Returns whether a service carries FTP control connections. */
@@ -136,14 +140,14 @@ export function isFtp({ port, protocol }: Pick<Service, 'port' | 'protocol'>): b
 }
 
 /** Returns whether the lab file enables an IPVS sysctl (`net.ipv4.vs.*`, see ipvs-sysctl.rst). */
-export function turnsOn({ sysctls }: Pick<LabNode, 'sysctls'>, name: string): boolean {
+export function isIpvsSysctlEnabled({ sysctls }: Pick<LabNode, 'sysctls'>, name: string): boolean {
   return Object.entries(sysctls).some(
     ([key, value]) => key.replaceAll('/', '.') === `net.ipv4.vs.${name}` && Number(value) !== 0,
   );
 }
 
 /** Returns the service ports that clients send requests to. */
-export function askedPorts({ port, entry }: Service): readonly number[] {
+export function getRequestPorts({ port, entry }: Service): readonly number[] {
   return entry?.kind === 'ports' ? entry.asked : [port];
 }
 
@@ -151,32 +155,36 @@ export function askedPorts({ port, entry }: Service): readonly number[] {
  * Returns the name of a real server: its node name, or a name like `rs1:8002` if the node appears in the service more
  * than once.
  */
-export function realName({ node, name }: RealServer): string {
+export function getRealServerName({ node, name }: RealServer): string {
   return name ?? node;
 }
 
 /** Returns the ports that a real server listens on for a service. */
-export function servedPorts({ entry }: Service, { port }: RealServer): readonly number[] {
+export function getRealServerPorts({ entry }: Service, { port }: RealServer): readonly number[] {
   return entry?.kind === 'ports' ? entry.asked : [port];
 }
 
 /** Returns the mode in which a director forwards to a real server. */
-export function modeOf(service: Pick<Service, 'mode'>, real: RealServer): Mode {
-  return real.mode ?? service.mode;
+export function getForwardingMode(service: Pick<Service, 'mode'>, realServer: RealServer): Mode {
+  return realServer.mode ?? service.mode;
 }
 
 /** Splits a service into one copy per forwarding mode, each with only the real servers that use that mode. */
-export function byMode(service: Service): readonly Service[] {
-  const used = [...new Set(service.reals.map((r) => modeOf(service, r)))];
-  if (used.length === 0) return [service];
-  return used.map((mode) => ({ ...service, mode, reals: service.reals.filter((r) => modeOf(service, r) === mode) }));
+export function splitServiceByMode(service: Service): readonly Service[] {
+  const usedModes = [...new Set(service.reals.map((r) => getForwardingMode(service, r)))];
+  if (usedModes.length === 0) return [service];
+  return usedModes.map((mode) => ({
+    ...service,
+    mode,
+    reals: service.reals.filter((r) => getForwardingMode(service, r) === mode),
+  }));
 }
 
 /** Returns all services that share this service's firewall mark, including itself. Empty if it has no mark. */
-export function marked(services: readonly Service[], { vip, entry }: Service): readonly Service[] {
+export function getServicesWithSameMark(services: readonly Service[], { vip, entry }: Service): readonly Service[] {
   if (entry?.kind !== 'mark') return [];
   return services.filter(
-    (s) => s.entry?.kind === 'mark' && s.entry.mark === entry.mark && familyOf(s.vip) === familyOf(vip),
+    (s) => s.entry?.kind === 'mark' && s.entry.mark === entry.mark && getAddressFamily(s.vip) === getAddressFamily(vip),
   );
 }
 
@@ -185,17 +193,19 @@ export function marked(services: readonly Service[], { vip, entry }: Service): r
  * links that face its real servers (any other LIP needs an extra return route), then all LIPs of the real servers'
  * address family.
  */
-export function lipsOf(node: LabNode, service: Service): readonly Lip[] {
-  const { lips: named, reals } = service;
-  const fitting = node.lips.filter((lip) => familyOf(lip.address) === innerFamily(service));
-  if (named !== undefined) return fitting.filter((lip) => named.includes(lip.address));
-  const near = fitting.filter((lip) => reals.some((r) => linkTowards(node, r.address)?.name === lip.interface));
-  return near.length > 0 ? near : fitting;
+export function getServiceLips(node: LabNode, service: Service): readonly Lip[] {
+  const { lips: configuredLips, reals: realServers } = service;
+  const sameFamily = node.lips.filter((lip) => getAddressFamily(lip.address) === getRealServerFamily(service));
+  if (configuredLips !== undefined) return sameFamily.filter((lip) => configuredLips.includes(lip.address));
+  const egressLips = sameFamily.filter((lip) =>
+    realServers.some((r) => findEgressLink(node, r.address)?.name === lip.interface),
+  );
+  return egressLips.length > 0 ? egressLips : sameFamily;
 }
 
 /** Returns a node by name. The resolver has already verified that it exists. */
-export function nodeOf(lab: Lab, name: string): LabNode {
-  return found(
+export function getNode(lab: Lab, name: string): LabNode {
+  return requireDefined(
     lab.nodes.find((n) => n.name === name),
     `node ${name}`,
   );
@@ -206,77 +216,78 @@ export function nodeOf(lab: Lab, name: string): LabNode {
  * or routing that the lab file does not show (setup script, manual setup, custom container). If none qualifies, falls
  * back to the other clients, so that checks can report what is missing.
  */
-export function clientsOf(lab: Pick<Lab, 'nodes'>, { vip }: Pick<Service, 'vip'>): readonly LabNode[] {
+export function getServiceClients(lab: Pick<Lab, 'nodes'>, { vip }: Pick<Service, 'vip'>): readonly LabNode[] {
   const all = lab.nodes.filter((n) => n.kind === 'client');
-  const speaking = all.filter(
-    (n) => n.container !== undefined || addressesOf(n).some((a) => familyOf(a) === familyOf(vip)),
+  const sameFamily = all.filter(
+    (n) => n.container !== undefined || getNodeAddresses(n).some((a) => getAddressFamily(a) === getAddressFamily(vip)),
   );
-  const near = speaking.filter(
-    (n) => linkTo(n, vip) || routeTo(n, vip) || n.setup !== undefined || n.manual || n.container !== undefined,
+  const routable = sameFamily.filter(
+    (n) =>
+      findSubnetLink(n, vip) || findRoute(n, vip) || n.setup !== undefined || n.manual || n.container !== undefined,
   );
-  return [near, speaking, all].find((clients) => clients.length > 0) ?? [];
+  return [routable, sameFamily, all].find((clients) => clients.length > 0) ?? [];
 }
 
 /** Returns the clients that cannot reach any VIP, which indicates a configuration error. */
-export function idleClients(lab: Pick<Lab, 'nodes' | 'services'>): readonly LabNode[] {
-  const asking = lab.services.flatMap((service) => clientsOf(lab, service));
-  return lab.nodes.filter((n) => n.kind === 'client' && !asking.includes(n));
+export function findUnusedClients(lab: Pick<Lab, 'nodes' | 'services'>): readonly LabNode[] {
+  const usedClients = lab.services.flatMap((service) => getServiceClients(lab, service));
+  return lab.nodes.filter((n) => n.kind === 'client' && !usedClients.includes(n));
 }
 
 /** Returns the first client of a service, which sends the test requests. */
-export function clientOf(lab: Pick<Lab, 'nodes'>, service: Pick<Service, 'vip'>): LabNode {
-  return found(clientsOf(lab, service)[0], 'client');
+export function getPrimaryClient(lab: Pick<Lab, 'nodes'>, service: Pick<Service, 'vip'>): LabNode {
+  return requireDefined(getServiceClients(lab, service)[0], 'client');
 }
 
 /** Returns a service by name. The resolver has already verified that it exists. */
-export function serviceOf(lab: Lab, name: string): Service {
-  return found(
+export function getService(lab: Lab, name: string): Service {
+  return requireDefined(
     lab.services.find((s) => s.name === name),
     `service ${name}`,
   );
 }
 
 /** Returns the VRRP instances of which a director is a member. */
-export function instancesOf(lab: Pick<Lab, 'vrrp'>, node: LabNode): readonly VrrpInstance[] {
+export function getNodeVrrpInstances(lab: Pick<Lab, 'vrrp'>, node: LabNode): readonly VrrpInstance[] {
   return lab.vrrp.filter((v) => v.members.some((m) => m.node === node.name));
 }
 
 /** Returns all OSPF and BGP domains. */
-export function domainsIn({ ospf, bgp = [] }: Pick<Lab, 'ospf' | 'bgp'>): readonly RoutingDomain[] {
+export function getRoutingDomains({ ospf, bgp = [] }: Pick<Lab, 'ospf' | 'bgp'>): readonly RoutingDomain[] {
   return [...ospf, ...bgp];
 }
 
 /** Returns the domain whose routing protocol announces a service's VIP, if any. */
-export function domainOf(lab: Pick<Lab, 'ospf' | 'bgp'>, service: string): RoutingDomain | undefined {
-  return domainsIn(lab).find((o) => o.services.includes(service));
+export function findRoutingDomain(lab: Pick<Lab, 'ospf' | 'bgp'>, service: string): RoutingDomain | undefined {
+  return getRoutingDomains(lab).find((o) => o.services.includes(service));
 }
 
 /**
  * Returns the VRRP instances that a service depends on: the one that manages its VIP, the rest of that sync group, and
  * those that manage only a gateway address.
  */
-export function instancesUnder(lab: Lab, { vip }: Pick<Service, 'vip'>): readonly VrrpInstance[] {
-  const own = moverOf(lab, vip);
-  const synced = (v: VrrpInstance) => v.sync !== undefined && v.sync === own?.sync;
-  return own ? lab.vrrp.filter((v) => v === own || v.services.length === 0 || synced(v)) : [];
+export function getServiceVrrpInstances(lab: Lab, { vip }: Pick<Service, 'vip'>): readonly VrrpInstance[] {
+  const vipInstance = findVrrpInstanceByAddress(lab, vip);
+  const isInSyncGroup = (v: VrrpInstance) => v.sync !== undefined && v.sync === vipInstance?.sync;
+  return vipInstance ? lab.vrrp.filter((v) => v === vipInstance || v.services.length === 0 || isInSyncGroup(v)) : [];
 }
 
 /**
  * Returns whether a segment directly connects exactly two of the given nodes, so that both ends lose carrier together.
  */
-export function isCable({ nodes }: Pick<Lab, 'nodes'>, segment: string, names: readonly string[]): boolean {
+export function isPointToPoint({ nodes }: Pick<Lab, 'nodes'>, segment: string, names: readonly string[]): boolean {
   const ends = nodes.flatMap((n) => n.interfaces.filter((i) => i.segment === segment).map(() => n.name));
   return ends.length === 2 && ends[0] !== ends[1] && ends.every((name) => names.includes(name));
 }
 
 /** Finds the VRRP instance that manages an address. */
-export function moverOf({ vrrp }: Pick<Lab, 'vrrp'>, address: string): VrrpInstance | undefined {
+export function findVrrpInstanceByAddress({ vrrp }: Pick<Lab, 'vrrp'>, address: string): VrrpInstance | undefined {
   return vrrp.find((v) => v.addresses.some((a) => a.address === address));
 }
 
 /** Returns a member by node name. The resolver has already verified that it exists. */
-export function memberOf(vrrp: VrrpInstance, node: string): VrrpMember {
-  return found(
+export function getVrrpMember(vrrp: VrrpInstance, node: string): VrrpMember {
+  return requireDefined(
     vrrp.members.find((m) => m.node === node),
     `member ${node} of ${vrrp.name}`,
   );
@@ -286,9 +297,9 @@ export function memberOf(vrrp: VrrpInstance, node: string): VrrpMember {
  * Returns the device on which a director configures a VRRP address. This is the instance's device, unless only another
  * device is on the address's subnet.
  */
-export function holdingDevice(node: LabNode, { device }: VrrpMember, address: string): string {
-  const own = linksOf(node).find((l) => l.name === device);
-  return own && isNear(own, address) ? device : (linkTo(node, address)?.name ?? device);
+export function getVrrpAddressDevice(node: LabNode, { device }: VrrpMember, address: string): string {
+  const vrrpLink = getLinks(node).find((l) => l.name === device);
+  return vrrpLink && isOnSubnet(vrrpLink, address) ? device : (findSubnetLink(node, address)?.name ?? device);
 }
 
 /**
@@ -296,25 +307,28 @@ export function holdingDevice(node: LabNode, { device }: VrrpMember, address: st
  * to become master stays master. In a sync group, a director takes over only if it wins every instance
  * (vrrp_sync_can_goto_master in keepalived's vrrp_sync.c).
  */
-export function bestOf({ members, rivals = [] }: VrrpInstance): readonly VrrpMember[] {
-  return members.filter((m) => m.priority === members[0]?.priority || rivals.includes(m.node));
+export function getPreferredMasters({
+  members,
+  rivals: syncGroupContenders = [],
+}: VrrpInstance): readonly VrrpMember[] {
+  return members.filter((m) => m.priority === members[0]?.priority || syncGroupContenders.includes(m.node));
 }
 
 /** Explains why more than one member of an instance can remain master. */
-export function tieWords({ preempt, rivals }: VrrpInstance): string {
+export function describeElectionTie({ preempt, rivals: syncGroupContenders }: VrrpInstance): string {
   if (!preempt) return 'preemption is disabled';
-  return rivals
+  return syncGroupContenders
     ? 'no director has the highest priority in every instance of the sync group'
     : 'their priorities are equal';
 }
 
 /** Returns the services for which a director is also a real server. */
-export function ownServices(lab: Pick<Lab, 'services'>, node: LabNode): readonly Service[] {
+export function getLocalServices(lab: Pick<Lab, 'services'>, node: LabNode): readonly Service[] {
   return node.kind === 'director' ? lab.services.filter((s) => s.reals.some((r) => r.node === node.name)) : [];
 }
 
 /** Returns the directors in lab file order. */
-export function directors(lab: Pick<Lab, 'nodes'>): readonly LabNode[] {
+export function getDirectors(lab: Pick<Lab, 'nodes'>): readonly LabNode[] {
   return lab.nodes.filter((n) => n.kind === 'director');
 }
 
@@ -322,12 +336,12 @@ export function directors(lab: Pick<Lab, 'nodes'>): readonly LabNode[] {
  * Asserts that a value is defined and returns it.
  * @throws Error if it is undefined.
  */
-export function found<T>(value: T | undefined, what: string): T {
-  if (value === undefined) throw new Error(`no ${what}`);
+export function requireDefined<T>(value: T | undefined, description: string): T {
+  if (value === undefined) throw new Error(`no ${description}`);
   return value;
 }
 
 /** Returns the port of a real server that its health check probes. */
-export function checkedPort(health: HealthCheck, real: RealServer): number {
-  return health.port ?? real.port;
+export function getHealthCheckPort(health: HealthCheck, realServer: RealServer): number {
+  return health.port ?? realServer.port;
 }

@@ -36,11 +36,11 @@ export interface SnatRule extends HealthMonitoring, SnatGateway {
 export const SNAT_WEIGHT = 100;
 
 /** Returns the rules that a director applies as master or backup, with that director's devices filled in. */
-export function snatOn(rules: readonly SnatRule[], director: string): readonly SnatRule[] {
+export function getDirectorSnatRules(rules: readonly SnatRule[], director: string): readonly SnatRule[] {
   return rules.flatMap((rule) => {
-    const own = [rule, ...(rule.successors ?? [])].find((c) => c.director === director);
-    if (!own) return [];
-    const { in: _, ...plain } = rule;
-    return [{ ...plain, director, out: own.out, ...(own.in === undefined ? {} : { in: own.in }) }];
+    const gateway = [rule, ...(rule.successors ?? [])].find((c) => c.director === director);
+    if (!gateway) return [];
+    const { in: _, ...baseRule } = rule;
+    return [{ ...baseRule, director, out: gateway.out, ...(gateway.in === undefined ? {} : { in: gateway.in }) }];
   });
 }

@@ -56,7 +56,7 @@ export interface FaultStep {
 export type AllowedOutage = 'budget' | 'lasts' | number;
 
 /** Maximum number of connections that a client holds open (images/node/src/probe/probe.c). */
-export const MOST_FLOWS = 256;
+export const MAX_FLOWS = 256;
 
 /**
  * Where requests come from: a number of client addresses, or one fixed source port for all datagrams. By default, one
@@ -105,11 +105,11 @@ export interface DocumentedOutput {
 }
 
 /** Returns whether any of the steps runs a custom command in the node. */
-export function isCommanded(node: { readonly name: string }, steps: readonly Step[]): boolean {
-  return steps.some((step) => expectations(step).some((e) => e.kind === 'run' && e.run.node === node.name));
+export function runsCustomCommand(node: { readonly name: string }, steps: readonly Step[]): boolean {
+  return steps.some((step) => getExpectations(step).some((e) => e.kind === 'run' && e.run.node === node.name));
 }
 
-function expectations(step: Step): readonly Expectation[] {
+function getExpectations(step: Step): readonly Expectation[] {
   if (step.kind === 'check') return [step.expect];
   return step.kind === 'fault' ? [...step.during, ...step.healed] : [];
 }

@@ -2,10 +2,10 @@ import type { HostAddress } from './node.ts';
 import type { VmacMode } from './words.ts';
 
 /** The priority of a director that owns the addresses: it is master whenever it runs (RFC 5798 §5.2.4). */
-export const OWNER = 255;
+export const VRRP_OWNER_PRIORITY = 255;
 
 /** Matches a password that needs no quotes in keepalived.conf and fits in an advert. */
-export const PASSWORD = /^[\w.,:@%&*?+=/-]{1,8}$/;
+export const VRRP_PASSWORD_PATTERN = /^[\w.,:@%&*?+=/-]{1,8}$/;
 
 export interface VrrpInstance {
   readonly name: string;

@@ -14,17 +14,17 @@ export type KernelName = (typeof KERNELS)[number];
 export const KERNEL_CHOICES = ['auto', ...KERNELS] as const;
 export type KernelChoice = (typeof KERNEL_CHOICES)[number];
 /** Matches a stock kernel version, as opposed to the path of a kernel folder. */
-export const KERNEL_VERSION = /^\d+\.\d+$/;
+export const KERNEL_VERSION_PATTERN = /^\d+\.\d+$/;
 /** The available stock kernels. images/qemu/kernel/debian.sh maps each one to a Debian release. */
 export const STOCK_KERNELS: readonly string[] = ['5.10', '6.1', '6.12'];
 /** Matches the version of a Debian keepalived or FRR package, as opposed to the path of a custom build. */
-export const PROGRAM_VERSION = /^\d+(\.\d+)+$/;
+export const PROGRAM_VERSION_PATTERN = /^\d+(\.\d+)+$/;
 
 /**
  * Optional kernel features that a node can require, such as netfilter (iptables, nftables and their modules) and SCTP.
  */
-export const NEEDS = ['netfilter', 'sctp', 'processes'] as const;
-export type OptionalKernelFeature = (typeof NEEDS)[number];
+export const OPTIONAL_KERNEL_FEATURES = ['netfilter', 'sctp', 'processes'] as const;
+export type OptionalKernelFeature = (typeof OPTIONAL_KERNEL_FEATURES)[number];
 
 /** The load balancers that a director can run; the first is the default. */
 export const DRIVERS = ['ipvs', 'dpvs'] as const;
@@ -37,11 +37,11 @@ export type DriverChoice = (typeof DRIVER_CHOICES)[number];
  * How a userspace data plane accesses its NICs: shared with the kernel through packet sockets (the default), or
  * exclusively as virtio devices of a virtual machine.
  */
-export const PORTS = ['af_packet', 'virtio'] as const;
-export type PortBackend = (typeof PORTS)[number];
+export const PORT_BACKENDS = ['af_packet', 'virtio'] as const;
+export type PortBackend = (typeof PORT_BACKENDS)[number];
 
-export const DEVICES = ['bond', 'vlan', 'bridge', 'gre', 'ipip'] as const;
-export type DeviceKind = (typeof DEVICES)[number];
+export const DEVICE_KINDS = ['bond', 'vlan', 'bridge', 'gre', 'ipip'] as const;
+export type DeviceKind = (typeof DEVICE_KINDS)[number];
 /** Bonding modes. 0: round robin; 1: active and backup; 4: LACP (IEEE 802.3ad). */
 export const BOND_MODES = [0, 1, 4] as const;
 export type BondMode = (typeof BOND_MODES)[number];
@@ -50,7 +50,7 @@ export type BondMode = (typeof BOND_MODES)[number];
 export const MODES = ['nat', 'fnat', 'dr', 'tun'] as const;
 export type Mode = (typeof MODES)[number];
 /** The default mode of `lab init`. */
-export const STANDARD_MODE: Mode = 'fnat';
+export const DEFAULT_MODE: Mode = 'fnat';
 
 /** Transports of a service. */
 export const PROTOCOLS = ['tcp', 'udp', 'sctp'] as const;
@@ -110,7 +110,7 @@ export const DNS_TYPE_CODES: Readonly<Record<DnsType, number>> = {
 };
 
 /** IDs of the lint rules, which flag configurations that are valid but probably unintended. */
-export const ADVICE = [
+export const LINT_RULE_IDS = [
   'equal-priorities',
   'track-weight',
   'tracked-peer-link',
@@ -146,10 +146,10 @@ export const ADVICE = [
   'not-served',
   'ftp-address',
 ] as const;
-export type LintRuleId = (typeof ADVICE)[number];
+export type LintRuleId = (typeof LINT_RULE_IDS)[number];
 
 /** Reversible faults. */
-export const FAULTS = [
+export const FAULT_KINDS = [
   'kill',
   'stop',
   'hang',
@@ -172,21 +172,31 @@ export const FAULTS = [
   'reset',
   'halfopen',
 ] as const;
-export type FaultKind = (typeof FAULTS)[number];
+export type FaultKind = (typeof FAULT_KINDS)[number];
 
 /**
  * How a VRRP master uses the virtual MAC device: for both addresses and adverts, or for addresses only, with adverts
  * sent from the base interface (`xmit_base`).
  */
-export const VMACS = ['whole', 'xmit_base'] as const;
-export type VmacMode = (typeof VMACS)[number];
+export const VMAC_MODES = ['whole', 'xmit_base'] as const;
+export type VmacMode = (typeof VMAC_MODES)[number];
 
 /** Steps of a scenario, by their keys in a lab file. */
-export const STEPS = ['contract', 'health', 'failover', 'fault', 'check', 'persistence', 'run', 'arp', 'cut'] as const;
-export type StepKeyword = (typeof STEPS)[number];
+export const STEP_KEYWORDS = [
+  'contract',
+  'health',
+  'failover',
+  'fault',
+  'check',
+  'persistence',
+  'run',
+  'arp',
+  'cut',
+] as const;
+export type StepKeyword = (typeof STEP_KEYWORDS)[number];
 /** The kinds of expectations in a scenario. */
-export const EXPECTATIONS = ['master', 'responds', 'unreachable', 'weight', 'run', 'output'] as const;
-export type ExpectationKind = (typeof EXPECTATIONS)[number];
+export const EXPECTATION_KINDS = ['master', 'responds', 'unreachable', 'weight', 'run', 'output'] as const;
+export type ExpectationKind = (typeof EXPECTATION_KINDS)[number];
 /** What happens to established connections during a fault. */
-export const FLOW_FATES = ['survives', 'breaks'] as const;
-export type FlowOutcome = (typeof FLOW_FATES)[number];
+export const FLOW_OUTCOMES = ['survives', 'breaks'] as const;
+export type FlowOutcome = (typeof FLOW_OUTCOMES)[number];

@@ -10,25 +10,25 @@ import { tun } from './tun.ts';
 export const modes: Readonly<Record<ModeName, ModeDefinition>> = { nat, fnat, dr, tun };
 
 /** Lists the modes that match a predicate, for example `fnat, dr and tun`. */
-export function modesThat(are: (mode: ModeDefinition) => boolean, and: 'and' | 'or'): string {
-  const names = MODES.filter((name) => are(modes[name]));
-  return [names.slice(0, -1).join(', '), ...names.slice(-1)].filter((part) => part !== '').join(` ${and} `);
+export function describeMatchingModes(predicate: (mode: ModeDefinition) => boolean, conjunction: 'and' | 'or'): string {
+  const names = MODES.filter((name) => predicate(modes[name]));
+  return [names.slice(0, -1).join(', '), ...names.slice(-1)].filter((part) => part !== '').join(` ${conjunction} `);
 }
 
 /** Returns whether replies to clients must be routed through the director: it is the gateway of the real servers. */
-export function routesBack({ back, reply }: ForwardingPath): boolean {
-  return back === 'client' && reply === 'director';
+export function requiresDirectorAsGateway({ back: replyTo, reply: replySender }: ForwardingPath): boolean {
+  return replyTo === 'client' && replySender === 'director';
 }
 
 /** Returns the expected forwarding path of a service: that of its mode, adjusted for masquerading and tunnel type. */
-export function wireOf({
+export function getForwardingPath({
   mode,
   masquerades,
   tunnel,
 }: Pick<Service, 'mode' | 'masquerades' | 'tunnel'>): ForwardingPath {
-  const { wire } = modes[mode];
-  if (wire.outer !== 'none' && tunnel) return { ...wire, outer: tunnel.kind };
-  return masquerades && wire.source === 'client' && wire.reply === 'director'
-    ? { ...wire, source: 'director', back: 'director' }
-    : wire;
+  const { wire: forwardingPath } = modes[mode];
+  if (forwardingPath.outer !== 'none' && tunnel) return { ...forwardingPath, outer: tunnel.kind };
+  return masquerades && forwardingPath.source === 'client' && forwardingPath.reply === 'director'
+    ? { ...forwardingPath, source: 'director', back: 'director' }
+    : forwardingPath;
 }

@@ -14,11 +14,11 @@ export interface Subnet {
   readonly prefix: number;
 }
 
-const WIDTH = { 4: 32n, 6: 128n } as const;
+const ADDRESS_BITS = { 4: 32n, 6: 128n } as const;
 
 /** Formats a numeric address. IPv6 is compressed according to RFC 5952. */
 export function formatAddress(value: bigint, family: 4 | 6): string {
-  const hex = value.toString(16).padStart(Number(WIDTH[family]) / 4, '0');
+  const hex = value.toString(16).padStart(Number(ADDRESS_BITS[family]) / 4, '0');
   return ipaddr.fromByteArray([...Buffer.from(hex, 'hex')]).toString();
 }
 
@@ -33,7 +33,7 @@ export function parseAddress(text: string): Address | undefined {
 }
 
 function hostBits(subnet: Subnet): bigint {
-  return WIDTH[subnet.address.family] - BigInt(subnet.prefix);
+  return ADDRESS_BITS[subnet.address.family] - BigInt(subnet.prefix);
 }
 
 /** Parses `ADDRESS/PREFIX`, or returns undefined if it is invalid. Keeps the host bits: see `toNetwork`. */
@@ -41,11 +41,11 @@ export function parseSubnet(text: string): Subnet | undefined {
   const match = /^([^/]+)\/(\d{1,3})$/.exec(text);
   const address = match?.[1] === undefined ? undefined : parseAddress(match[1]);
   const prefix = Number(match?.[2]);
-  return address && prefix <= Number(WIDTH[address.family]) ? { address, prefix } : undefined;
+  return address && prefix <= Number(ADDRESS_BITS[address.family]) ? { address, prefix } : undefined;
 }
 
 /** Returns the subnet with its host bits cleared. */
-export function networkOf(subnet: Subnet): Subnet {
+export function toNetwork(subnet: Subnet): Subnet {
   const bits = hostBits(subnet);
   const value = (subnet.address.value >> bits) << bits;
   const { family } = subnet.address;
@@ -53,29 +53,29 @@ export function networkOf(subnet: Subnet): Subnet {
 }
 
 /** Formats a prefix length as a netmask for IPv4 (`255.255.255.0` for 24), or as a number for IPv6. */
-export function maskText(bits: number, family: 4 | 6): string {
+export function formatNetmask(bits: number, family: 4 | 6): string {
   return family === 6 ? String(bits) : formatAddress((BigInt(2 ** bits) - 1n) << BigInt(32 - bits), 4);
 }
 
 /** Returns the network of a host's address, as text: `10.0.0.0/16` for 10.0.3.1 with prefix 16. */
-export function networkText(address: string, prefix: number): string {
+export function toNetworkCidr(address: string, prefix: number): string {
   const subnet = parseSubnet(`${address}/${prefix}`);
   if (!subnet) throw new Error(`${address}/${prefix} is not a valid address and prefix length`);
-  return `${networkOf(subnet).address.text}/${prefix}`;
+  return `${toNetwork(subnet).address.text}/${prefix}`;
 }
 
 /** Returns the first and last host address of a network, excluding the network and broadcast addresses. */
-export function hostsOf(text: string): { readonly first: string; readonly last: string } {
+export function getHostRange(text: string): { readonly first: string; readonly last: string } {
   const subnet = parseSubnet(text);
   if (!subnet) throw new Error(`${text} is not a valid network`);
-  const { value, family } = networkOf(subnet).address;
+  const { value, family } = toNetwork(subnet).address;
   const size = 1n << hostBits(subnet);
   const [from, to] = size > 2n ? [value + 1n, value + size - 2n] : [value, value + size - 1n];
   return { first: formatAddress(from, family), last: formatAddress(to, family) };
 }
 
 /** Returns the link-local IPv6 address that Linux derives from a MAC address (RFC 4291, appendix A). */
-export function linkLocalOf(mac: string): string {
+export function macToLinkLocal(mac: string): string {
   const [first = 0, ...rest] = mac.split(':').map((byte) => Number.parseInt(byte, 16));
   const bytes = [first ^ 2, ...rest.slice(0, 2), 0xff, 0xfe, ...rest.slice(2)];
   return formatAddress(
@@ -91,19 +91,19 @@ export function parseDestination(to: string, family: 4 | 6): Subnet | undefined 
 }
 
 /** Returns whether the subnet contains the address. */
-export function contains(subnet: Subnet, address: Address): boolean {
+export function subnetContains(subnet: Subnet, address: Address): boolean {
   if (subnet.address.family !== address.family) return false;
   const bits = hostBits(subnet);
   return subnet.address.value >> bits === address.value >> bits;
 }
 
 /** Returns whether two subnets have an address in common. */
-export function overlaps(a: Subnet, b: Subnet): boolean {
-  return a.prefix <= b.prefix ? contains(a, b.address) : contains(b, a.address);
+export function subnetsOverlap(a: Subnet, b: Subnet): boolean {
+  return a.prefix <= b.prefix ? subnetContains(a, b.address) : subnetContains(b, a.address);
 }
 
 /** Address blocks that cannot be assigned to a host (RFC 6890, RFC 4291). The first match wins. */
-const NO_HOSTS = [
+const SPECIAL_BLOCKS = [
   [parseSubnet('0.0.0.0/32'), 'the unspecified address'],
   [parseSubnet('0.0.0.0/8'), 'in the reserved block 0.0.0.0/8'],
   [parseSubnet('127.0.0.0/8'), 'a loopback address'],
@@ -119,8 +119,8 @@ const NO_HOSTS = [
  * Describes an address that cannot be assigned to a host, for example `a multicast address`. Returns undefined for a
  * normal address.
  */
-export function notAHost(address: Address): string | undefined {
-  return NO_HOSTS.find(([block]) => block && contains(block, address))?.[1];
+export function describeSpecialAddress(address: Address): string | undefined {
+  return SPECIAL_BLOCKS.find(([block]) => block && subnetContains(block, address))?.[1];
 }
 
 export function isLoopback({ family, value }: Address): boolean {
@@ -136,29 +136,31 @@ export function isLinkLocal(address: Address): boolean {
  * Describes an address that is reserved in its subnet: the first and last in IPv4, or the first in IPv6 (subnet-router
  * anycast, RFC 4291). Returns undefined for an assignable address.
  */
-export function reservedAs(subnet: Subnet, address: Address): string | undefined {
+export function describeReservedAddress(subnet: Subnet, address: Address): string | undefined {
   const bits = hostBits(subnet);
-  if (bits <= 1n || !contains(subnet, address)) return undefined;
+  if (bits <= 1n || !subnetContains(subnet, address)) return undefined;
   const mask = (1n << bits) - 1n;
-  const first = (address.value & mask) === 0n;
-  if (address.family === 6) return first ? 'the subnet-router anycast address' : undefined;
-  if (first) return 'the network address';
+  const isFirst = (address.value & mask) === 0n;
+  if (address.family === 6) return isFirst ? 'the subnet-router anycast address' : undefined;
+  if (isFirst) return 'the network address';
   return (address.value & mask) === mask ? 'the broadcast address' : undefined;
 }
 
 /** Formats `ADDRESS:PORT`, with an IPv6 address in brackets; `*` stands for every port. */
-export function endpoint(address: string, port: number | '*'): string {
+export function formatEndpoint(address: string, port: number | '*'): string {
   return address.includes(':') ? `[${address}]:${port}` : `${address}:${port}`;
 }
 
 /** Joins consecutive addresses into ranges, first to last, in ascending order. */
-export function ranges(addresses: readonly string[]): readonly { readonly first: string; readonly last: string }[] {
+export function toAddressRanges(
+  addresses: readonly string[],
+): readonly { readonly first: string; readonly last: string }[] {
   const sorted = addresses.flatMap((a) => parseAddress(a) ?? []).sort((a, b) => Number(a.value - b.value));
-  const out: { first: string; last: string; end: bigint }[] = [];
+  const merged: { first: string; last: string; end: bigint }[] = [];
   for (const a of sorted) {
-    const open = out.at(-1);
-    if (open && a.value === open.end + 1n) Object.assign(open, { last: a.text, end: a.value });
-    else out.push({ first: a.text, last: a.text, end: a.value });
+    const current = merged.at(-1);
+    if (current && a.value === current.end + 1n) Object.assign(current, { last: a.text, end: a.value });
+    else merged.push({ first: a.text, last: a.text, end: a.value });
   }
-  return out.map(({ first, last }) => ({ first, last }));
+  return merged.map(({ first, last }) => ({ first, last }));
 }

@@ -2,8 +2,8 @@
 export function parseDuration(text: string): number | undefined {
   const match = /^(\d+(?:\.\d+)?)(ms|s|m)$/.exec(text);
   if (!match) return undefined;
-  const unit = { ms: 1, s: 1000, m: 60_000 }[match[2] as 'ms' | 's' | 'm'];
-  const ms = Math.round(Number(match[1]) * unit);
+  const unitMs = { ms: 1, s: 1000, m: 60_000 }[match[2] as 'ms' | 's' | 'm'];
+  const ms = Math.round(Number(match[1]) * unitMs);
   return Number.isSafeInteger(ms) ? ms : undefined;
 }
 
@@ -13,14 +13,14 @@ export function formatMs(ms: number): string {
 }
 
 /** Formats a Unix timestamp as the local time of day: `14:05:09.123`. */
-export function formatClock(at: number): string {
-  const date = new Date(at);
-  const two = (n: number) => String(n).padStart(2, '0');
-  const day = [date.getHours(), date.getMinutes(), date.getSeconds()].map(two).join(':');
-  return `${day}.${String(date.getMilliseconds()).padStart(3, '0')}`;
+export function formatClock(timeMs: number): string {
+  const date = new Date(timeMs);
+  const pad = (n: number) => String(n).padStart(2, '0');
+  const timeOfDay = [date.getHours(), date.getMinutes(), date.getSeconds()].map(pad).join(':');
+  return `${timeOfDay}.${String(date.getMilliseconds()).padStart(3, '0')}`;
 }
 
 /** Converts a duration that has passed schema validation to milliseconds. */
-export function ms(text: string): number {
+export function durationToMs(text: string): number {
   return parseDuration(text) ?? 0;
 }

@@ -11,8 +11,8 @@ export interface PacketBase {
 }
 
 /** Encapsulation types: IP-in-IP, GRE and Generic UDP Encapsulation. */
-export const TUNNELS = ['ipip', 'gre', 'gue'] as const;
-export type TunnelKind = (typeof TUNNELS)[number];
+export const TUNNEL_KINDS = ['ipip', 'gre', 'gue'] as const;
+export type TunnelKind = (typeof TUNNEL_KINDS)[number];
 /** The port of Generic UDP Encapsulation (IANA). */
 export const GUE_PORT = 6080;
 

@@ -37,40 +37,45 @@ const OPTION_TOA = 254;
 const OPTION_UOA = 31;
 
 /** Returns `length` bytes; throws a RangeError, like Buffer's own readers, if there are not enough. */
-function part(bytes: Buffer, at: number, length: number): Buffer {
-  if (at + length > bytes.length) throw new RangeError(`expected at least ${at + length} bytes, got ${bytes.length}`);
-  return bytes.subarray(at, at + length);
+function readBytes(bytes: Buffer, offset: number, length: number): Buffer {
+  if (offset + length > bytes.length)
+    throw new RangeError(`expected at least ${offset + length} bytes, got ${bytes.length}`);
+  return bytes.subarray(offset, offset + length);
 }
 
 /** A lab has a few hundred addresses. The limit stops a flood of spoofed addresses from exhausting memory. */
-const MOST_TEXTS = 4096;
+const MAX_CACHED_ADDRESSES = 4096;
 
 /** Formats an address once, so that all packets with that address share one string. */
-function textOf<K>(texts: Map<K, string>, key: K, make: () => string): string {
-  let text = texts.get(key);
+function formatCached<K>(cache: Map<K, string>, key: K, format: () => string): string {
+  let text = cache.get(key);
   if (text === undefined) {
-    text = make();
-    if (texts.size >= MOST_TEXTS) texts.clear();
-    texts.set(key, text);
+    text = format();
+    if (cache.size >= MAX_CACHED_ADDRESSES) cache.clear();
+    cache.set(key, text);
   }
   return text;
 }
 
-const macs = new Map<number, string>();
-const ipv4s = new Map<number, string>();
-const ipv6s = new Map<string, string>();
+const macCache = new Map<number, string>();
+const ipv4Cache = new Map<number, string>();
+const ipv6Cache = new Map<string, string>();
 
-function mac(bytes: Buffer, at: number): string {
-  return textOf(macs, bytes.readUIntBE(at, 6), () => bytes.toString('hex', at, at + 6).replace(/..(?=.)/g, '$&:'));
+function readMac(bytes: Buffer, offset: number): string {
+  return formatCached(macCache, bytes.readUIntBE(offset, 6), () =>
+    bytes.toString('hex', offset, offset + 6).replace(/..(?=.)/g, '$&:'),
+  );
 }
 
-function ipv4(bytes: Buffer, at: number): string {
-  return textOf(ipv4s, bytes.readUInt32BE(at), () => bytes.subarray(at, at + 4).join('.'));
+function readIpv4(bytes: Buffer, offset: number): string {
+  return formatCached(ipv4Cache, bytes.readUInt32BE(offset), () => bytes.subarray(offset, offset + 4).join('.'));
 }
 
-function ipv6(bytes: Buffer, at: number): string {
-  const number = part(bytes, at, 16);
-  return textOf(ipv6s, number.toString('latin1'), () => formatAddress(BigInt(`0x${number.toString('hex')}`), 6));
+function readIpv6(bytes: Buffer, offset: number): string {
+  const addressBytes = readBytes(bytes, offset, 16);
+  return formatCached(ipv6Cache, addressBytes.toString('latin1'), () =>
+    formatAddress(BigInt(`0x${addressBytes.toString('hex')}`), 6),
+  );
 }
 
 /** Parses a frame as far as the checks need it; a truncated or unknown frame becomes `other`. */
@@ -79,8 +84,8 @@ export function parsePacket(frame: Frame, segment: string): Packet {
   const common: PacketBase = {
     at: frame.at,
     segment,
-    srcMac: bytes.length < 12 ? '' : mac(bytes, 6),
-    dstMac: bytes.length < 12 ? '' : mac(bytes, 0),
+    srcMac: bytes.length < 12 ? '' : readMac(bytes, 6),
+    dstMac: bytes.length < 12 ? '' : readMac(bytes, 0),
   };
   try {
     return parseEthernet(bytes, 12, common) ?? { ...common, kind: 'other' };
@@ -91,11 +96,11 @@ export function parsePacket(frame: Frame, segment: string): Packet {
   }
 }
 
-function parseEthernet(bytes: Buffer, at: number, common: PacketBase): Packet | undefined {
-  const type = bytes.readUInt16BE(at);
+function parseEthernet(bytes: Buffer, offset: number, common: PacketBase): Packet | undefined {
+  const type = bytes.readUInt16BE(offset);
   if (type === ETHER_VLAN)
-    return parseEthernet(bytes, at + 4, { ...common, vlan: bytes.readUInt16BE(at + 2) & 0x0fff });
-  const data = bytes.subarray(at + 2);
+    return parseEthernet(bytes, offset + 4, { ...common, vlan: bytes.readUInt16BE(offset + 2) & 0x0fff });
+  const data = bytes.subarray(offset + 2);
   if (type === ETHER_ARP) return parseArp(data, common);
   if (type === ETHER_IPV4) return parseIpv4(data, common);
   if (type === ETHER_IPV6) return parseIpv6(data, common);
@@ -111,9 +116,9 @@ function parseArp(data: Buffer, common: PacketBase): Packet | undefined {
     ...common,
     kind: 'arp',
     op: op === 1 ? 'request' : 'reply',
-    senderMac: mac(data, 8),
-    sender: ipv4(data, 14),
-    target: ipv4(data, 24),
+    senderMac: readMac(data, 8),
+    sender: readIpv4(data, 14),
+    target: readIpv4(data, 24),
   };
 }
 
@@ -126,8 +131,8 @@ type IpHeader = PacketBase & Pick<IpPacket, 'src' | 'dst' | 'ttl' | 'length' | '
 type Writable<T> = { -readonly [K in keyof T]: T[K] };
 
 function parseIpv4(data: Buffer, common: PacketBase, outer?: OuterHeader): Packet | undefined {
-  const header = (data.readUInt8(0) & 15) << 2;
-  if (data.readUInt8(0) >> 4 !== 4 || header < 20) return undefined;
+  const headerLength = (data.readUInt8(0) & 15) << 2;
+  if (data.readUInt8(0) >> 4 !== 4 || headerLength < 20) return undefined;
   const length = data.readUInt16BE(2);
   if ((data.readUInt16BE(6) & 0x1fff) !== 0) return undefined; // Only the first fragment has ports.
   const ip: Writable<IpHeader> = {
@@ -135,14 +140,14 @@ function parseIpv4(data: Buffer, common: PacketBase, outer?: OuterHeader): Packe
     segment: common.segment,
     srcMac: common.srcMac,
     dstMac: common.dstMac,
-    src: ipv4(data, 12),
-    dst: ipv4(data, 16),
+    src: readIpv4(data, 12),
+    dst: readIpv4(data, 16),
     ttl: data.readUInt8(8),
     length,
   };
   if (common.vlan !== undefined) ip.vlan = common.vlan;
   if (outer) ip.outer = outer;
-  return parseTransport(data.readUInt8(9), data.subarray(header, length), ip, 4, data.subarray(20, header));
+  return parseTransport(data.readUInt8(9), data.subarray(headerLength, length), ip, 4, data.subarray(20, headerLength));
 }
 
 function parseIpv6(data: Buffer, common: PacketBase, outer?: OuterHeader): Packet | undefined {
@@ -150,20 +155,20 @@ function parseIpv6(data: Buffer, common: PacketBase, outer?: OuterHeader): Packe
   const length = 40 + data.readUInt16BE(4);
   const ip: IpHeader = {
     ...common,
-    src: ipv6(data, 8),
-    dst: ipv6(data, 24),
+    src: readIpv6(data, 8),
+    dst: readIpv6(data, 24),
     ttl: data.readUInt8(7),
     length,
     ...(outer ? { outer } : {}),
   };
   let protocol = data.readUInt8(6);
-  let at = 40;
+  let offset = 40;
   // Linux adds a tunnel encapsulation limit (RFC 2473) in front of the payload of its tunnels.
   while (protocol === 0 || protocol === PROTO_DESTINATION_OPTIONS) {
-    protocol = data.readUInt8(at);
-    at += (data.readUInt8(at + 1) + 1) * 8;
+    protocol = data.readUInt8(offset);
+    offset += (data.readUInt8(offset + 1) + 1) * 8;
   }
-  return parseTransport(protocol, data.subarray(at, length), ip, 6);
+  return parseTransport(protocol, data.subarray(offset, length), ip, 6);
 }
 
 /** Parses an IP payload. `options` holds the IPv4 header options. */
@@ -200,9 +205,9 @@ function parseInner(
   protocol: number,
   data: Buffer,
   { outer: _, src, dst, ttl, length, ...common }: IpHeader,
-  how: Pick<OuterHeader, 'kind' | 'checksum'>,
+  tunnel: Pick<OuterHeader, 'kind' | 'checksum'>,
 ): Packet | undefined {
-  const outer: OuterHeader = { ...how, src, dst, ttl, length };
+  const outer: OuterHeader = { ...tunnel, src, dst, ttl, length };
   if (protocol === PROTO_IPIP) return parseIpv4(data, common, outer);
   return protocol === PROTO_IPV6 ? parseIpv6(data, common, outer) : undefined;
 }
@@ -220,12 +225,12 @@ function parseTunnel(protocol: number, data: Buffer, ip: IpHeader): Packet | und
   if (protocol !== PROTO_GRE) return parseInner(protocol, data, ip, { kind: 'ipip' });
   // Checksum, key and sequence number (RFC 2890) take four bytes each if their flag is set.
   const flags = data.readUInt16BE(0);
-  const header = 4 + [0x8000, 0x2000, 0x1000].filter((bit) => (flags & bit) !== 0).length * 4;
+  const headerLength = 4 + [0x8000, 0x2000, 0x1000].filter((bit) => (flags & bit) !== 0).length * 4;
   const type = data.readUInt16BE(2);
   const checksum = (flags & 0x8000) === 0 ? {} : ({ checksum: true } as const);
   if (type !== ETHER_IPV4 && type !== ETHER_IPV6) return undefined;
   const inner = type === ETHER_IPV4 ? PROTO_IPIP : PROTO_IPV6;
-  return parseInner(inner, data.subarray(header), ip, { kind: 'gre', ...checksum });
+  return parseInner(inner, data.subarray(headerLength), ip, { kind: 'gre', ...checksum });
 }
 
 /**
@@ -233,23 +238,23 @@ function parseTunnel(protocol: number, data: Buffer, ip: IpHeader): Packet | und
  * ends the list, 1 is padding, and all others have a length. Returns undefined if the list ends or is malformed before
  * a match.
  */
-function clientOption(options: Buffer, wanted: number): ClientAddress | undefined {
+function parseClientOption(options: Buffer, optionKind: number): ClientAddress | undefined {
   let length: number;
-  for (let at = 0; at < options.length; at += length) {
-    const kind = options.readUInt8(at);
+  for (let offset = 0; offset < options.length; offset += length) {
+    const kind = options.readUInt8(offset);
     if (kind === 0) return undefined;
-    length = kind === 1 ? 1 : (options[at + 1] ?? 0);
-    if ((kind !== 1 && length < 2) || at + length > options.length) return undefined;
-    if (kind === wanted && (length === 8 || length === 20)) {
-      const address = length === 8 ? ipv4(options, at + 4) : ipv6(options, at + 4);
-      return { address, port: options.readUInt16BE(at + 2) };
+    length = kind === 1 ? 1 : (options[offset + 1] ?? 0);
+    if ((kind !== 1 && length < 2) || offset + length > options.length) return undefined;
+    if (kind === optionKind && (length === 8 || length === 20)) {
+      const address = length === 8 ? readIpv4(options, offset + 4) : readIpv6(options, offset + 4);
+      return { address, port: options.readUInt16BE(offset + 2) };
     }
   }
   return undefined;
 }
 
 function parseUdp(data: Buffer, ip: IpHeader, options: Buffer): Packet {
-  const uoa = clientOption(options, OPTION_UOA);
+  const uoa = parseClientOption(options, OPTION_UOA);
   return {
     ...ip,
     kind: 'udp',
@@ -273,8 +278,8 @@ function parseSctp(data: Buffer, ip: IpHeader): Packet {
 
 function parseTcp(data: Buffer, ip: IpHeader): Packet {
   const flags = data.readUInt8(13);
-  const header = (data.readUInt8(12) >> 4) << 2;
-  const toa = clientOption(data.subarray(20, header), OPTION_TOA);
+  const headerLength = (data.readUInt8(12) >> 4) << 2;
+  const toa = parseClientOption(data.subarray(20, headerLength), OPTION_TOA);
   const tcp: Writable<TcpPacket> = {
     at: ip.at,
     segment: ip.segment,
@@ -292,7 +297,7 @@ function parseTcp(data: Buffer, ip: IpHeader): Packet {
     syn: (flags & 2) !== 0,
     rst: (flags & 4) !== 0,
     ack: (flags & 16) !== 0,
-    payload: data.subarray(header),
+    payload: data.subarray(headerLength),
   };
   if (ip.vlan !== undefined) tcp.vlan = ip.vlan;
   if (ip.outer) tcp.outer = ip.outer;
@@ -309,11 +314,11 @@ function parseIcmp(data: Buffer, ip: IpHeader, family: 4 | 6): Packet {
       ...common,
       kind: 'neighbour',
       op: type === 135 ? 'solicitation' : 'advertisement',
-      target: ipv6(data, 8),
+      target: readIpv6(data, 8),
     };
   }
   const mtu = readIcmpMtu(data, family, type, code);
-  const about = isError(family, type) ? quoted(data.subarray(8), family) : undefined;
+  const quotedPacket = isIcmpError(family, type) ? parseQuotedPacket(data.subarray(8), family) : undefined;
   return {
     ...ip,
     kind: 'icmp',
@@ -321,7 +326,7 @@ function parseIcmp(data: Buffer, ip: IpHeader, family: 4 | 6): Packet {
     type,
     code,
     ...(mtu === undefined ? {} : { mtu }),
-    ...(about === undefined ? {} : { about }),
+    ...(quotedPacket === undefined ? {} : { about: quotedPacket }),
   };
 }
 
@@ -332,7 +337,7 @@ function readIcmpMtu(data: Buffer, family: 4 | 6, type: number, code: number): n
 }
 
 /** Returns whether a message of ICMP (RFC 792) or ICMPv6 (RFC 4443) is an error, which quotes a packet. */
-function isError(family: 4 | 6, type: number): boolean {
+function isIcmpError(family: 4 | 6, type: number): boolean {
   return family === 4 ? [3, 4, 11, 12].includes(type) : type < 128;
 }
 
@@ -340,14 +345,14 @@ function isError(family: 4 | 6, type: number): boolean {
  * Parses the TCP, UDP or SCTP packet quoted in an ICMP error. Returns undefined for other protocols or a truncated
  * quote.
  */
-function quoted(data: Buffer, family: 4 | 6): QuotedPacket | undefined {
-  const header = family === 4 ? ((data[0] ?? 0) & 15) << 2 : 40;
-  if (data.length < header + 4 || (family === 4 && header < 20)) return undefined;
+function parseQuotedPacket(data: Buffer, family: 4 | 6): QuotedPacket | undefined {
+  const headerLength = family === 4 ? ((data[0] ?? 0) & 15) << 2 : 40;
+  if (data.length < headerLength + 4 || (family === 4 && headerLength < 20)) return undefined;
   const protocol = data.readUInt8(family === 4 ? 9 : 6);
   if (![PROTO_TCP, PROTO_UDP, PROTO_SCTP].includes(protocol)) return undefined;
-  const [src, dst] = family === 4 ? [ipv4(data, 12), ipv4(data, 16)] : [ipv6(data, 8), ipv6(data, 24)];
+  const [src, dst] = family === 4 ? [readIpv4(data, 12), readIpv4(data, 16)] : [readIpv6(data, 8), readIpv6(data, 24)];
   const length = family === 4 ? data.readUInt16BE(2) : 40 + data.readUInt16BE(4);
-  return { src, dst, srcPort: data.readUInt16BE(header), dstPort: data.readUInt16BE(header + 2), length };
+  return { src, dst, srcPort: data.readUInt16BE(headerLength), dstPort: data.readUInt16BE(headerLength + 2), length };
 }
 
 function parseVrrp(data: Buffer, ip: IpHeader, family: 4 | 6): Packet {
@@ -363,7 +368,7 @@ function parseVrrp(data: Buffer, ip: IpHeader, family: 4 | 6): Packet {
     // Version 2 has seconds after the authentication type. Version 3 has 12 bits of centiseconds.
     interval: version === 3 ? (data.readUInt16BE(4) & 0xfff) * 10 : data.readUInt8(5) * 1000,
     addresses: Array.from({ length: count }, (_, i) =>
-      family === 4 ? ipv4(data, 8 + i * size) : ipv6(data, 8 + i * size),
+      family === 4 ? readIpv4(data, 8 + i * size) : readIpv6(data, 8 + i * size),
     ),
   };
 }

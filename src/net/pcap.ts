@@ -7,10 +7,10 @@ export interface Frame {
   readonly bytes: Buffer;
 }
 
-const FILE_HEADER = 24;
-const RECORD_HEADER = 16;
+const FILE_HEADER_BYTES = 24;
+const RECORD_HEADER_BYTES = 16;
 /** The largest frame that tcpdump captures (MAXIMUM_SNAPLEN). */
-const LONGEST = 256 * 1024;
+const MAX_FRAME_BYTES = 256 * 1024;
 
 /** Reads a pcap stream as it arrives (the classic format that tcpdump writes; Ethernet only). See pcap-savefile(5). */
 export class PcapReader {
@@ -25,28 +25,28 @@ export class PcapReader {
     let data = this.#rest.length > 0 ? Buffer.concat([this.#rest, chunk]) : chunk;
     const frames: Frame[] = [];
     if (!this.#format) {
-      if (data.length < FILE_HEADER) {
+      if (data.length < FILE_HEADER_BYTES) {
         this.#rest = data;
         return frames;
       }
       this.#format = readFormat(data);
-      data = data.subarray(FILE_HEADER);
+      data = data.subarray(FILE_HEADER_BYTES);
     }
     const { little, nano } = this.#format;
-    const u32 = (at: number) => (little ? data.readUInt32LE(at) : data.readUInt32BE(at));
-    let at = 0;
-    while (data.length - at >= RECORD_HEADER) {
-      const length = u32(at + 8);
-      if (length > LONGEST) throw new Error(`not a pcap stream: invalid frame length of ${length} bytes`);
-      if (data.length - at < RECORD_HEADER + length) break;
-      const fraction = u32(at + 4);
+    const readUint32 = (position: number) => (little ? data.readUInt32LE(position) : data.readUInt32BE(position));
+    let offset = 0;
+    while (data.length - offset >= RECORD_HEADER_BYTES) {
+      const length = readUint32(offset + 8);
+      if (length > MAX_FRAME_BYTES) throw new Error(`not a pcap stream: invalid frame length of ${length} bytes`);
+      if (data.length - offset < RECORD_HEADER_BYTES + length) break;
+      const fraction = readUint32(offset + 4);
       frames.push({
-        at: u32(at) * 1e6 + (nano ? Math.floor(fraction / 1000) : fraction),
-        bytes: Buffer.from(data.subarray(at + RECORD_HEADER, at + RECORD_HEADER + length)),
+        at: readUint32(offset) * 1e6 + (nano ? Math.floor(fraction / 1000) : fraction),
+        bytes: Buffer.from(data.subarray(offset + RECORD_HEADER_BYTES, offset + RECORD_HEADER_BYTES + length)),
       });
-      at += RECORD_HEADER + length;
+      offset += RECORD_HEADER_BYTES + length;
     }
-    this.#rest = data.subarray(at);
+    this.#rest = data.subarray(offset);
     return frames;
   }
 }
@@ -55,28 +55,28 @@ function readFormat(data: Buffer): { little: boolean; nano: boolean } {
   for (const little of [true, false]) {
     const magic = little ? data.readUInt32LE(0) : data.readUInt32BE(0);
     if (magic !== 0xa1b2c3d4 && magic !== 0xa1b23c4d) continue;
-    const link = little ? data.readUInt32LE(20) : data.readUInt32BE(20);
-    if (link !== 1) throw new Error(`unsupported capture link type ${link}; expected Ethernet (1)`);
+    const linkType = little ? data.readUInt32LE(20) : data.readUInt32BE(20);
+    if (linkType !== 1) throw new Error(`unsupported capture link type ${linkType}; expected Ethernet (1)`);
     return { little, nano: magic === 0xa1b23c4d };
   }
   throw new Error('not a pcap stream');
 }
 
 /** Encodes Ethernet frames as a pcap file (little-endian, microsecond timestamps). */
-export function pcapOf(frames: readonly Frame[]): Buffer {
-  const header = Buffer.alloc(FILE_HEADER);
+export function encodePcap(frames: readonly Frame[]): Buffer {
+  const header = Buffer.alloc(FILE_HEADER_BYTES);
   header.writeUInt32LE(0xa1b2c3d4, 0);
   header.writeUInt16LE(2, 4);
   header.writeUInt16LE(4, 6);
-  header.writeUInt32LE(LONGEST, 16);
+  header.writeUInt32LE(MAX_FRAME_BYTES, 16);
   header.writeUInt32LE(1, 20); // Ethernet
-  const records = frames.flatMap(({ at, bytes }) => {
-    const head = Buffer.alloc(RECORD_HEADER);
-    head.writeUInt32LE(Math.floor(at / 1e6), 0);
-    head.writeUInt32LE(at % 1e6, 4);
-    head.writeUInt32LE(bytes.length, 8);
-    head.writeUInt32LE(bytes.length, 12);
-    return [head, bytes];
+  const records = frames.flatMap(({ at: timeUs, bytes }) => {
+    const recordHeader = Buffer.alloc(RECORD_HEADER_BYTES);
+    recordHeader.writeUInt32LE(Math.floor(timeUs / 1e6), 0);
+    recordHeader.writeUInt32LE(timeUs % 1e6, 4);
+    recordHeader.writeUInt32LE(bytes.length, 8);
+    recordHeader.writeUInt32LE(bytes.length, 12);
+    return [recordHeader, bytes];
   });
   return Buffer.concat([header, ...records]);
 }
@@ -91,13 +91,13 @@ export function createRedactingSink(sink: PcapSink, redactor: Redactor): PcapSin
     const stream = streams.get(segment) ?? {
       reader: new PcapReader(),
       pending: Buffer.alloc(0),
-      headerBytes: FILE_HEADER,
+      headerBytes: FILE_HEADER_BYTES,
     };
     streams.set(segment, stream);
     stream.pending = Buffer.concat([stream.pending, chunk]);
     let end = stream.headerBytes;
     for (const { bytes } of stream.reader.push(chunk)) {
-      const start = end + RECORD_HEADER;
+      const start = end + RECORD_HEADER_BYTES;
       end = start + bytes.length;
       redactFrame(stream.pending.subarray(start, end), redactor);
     }

@@ -1,15 +1,15 @@
 import * as z from 'zod';
 import { ObservationError } from '../cannot-observe.ts';
-import { readSaid } from '../said.ts';
+import { parseJsonWithSchema } from '../said.ts';
 
 /** Returns whether a list of addresses in CIDR notation includes an address. */
-export function holds(held: readonly { readonly address: string }[], address: string): boolean {
-  return held.some((h) => h.address.startsWith(`${address}/`));
+export function includesAddress(assigned: readonly { readonly address: string }[], address: string): boolean {
+  return assigned.some((h) => h.address.startsWith(`${address}/`));
 }
 
-export const TELL_ADDRESSES: readonly string[] = ['ip', '-json', 'addr', 'show'];
+export const SHOW_ADDRESSES_COMMAND: readonly string[] = ['ip', '-json', 'addr', 'show'];
 
-const LINKS = z.array(
+const IP_ADDR_SCHEMA = z.array(
   z.object({
     ifname: z.string(),
     addr_info: z.array(z.object({ local: z.string(), prefixlen: z.number(), scope: z.string() })).optional(),
@@ -20,8 +20,8 @@ const LINKS = z.array(
  * Extracts the global addresses from the output of `SHOW_ADDRESSES_COMMAND`.
  * @throws ObservationError if the output is malformed.
  */
-export function readAddresses(json: string): readonly { readonly interface: string; readonly address: string }[] {
-  const links = readSaid(LINKS, json);
+export function parseIpAddrOutput(json: string): readonly { readonly interface: string; readonly address: string }[] {
+  const links = parseJsonWithSchema(IP_ADDR_SCHEMA, json);
   if (!links) throw new ObservationError('cannot parse the output of `ip -json addr show`');
   return links.flatMap((l) =>
     (l.addr_info ?? [])

@@ -1,14 +1,14 @@
 import type { BgpDomain } from '../model/bgp.ts';
 import type { Lab } from '../model/lab.ts';
-import { familyOf, nodeOf } from '../model/lookup.ts';
+import { getAddressFamily, getNode } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
-import { type AnnouncementSource, type VipAnnouncement, vipsOf } from './domain.ts';
-import { routerId } from './router-id.ts';
+import { type AnnouncementSource, getDomainVips, type VipAnnouncement } from './domain.ts';
+import { getRouterId } from './router-id.ts';
 
 /** The value of `timers connect`. FRR defaults to 10 s. */
-export const CONNECT_S = 1;
+export const BGP_CONNECT_RETRY_SECONDS = 1;
 /** The maximum that Debian's FRR supports. */
-const MOST_PATHS = 64;
+const MAX_ECMP_PATHS = 64;
 
 /** A session between a director and a router. */
 interface Session {
@@ -22,24 +22,24 @@ interface Session {
 }
 
 /** Returns the sessions of a node in a domain: each director has one with each router on each of their links. */
-function sessionsOf(lab: Lab, node: LabNode, domain: BgpDomain): readonly Session[] {
+function getSessions(lab: Lab, node: LabNode, domain: BgpDomain): readonly Session[] {
   const isMember = domain.members.includes(node.name);
-  const others = (isMember ? domain.routers : domain.members).map((name) => nodeOf(lab, name));
+  const peers = (isMember ? domain.routers : domain.members).map((name) => getNode(lab, name));
   const links = domain.segments.filter((s) => node.interfaces.some((i) => i.segment === s));
-  const ends = (of: LabNode, segment: string) =>
-    of.interfaces
+  const getEndpoints = (owner: LabNode, segment: string) =>
+    owner.interfaces
       .filter((i) => i.segment === segment)
       .flatMap((i) =>
         i.addresses
-          .filter((a) => familyOf(a.address) === domain.family)
+          .filter((a) => getAddressFamily(a.address) === domain.family)
           .slice(0, 1)
           .map(({ address }) => ({ card: i.name, address })),
       );
   return links.flatMap((segment) =>
-    ends(node, segment).flatMap(({ card, address: own }) =>
-      others.flatMap((other) =>
-        ends(other, segment).map((end) => ({
-          ...{ domain, card, own, neighbour: end.address },
+    getEndpoints(node, segment).flatMap(({ card: iface, address: localAddress }) =>
+      peers.flatMap((other) =>
+        getEndpoints(other, segment).map((end) => ({
+          ...{ domain, card: iface, own: localAddress, neighbour: end.address },
           as: isMember ? domain.peer : domain.as,
         })),
       ),
@@ -52,16 +52,16 @@ function sessionsOf(lab: Lab, node: LabNode, domain: BgpDomain): readonly Sessio
  * address and interface. A router that responded to the first one would then refuse connections until its detection
  * time expires, which takes several one-second intervals (RFC 5880 §6.8.3).
  */
-export function bfdPeers(lab: Lab, node: LabNode, domain: BgpDomain): readonly string[] {
+export function renderBfdPeers(lab: Lab, node: LabNode, domain: BgpDomain): readonly string[] {
   if (!domain.bfd || !domain.members.includes(node.name)) return [];
-  return sessionsOf(lab, node, domain).flatMap(({ card, own, neighbour }) => [
-    ` peer ${neighbour} local-address ${own} interface ${card}`,
+  return getSessions(lab, node, domain).flatMap(({ card: iface, own: localAddress, neighbour }) => [
+    ` peer ${neighbour} local-address ${localAddress} interface ${iface}`,
     `  profile ${domain.name}`,
     ' exit',
   ]);
 }
 
-function asOf(node: LabNode, domain: BgpDomain): number {
+function getLocalAs(node: LabNode, domain: BgpDomain): number {
   return domain.members.includes(node.name) ? domain.as : domain.peer;
 }
 
@@ -70,29 +70,29 @@ function familyBlock(family: 4 | 6): string {
 }
 
 /** Renders bgpd.conf with a session per neighbour. Each VIP is announced only while it is assigned to an interface. */
-export function bgpConf(
+export function renderBgpConf(
   lab: Lab,
   node: LabNode,
   domains: readonly BgpDomain[],
-  announced: readonly VipAnnouncement[],
+  announcements: readonly VipAnnouncement[],
 ): string {
   const [first] = domains;
   if (!first) return '';
-  const sessions = domains.flatMap((domain) => sessionsOf(lab, node, domain));
-  const router = routerBlock(asOf(node, first));
+  const sessions = domains.flatMap((domain) => getSessions(lab, node, domain));
+  const router = routerBlock(getLocalAs(node, first));
   const families = [...new Set(domains.map((o) => o.family))];
   return `${[
     router,
-    ` bgp router-id ${routerId(lab, node)}`,
+    ` bgp router-id ${getRouterId(lab, node)}`,
     ' bgp log-neighbor-changes',
     // Filters are not what a lab is about (RFC 8212 would require them).
     ' no bgp ebgp-requires-policy',
     ' no bgp default ipv4-unicast',
     ' bgp network import-check',
-    ...sessions.flatMap(({ domain, neighbour, as }) => [
-      ` neighbor ${neighbour} remote-as ${as}`,
+    ...sessions.flatMap(({ domain, neighbour, as: remoteAs }) => [
+      ` neighbor ${neighbour} remote-as ${remoteAs}`,
       ` neighbor ${neighbour} timers ${domain.keepalive / 1000} ${domain.hold / 1000}`,
-      ` neighbor ${neighbour} timers connect ${CONNECT_S}`,
+      ` neighbor ${neighbour} timers connect ${BGP_CONNECT_RETRY_SECONDS}`,
       ` neighbor ${neighbour} advertisement-interval 0`,
       ...(domain.bfd && domain.routers.includes(node.name)
         ? [` neighbor ${neighbour} bfd profile ${domain.name}`]
@@ -100,12 +100,12 @@ export function bgpConf(
     ]),
     ...families.flatMap((family) => [
       ` ${familyBlock(family)}`,
-      ...announced
-        .filter(({ within }) => within[0] === router && within[1] === familyBlock(family))
+      ...announcements
+        .filter(({ within: parentBlocks }) => parentBlocks[0] === router && parentBlocks[1] === familyBlock(family))
         .map((a) => `  ${a.line}`),
       ...sessions.filter((s) => s.domain.family === family).map((s) => `  neighbor ${s.neighbour} activate`),
-      `  maximum-paths ${MOST_PATHS}`,
-      `  maximum-paths ibgp ${MOST_PATHS}`,
+      `  maximum-paths ${MAX_ECMP_PATHS}`,
+      `  maximum-paths ibgp ${MAX_ECMP_PATHS}`,
       ' exit-address-family',
     ]),
   ].join('\n')}\n`;
@@ -116,13 +116,20 @@ function routerBlock(as: number): string {
 }
 
 /** Returns the announcements for a domain's VIPs. Draining uses graceful shutdown (RFC 8326). */
-export function bgpVips(lab: Lab, domain: BgpDomain, announced: AnnouncementSource): readonly VipAnnouncement[] {
+export function getBgpAnnouncements(
+  lab: Lab,
+  domain: BgpDomain,
+  source: AnnouncementSource,
+): readonly VipAnnouncement[] {
   const router = routerBlock(domain.as);
-  const rest = {
+  const common = {
     within: [router, familyBlock(domain.family)],
     last: [router, 'bgp graceful-shutdown'],
     usual: [router, 'no bgp graceful-shutdown'],
   };
-  if (announced === 'routes') return [{ ...rest, line: 'redistribute kernel' }];
-  return vipsOf(lab, domain).map((vip) => ({ ...rest, line: `network ${vip}/${domain.family === 6 ? 128 : 32}` }));
+  if (source === 'routes') return [{ ...common, line: 'redistribute kernel' }];
+  return getDomainVips(lab, domain).map((vip) => ({
+    ...common,
+    line: `network ${vip}/${domain.family === 6 ? 128 : 32}`,
+  }));
 }

@@ -1,7 +1,7 @@
 import type { Link } from '../model/lookup.ts';
 import type { Device, LabNode } from '../model/node.ts';
 import { BONDING, GRE, IPIP, type KernelModule, VLAN } from './modules.ts';
-import { type NodeConfig, nothing } from './part.ts';
+import { EMPTY_NODE_CONFIG, type NodeConfig } from './part.ts';
 
 /** The kernel modules of each kind of device. Every kernel has bridges. */
 const MODULES: Readonly<Record<Device['kind'], readonly KernelModule[]>> = {
@@ -13,7 +13,7 @@ const MODULES: Readonly<Record<Device['kind'], readonly KernelModule[]>> = {
 };
 
 /** How often a bond checks the carrier of its slaves. */
-const MIIMON = 50;
+const MIIMON_MS = 50;
 /**
  * Bonding modes (ip-link(8)). With `lacp_rate fast`, the partner sends every second, so a dead link is detected in
  * three.
@@ -25,25 +25,25 @@ const BOND_MODES = {
 } as const;
 
 /** Configures a node's bonds, VLANs, bridges and tunnels. These commands run before any link is up. */
-export function devices(node: LabNode): NodeConfig {
+export function buildDevicesConfig(node: LabNode): NodeConfig {
   return {
-    ...nothing,
+    ...EMPTY_NODE_CONFIG,
     modules: node.devices.flatMap((d) => MODULES[d.kind]),
-    ip: node.devices.flatMap((d) => [...make(d), ...mtuLine(d)]),
+    ip: node.devices.flatMap((d) => [...buildCreateCommands(d), ...buildMtuCommands(d)]),
   };
 }
 
 /** Returns the `ip -batch` line that sets a link's MTU, or nothing for the default MTU. */
-export function mtuLine({ name, mtu }: Link): readonly string[] {
+export function buildMtuCommands({ name, mtu }: Link): readonly string[] {
   return mtu === undefined ? [] : [`link set dev ${name} mtu ${mtu}`];
 }
 
-function make(device: Device): string[] {
+function buildCreateCommands(device: Device): string[] {
   const { name } = device;
   switch (device.kind) {
     case 'bond':
       return [
-        `link add name ${name} address ${device.mac} type bond mode ${BOND_MODES[device.mode]} miimon ${MIIMON}`,
+        `link add name ${name} address ${device.mac} type bond mode ${BOND_MODES[device.mode]} miimon ${MIIMON_MS}`,
         ...device.over.map((slave) => `link set dev ${slave} master ${name}`),
       ];
     case 'vlan':

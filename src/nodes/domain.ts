@@ -1,30 +1,30 @@
 import { isBgp, type RoutingDomain } from '../model/bgp.ts';
 import type { Lab } from '../model/lab.ts';
-import { domainsIn, serviceOf } from '../model/lookup.ts';
+import { getRoutingDomains, getService } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { OspfDomain } from '../model/ospf.ts';
 
 /** The OSPF default of five seconds, capped at the hello interval. */
-export function retransmission(domain: OspfDomain): number {
+export function ospfRetransmitIntervalMs(domain: OspfDomain): number {
   return Math.min(5000, domain.hello);
 }
 
 /** Returns the OSPF network type of a segment. A link with only two routers needs no designated router. */
-export function networkType(domain: OspfDomain, segment: string): string {
+export function getOspfNetworkType(domain: OspfDomain, segment: string): string {
   return domain.shared.includes(segment) ? 'broadcast' : 'point-to-point';
 }
 
 /** Returns the domains in which a node runs a routing protocol. */
-export function domainsOf(lab: Lab, node: LabNode): readonly RoutingDomain[] {
-  return domainsIn(lab).filter((o) => [...o.members, ...o.routers].includes(node.name));
+export function getNodeDomains(lab: Lab, node: LabNode): readonly RoutingDomain[] {
+  return getRoutingDomains(lab).filter((o) => [...o.members, ...o.routers].includes(node.name));
 }
 
 /** The daemons of FRR that speak routing protocols. */
-export const DAEMONS = ['ospfd', 'ospf6d', 'bgpd'] as const;
-export type RoutingDaemon = (typeof DAEMONS)[number];
+export const ROUTING_DAEMONS = ['ospfd', 'ospf6d', 'bgpd'] as const;
+export type RoutingDaemon = (typeof ROUTING_DAEMONS)[number];
 
 /** Returns the daemon that speaks a domain's protocol. */
-export function daemonOf(domain: RoutingDomain): RoutingDaemon {
+export function getRoutingDaemon(domain: RoutingDomain): RoutingDaemon {
   if (isBgp(domain)) return 'bgpd';
   return domain.family === 6 ? 'ospf6d' : 'ospfd';
 }
@@ -47,6 +47,6 @@ export interface VipAnnouncement {
 }
 
 /** Returns the unique VIPs that a domain announces. */
-export function vipsOf(lab: Lab, domain: RoutingDomain): readonly string[] {
-  return [...new Set(domain.services.map((s) => serviceOf(lab, s).vip))];
+export function getDomainVips(lab: Lab, domain: RoutingDomain): readonly string[] {
+  return [...new Set(domain.services.map((s) => getService(lab, s).vip))];
 }

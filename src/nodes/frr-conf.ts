@@ -1,62 +1,64 @@
 import { isBgp, type RoutingDomain } from '../model/bgp.ts';
 import type { Lab } from '../model/lab.ts';
 import type { LabNode } from '../model/node.ts';
-import { bfdPeers, bgpConf, bgpVips } from './bgp-conf.ts';
+import { getBgpAnnouncements, renderBfdPeers, renderBgpConf } from './bgp-conf.ts';
 import {
   type AnnouncementSource,
-  DAEMONS,
-  daemonOf,
-  domainsOf,
+  getNodeDomains,
+  getRoutingDaemon,
+  ROUTING_DAEMONS,
   type RoutingDaemon,
   type VipAnnouncement,
 } from './domain.ts';
-import { ospfConf, ospfVips } from './ospf-conf.ts';
-import { ospf6Conf, ospf6Vips } from './ospf6-conf.ts';
-import { hasMgmtd, ownFrrChecks } from './own-frr.ts';
-import { type NodeConfig, type NodeProgram, nothing } from './part.ts';
+import { getOspfAnnouncements, renderOspfConf } from './ospf-conf.ts';
+import { getOspf6Announcements, renderOspf6Conf } from './ospf6-conf.ts';
+import { getCustomFrrChecks, hasMgmtd } from './own-frr.ts';
+import { EMPTY_NODE_CONFIG, type NodeConfig, type NodeProgram } from './part.ts';
 
 /** Returns a director's VIP announcements across all its domains, without duplicates. */
-export function announcements(lab: Lab, node: LabNode, announced: AnnouncementSource): readonly VipAnnouncement[] {
-  const own = domainsOf(lab, node).filter((o) => o.members.includes(node.name));
-  const all = own.flatMap((o) => announcing(lab, o, node, announced));
+export function getVipAnnouncements(lab: Lab, node: LabNode, source: AnnouncementSource): readonly VipAnnouncement[] {
+  const domains = getNodeDomains(lab, node).filter((domain) => domain.members.includes(node.name));
+  const all = domains.flatMap((domain) => getDomainAnnouncements(lab, domain, node, source));
   const key = (a: VipAnnouncement) => [...a.within, a.line].join('\n');
   return all.filter((a, i) => all.findIndex((b) => key(a) === key(b)) === i);
 }
 
-function announcing(
+function getDomainAnnouncements(
   lab: Lab,
   domain: RoutingDomain,
   node: LabNode,
-  announced: AnnouncementSource,
+  source: AnnouncementSource,
 ): readonly VipAnnouncement[] {
-  if (isBgp(domain)) return bgpVips(lab, domain, announced);
-  return domain.family === 6 ? ospf6Vips(lab, domain, node, announced) : ospfVips(lab, domain, announced);
+  if (isBgp(domain)) return getBgpAnnouncements(lab, domain, source);
+  return domain.family === 6
+    ? getOspf6Announcements(lab, domain, node, source)
+    : getOspfAnnouncements(lab, domain, source);
 }
 
 /** Renders a routing daemon's configuration, or returns undefined if the node does not use the daemon. */
-function configuration(
+function renderDaemonConf(
   lab: Lab,
   node: LabNode,
   daemon: RoutingDaemon,
   lines: readonly VipAnnouncement[],
 ): string | undefined {
-  const own = domainsOf(lab, node).filter((o) => daemonOf(o) === daemon);
-  const [bgp, ospf] = [own.filter(isBgp), own.flatMap((o) => (isBgp(o) ? [] : [o]))];
-  if (bgp.length > 0) return bgpConf(lab, node, bgp, lines);
+  const domains = getNodeDomains(lab, node).filter((domain) => getRoutingDaemon(domain) === daemon);
+  const [bgp, ospf] = [domains.filter(isBgp), domains.flatMap((domain) => (isBgp(domain) ? [] : [domain]))];
+  if (bgp.length > 0) return renderBgpConf(lab, node, bgp, lines);
   if (ospf.length === 0) return undefined;
-  return daemon === 'ospf6d' ? ospf6Conf(lab, node, ospf, lines) : ospfConf(lab, node, ospf, lines);
+  return daemon === 'ospf6d' ? renderOspf6Conf(lab, node, ospf, lines) : renderOspfConf(lab, node, ospf, lines);
 }
 
 /** Renders the configuration of each FRR daemon on a node, keyed by daemon name. */
-function configurations(lab: Lab, node: LabNode, announced: AnnouncementSource): Readonly<Record<string, string>> {
-  const domains = domainsOf(lab, node);
-  const lines = announcements(lab, node, announced);
+function renderDaemonConfs(lab: Lab, node: LabNode, source: AnnouncementSource): Readonly<Record<string, string>> {
+  const domains = getNodeDomains(lab, node);
+  const lines = getVipAnnouncements(lab, node, source);
   return {
     zebra: `hostname ${node.name}\n`,
-    ...(domains.some((o) => o.bfd) ? { bfdd: bfdConf(lab, node) } : {}),
+    ...(domains.some((domain) => domain.bfd) ? { bfdd: renderBfdConf(lab, node) } : {}),
     ...Object.fromEntries(
-      DAEMONS.flatMap((daemon) => {
-        const conf = configuration(lab, node, daemon, lines);
+      ROUTING_DAEMONS.flatMap((daemon) => {
+        const conf = renderDaemonConf(lab, node, daemon, lines);
         return conf === undefined ? [] : [[daemon, conf]];
       }),
     ),
@@ -67,28 +69,28 @@ function configurations(lab: Lab, node: LabNode, announced: AnnouncementSource):
  * Configures FRR on a director or router: zebra, the routing daemons, bfdd if needed, and mgmtd, without which zebra
  * constantly logs errors.
  */
-export function routing(lab: Lab, node: LabNode, announced: AnnouncementSource): NodeConfig {
-  const domains = domainsOf(lab, node);
-  if (domains.length === 0) return nothing;
-  const program = (name: string, after: readonly string[], ...more: readonly string[]): NodeProgram => ({
+export function buildRoutingConfig(lab: Lab, node: LabNode, source: AnnouncementSource): NodeConfig {
+  const domains = getNodeDomains(lab, node);
+  if (domains.length === 0) return EMPTY_NODE_CONFIG;
+  const program = (name: string, after: readonly string[], ...extraArgs: readonly string[]): NodeProgram => ({
     command: [
       ...['env', 'LD_PRELOAD=/usr/local/lib/frrcaps.so', `/usr/lib/frr/${name}`],
-      ...['-u', 'root', '-g', 'frr', '--log', 'stdout', ...more],
+      ...['-u', 'root', '-g', 'frr', '--log', 'stdout', ...extraArgs],
     ],
     // The vtysh socket.
     ready: [`/run/frr/${name}.vty`],
     after,
   });
-  const managed = hasMgmtd(lab.builds);
+  const usesMgmtd = hasMgmtd(lab.builds);
   const daemon = (name: string, after: readonly string[]) => program(name, after, '-f', `/etc/frr/${name}.conf`);
-  const confs = configurations(lab, node, announced);
+  const confs = renderDaemonConfs(lab, node, source);
   const daemons = Object.keys(confs);
-  const zebraDependencies = managed ? ['mgmtd'] : [];
-  const routes = domains.filter((o) => o.routers.includes(node.name));
+  const zebraDependencies = usesMgmtd ? ['mgmtd'] : [];
+  const routerDomains = domains.filter((domain) => domain.routers.includes(node.name));
   return {
-    ...nothing,
+    ...EMPTY_NODE_CONFIG,
     checks: [
-      ...ownFrrChecks(['mgmtd', ...daemons], lab.builds),
+      ...getCustomFrrChecks(['mgmtd', ...daemons], lab.builds),
       ...daemons.map((name) => {
         const file = `/etc/frr/${name}.conf`;
         return { program: name, file, command: ['vtysh', '-C', '-f', file] };
@@ -98,13 +100,13 @@ export function routing(lab: Lab, node: LabNode, announced: AnnouncementSource):
     capabilities: domains.some(isBgp) ? ['NET_BIND_SERVICE'] : [],
     // Hash ports too, not only addresses, to distribute connections.
     sysctls: {
-      ...(routes.length > 0 ? { 'net.ipv4.fib_multipath_hash_policy': '1' } : {}),
-      ...(routes.some((o) => o.family === 6) ? { 'net.ipv6.fib_multipath_hash_policy': '1' } : {}),
+      ...(routerDomains.length > 0 ? { 'net.ipv4.fib_multipath_hash_policy': '1' } : {}),
+      ...(routerDomains.some((domain) => domain.family === 6) ? { 'net.ipv6.fib_multipath_hash_policy': '1' } : {}),
     },
     files: Object.fromEntries(Object.entries(confs).map(([name, conf]) => [`/etc/frr/${name}.conf`, conf])),
     // zebra gets its configuration from mgmtd, the others get their interfaces and routes from zebra.
     programs: {
-      ...(managed ? { mgmtd: program('mgmtd', []) } : {}),
+      ...(usesMgmtd ? { mgmtd: program('mgmtd', []) } : {}),
       ...Object.fromEntries(
         daemons.map((name) => [name, daemon(name, name === 'zebra' ? zebraDependencies : ['zebra'])]),
       ),
@@ -113,8 +115,8 @@ export function routing(lab: Lab, node: LabNode, announced: AnnouncementSource):
 }
 
 /** Renders bfdd.conf: one profile per domain that uses BFD, followed by the static peers. */
-function bfdConf(lab: Lab, node: LabNode): string {
-  const domains = domainsOf(lab, node);
+function renderBfdConf(lab: Lab, node: LabNode): string {
+  const domains = getNodeDomains(lab, node);
   const profiles = domains.flatMap(({ name, bfd }) =>
     bfd
       ? [
@@ -126,6 +128,6 @@ function bfdConf(lab: Lab, node: LabNode): string {
         ]
       : [],
   );
-  const peers = domains.filter(isBgp).flatMap((domain) => bfdPeers(lab, node, domain));
+  const peers = domains.filter(isBgp).flatMap((domain) => renderBfdPeers(lab, node, domain));
   return `${['bfd', ...profiles, ...peers].join('\n')}\n`;
 }

@@ -1,51 +1,57 @@
 import type { Lab } from '../model/lab.ts';
-import { familyOf } from '../model/lookup.ts';
+import { getAddressFamily } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { OspfDomain } from '../model/ospf.ts';
-import { networkOf, parseSubnet } from '../net/cidr.ts';
-import { type AnnouncementSource, networkType, retransmission, type VipAnnouncement, vipsOf } from './domain.ts';
-import { routerId } from './router-id.ts';
+import { parseSubnet, toNetwork } from '../net/cidr.ts';
+import {
+  type AnnouncementSource,
+  getDomainVips,
+  getOspfNetworkType,
+  ospfRetransmitIntervalMs,
+  type VipAnnouncement,
+} from './domain.ts';
+import { getRouterId } from './router-id.ts';
 
 /** Reference bandwidth of link costs in Mbit/s, as in the DPVS tutorial. */
-export const REFERENCE_BANDWIDTH = 1000;
+export const REFERENCE_BANDWIDTH_MBPS = 1000;
 
-const ROUTER = 'router ospf';
+const ROUTER_BLOCK = 'router ospf';
 
 /** Renders ospfd.conf (OSPFv2) with per-interface timers and network statements for the links and VIPs. */
-export function ospfConf(
+export function renderOspfConf(
   lab: Lab,
   node: LabNode,
   domains: readonly OspfDomain[],
-  announced: readonly VipAnnouncement[],
+  announcements: readonly VipAnnouncement[],
 ): string {
   const links = domains.flatMap((o) =>
-    node.interfaces.filter((i) => o.segments.includes(i.segment)).map((card) => ({ domain: o, card })),
+    node.interfaces.filter((i) => o.segments.includes(i.segment)).map((iface) => ({ domain: o, card: iface })),
   );
-  const networks = links.flatMap(({ domain, card }) =>
-    card.addresses
-      .filter((a) => familyOf(a.address) === 4)
+  const networks = links.flatMap(({ domain, card: iface }) =>
+    iface.addresses
+      .filter((a) => getAddressFamily(a.address) === 4)
       .flatMap((a) => {
         const subnet = parseSubnet(`${a.address}/${a.prefix}`);
-        const network = subnet && networkOf(subnet);
+        const network = subnet && toNetwork(subnet);
         return network ? [` network ${network.address.text}/${network.prefix} area ${domain.area}`] : [];
       }),
   );
   return `${[
-    ...links.flatMap(({ domain, card }) => [
-      `interface ${card.name}`,
+    ...links.flatMap(({ domain, card: iface }) => [
+      `interface ${iface.name}`,
       ` ip ospf hello-interval ${domain.hello / 1000}`,
       ` ip ospf dead-interval ${domain.dead / 1000}`,
-      ` ip ospf retransmit-interval ${retransmission(domain) / 1000}`,
-      ` ip ospf network ${networkType(domain, card.segment)}`,
+      ` ip ospf retransmit-interval ${ospfRetransmitIntervalMs(domain) / 1000}`,
+      ` ip ospf network ${getOspfNetworkType(domain, iface.segment)}`,
       ...(domain.bfd ? [' ip ospf bfd', ` ip ospf bfd profile ${domain.name}`] : []),
     ]),
-    ROUTER,
-    ` ospf router-id ${routerId(lab, node)}`,
+    ROUTER_BLOCK,
+    ` ospf router-id ${getRouterId(lab, node)}`,
     ' log-adjacency-changes',
-    ` auto-cost reference-bandwidth ${REFERENCE_BANDWIDTH}`,
-    ...throttling(Math.min(...domains.map((o) => o.throttle))),
+    ` auto-cost reference-bandwidth ${REFERENCE_BANDWIDTH_MBPS}`,
+    ...renderThrottleTimers(Math.min(...domains.map((o) => o.throttle))),
     ...networks,
-    ...announced.filter((a) => a.within[0] === ROUTER).map((a) => ` ${a.line}`),
+    ...announcements.filter((a) => a.within[0] === ROUTER_BLOCK).map((a) => ` ${a.line}`),
   ].join('\n')}\n`;
 }
 
@@ -53,30 +59,38 @@ export function ospfConf(
  * Renders the LSA and SPF throttle timers, unless FRR's default of five seconds applies. MinLSArrival is 0 because FRR
  * was observed to send two updates 9 ms apart. The receiver would drop the second and wait for its retransmission.
  */
-function throttling(ms: number): string[] {
-  if (ms >= 5000) return [];
-  return [` timers throttle lsa all ${ms}`, ' timers lsa min-arrival 0', ` timers throttle spf 0 ${ms} ${ms}`];
+function renderThrottleTimers(throttleMs: number): string[] {
+  if (throttleMs >= 5000) return [];
+  return [
+    ` timers throttle lsa all ${throttleMs}`,
+    ' timers lsa min-arrival 0',
+    ` timers throttle spf 0 ${throttleMs} ${throttleMs}`,
+  ];
 }
 
 /** The highest metric of a redistributed route (ospfd and ospf6d of FRR). */
-const WORST_METRIC = 'metric 16777214';
+const MAX_METRIC = 'metric 16777214';
 /** The interface that holds the VIPs, and the maximum link cost. */
-const [HOLDER, WORST_COST] = ['interface lo', 'ip ospf cost 65535'];
+const [VIP_INTERFACE_BLOCK, MAX_COST] = ['interface lo', 'ip ospf cost 65535'];
 
 /** Returns the announcements for a domain's IPv4 VIPs. */
-export function ospfVips(lab: Lab, domain: OspfDomain, announced: AnnouncementSource): readonly VipAnnouncement[] {
-  if (announced === 'routes') return [redistribution(ROUTER)];
-  return vipsOf(lab, domain).map((vip) => ({
-    within: [ROUTER],
+export function getOspfAnnouncements(
+  lab: Lab,
+  domain: OspfDomain,
+  source: AnnouncementSource,
+): readonly VipAnnouncement[] {
+  if (source === 'routes') return [redistributeKernelRoutes(ROUTER_BLOCK)];
+  return getDomainVips(lab, domain).map((vip) => ({
+    within: [ROUTER_BLOCK],
     line: `network ${vip}/32 area ${domain.area}`,
-    last: [HOLDER, WORST_COST],
-    usual: [HOLDER, `no ${WORST_COST}`],
+    last: [VIP_INTERFACE_BLOCK, MAX_COST],
+    usual: [VIP_INTERFACE_BLOCK, `no ${MAX_COST}`],
   }));
 }
 
 /** Returns an announcement that redistributes kernel routes. */
-export function redistribution(router: string): VipAnnouncement {
+export function redistributeKernelRoutes(router: string): VipAnnouncement {
   // Metric type 1 includes the path cost, so routers prefer the nearest directors.
   const line = 'redistribute kernel metric-type 1';
-  return { within: [router], line, last: [router, `${line} ${WORST_METRIC}`], usual: [router, line] };
+  return { within: [router], line, last: [router, `${line} ${MAX_METRIC}`], usual: [router, line] };
 }

@@ -1,73 +1,81 @@
 import type { Lab } from '../model/lab.ts';
-import { linkTo } from '../model/lookup.ts';
+import { findSubnetLink } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { OspfDomain } from '../model/ospf.ts';
-import { type AnnouncementSource, networkType, retransmission, type VipAnnouncement, vipsOf } from './domain.ts';
-import { REFERENCE_BANDWIDTH, redistribution } from './ospf-conf.ts';
-import { routerId } from './router-id.ts';
+import {
+  type AnnouncementSource,
+  getDomainVips,
+  getOspfNetworkType,
+  ospfRetransmitIntervalMs,
+  type VipAnnouncement,
+} from './domain.ts';
+import { REFERENCE_BANDWIDTH_MBPS, redistributeKernelRoutes } from './ospf-conf.ts';
+import { getRouterId } from './router-id.ts';
 
-const ROUTER = 'router ospf6';
+const ROUTER_BLOCK = 'router ospf6';
 
 /**
  * Renders ospf6d.conf (OSPFv3, RFC 5340) with per-interface timers. Interfaces that hold VIPs join the area as passive.
  */
-export function ospf6Conf(
+export function renderOspf6Conf(
   lab: Lab,
   node: LabNode,
   domains: readonly OspfDomain[],
-  announced: readonly VipAnnouncement[],
+  announcements: readonly VipAnnouncement[],
 ): string {
-  const throttle = Math.min(...domains.map((o) => o.throttle));
-  const holders = [...new Set(announced.filter((a) => a.line.startsWith('ipv6 ospf6 ')).map((a) => a.within[0]))];
+  const throttleMs = Math.min(...domains.map((o) => o.throttle));
+  const vipInterfaceBlocks = [
+    ...new Set(announcements.filter((a) => a.line.startsWith('ipv6 ospf6 ')).map((a) => a.within[0])),
+  ];
   return `${[
     ...domains.flatMap((domain) =>
       node.interfaces
         .filter((i) => domain.segments.includes(i.segment))
-        .flatMap((card) => [
-          `interface ${card.name}`,
+        .flatMap((iface) => [
+          `interface ${iface.name}`,
           ` ipv6 ospf6 area ${domain.area}`,
           ` ipv6 ospf6 hello-interval ${domain.hello / 1000}`,
           ` ipv6 ospf6 dead-interval ${domain.dead / 1000}`,
-          ` ipv6 ospf6 retransmit-interval ${retransmission(domain) / 1000}`,
-          ` ipv6 ospf6 network ${networkType(domain, card.segment)}`,
+          ` ipv6 ospf6 retransmit-interval ${ospfRetransmitIntervalMs(domain) / 1000}`,
+          ` ipv6 ospf6 network ${getOspfNetworkType(domain, iface.segment)}`,
           ...(domain.bfd ? [` ipv6 ospf6 bfd profile ${domain.name}`] : []),
         ]),
     ),
-    ...holders.flatMap((within) => [
-      within ?? '',
-      ...announced.filter((a) => a.within[0] === within).map((a) => ` ${a.line}`),
+    ...vipInterfaceBlocks.flatMap((block) => [
+      block ?? '',
+      ...announcements.filter((a) => a.within[0] === block).map((a) => ` ${a.line}`),
       ' ipv6 ospf6 passive',
     ]),
-    ROUTER,
-    ` ospf6 router-id ${routerId(lab, node)}`,
+    ROUTER_BLOCK,
+    ` ospf6 router-id ${getRouterId(lab, node)}`,
     ' log-adjacency-changes',
-    ` auto-cost reference-bandwidth ${REFERENCE_BANDWIDTH}`,
+    ` auto-cost reference-bandwidth ${REFERENCE_BANDWIDTH_MBPS}`,
     ' timers lsa min-arrival 0',
-    ...(throttle >= 5000 ? [] : [` timers throttle spf 0 ${throttle} ${throttle}`]),
-    ...announced.filter((a) => a.within[0] === ROUTER).map((a) => ` ${a.line}`),
+    ...(throttleMs >= 5000 ? [] : [` timers throttle spf 0 ${throttleMs} ${throttleMs}`]),
+    ...announcements.filter((a) => a.within[0] === ROUTER_BLOCK).map((a) => ` ${a.line}`),
   ].join('\n')}\n`;
 }
 
 /** The highest cost of a link (ospf6d of FRR). */
-const WORST_COST = 'ipv6 ospf6 cost 65535';
+const MAX_COST = 'ipv6 ospf6 cost 65535';
 
 /** Returns the announcements for a domain's IPv6 VIPs. OSPFv3 is enabled per interface and announces its addresses. */
-export function ospf6Vips(
+export function getOspf6Announcements(
   lab: Lab,
   domain: OspfDomain,
   node: LabNode,
-  announced: AnnouncementSource,
+  source: AnnouncementSource,
 ): readonly VipAnnouncement[] {
-  if (announced === 'routes') return [redistribution(ROUTER)];
+  if (source === 'routes') return [redistributeKernelRoutes(ROUTER_BLOCK)];
   const links = node.interfaces.filter((i) => domain.segments.includes(i.segment)).map((i) => i.name);
-  return vipsOf(lab, domain)
-    .map((vip) => linkTo(node, vip)?.name ?? 'lo')
+  return getDomainVips(lab, domain)
+    .map((vip) => findSubnetLink(node, vip)?.name ?? 'lo')
     .filter((name) => !links.includes(name))
     .map((name) => `interface ${name}`)
-    .map((holder) => ({
-      within: [holder],
+    .map((block) => ({
+      within: [block],
       line: `ipv6 ospf6 area ${domain.area}`,
-      last: [holder, WORST_COST],
-      usual: [holder, `no ${WORST_COST}`],
+      last: [block, MAX_COST],
+      usual: [block, `no ${MAX_COST}`],
     }));
 }

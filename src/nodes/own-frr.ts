@@ -1,53 +1,53 @@
-import { type Image, LACKS, withBelow } from '../engine/images.ts';
-import { builtIn, debianImage, kindAt, ownBuild } from '../engine/own-build.ts';
+import { type Image, insertBelowCustomFiles, LIBRARY_CHECK_FILES } from '../engine/images.ts';
+import { createDebianImage, findBuildArtifacts, getPathKind, resolveCustomBuild } from '../engine/own-build.ts';
 import type { CustomBuilds } from '../model/lab.ts';
-import { script } from '../shell.ts';
-import { DAEMONS } from './domain.ts';
+import { scriptCommand } from '../shell.ts';
+import { ROUTING_DAEMONS } from './domain.ts';
 
 /** The programs of FRR that nodes run. */
-const PROGRAMS: readonly string[] = ['mgmtd', 'zebra', 'bfdd', ...DAEMONS, 'vtysh'];
+const PROGRAMS: readonly string[] = ['mgmtd', 'zebra', 'bfdd', ...ROUTING_DAEMONS, 'vtysh'];
 /** Where a custom build is installed. The image links the standard FRR paths to it. */
-const PLACE = '/opt/frr';
+const INSTALL_FOLDER = '/opt/frr';
 /** The first version of FRR with mgmtd, through which zebra gets its configuration. */
-const MGMTD_SINCE = 9;
+const MGMTD_MIN_VERSION = 9;
 
 /** Returns an error message if a custom FRR build is specified but unusable. */
-export function whyNoFrr(builds?: CustomBuilds): string | undefined {
-  const own = ownBuild('frr', builds);
-  if (own === undefined || own.version) return undefined;
-  const named = `${own.by} ${own.value}, `;
-  if (kindAt(own.value) !== 'folder')
-    return `${named}which is not a folder; specify the folder where FRR was built or installed`;
-  const lacks = ['mgmtd', 'zebra'].filter((name) => builtIn(own.value, PROGRAMS)[name] === undefined);
-  return lacks.length === 0
+export function validateCustomFrr(builds?: CustomBuilds): string | undefined {
+  const custom = resolveCustomBuild('frr', builds);
+  if (custom === undefined || custom.version) return undefined;
+  const prefix = `${custom.by} ${custom.value}, `;
+  if (getPathKind(custom.value) !== 'folder')
+    return `${prefix}which is not a folder; specify the folder where FRR was built or installed`;
+  const missing = ['mgmtd', 'zebra'].filter((name) => findBuildArtifacts(custom.value, PROGRAMS)[name] === undefined);
+  return missing.length === 0
     ? undefined
-    : `${named}which does not contain ${lacks.join(' or ')}; specify the folder where FRR (9.0 or newer) was built or installed, or a version available in Debian (10.3)`;
+    : `${prefix}which does not contain ${missing.join(' or ')}; specify the folder where FRR (9.0 or newer) was built or installed, or a version available in Debian (10.3)`;
 }
 
 /** Adds the custom FRR build or version to an image, if one is specified. */
-export function withOwnFrr(on: Image, builds?: CustomBuilds): Image {
-  const own = ownBuild('frr', builds);
-  if (own === undefined) return on;
-  return own.version
-    ? withBelow(on, (below) => debianImage(below, 'frr', own.value))
-    : { name: 'frr', on, brings: builtIn(own.value, PROGRAMS), holds: LACKS };
+export function withCustomFrr(image: Image, builds?: CustomBuilds): Image {
+  const custom = resolveCustomBuild('frr', builds);
+  if (custom === undefined) return image;
+  return custom.version
+    ? insertBelowCustomFiles(image, (parent) => createDebianImage(parent, 'frr', custom.value))
+    : { name: 'frr', on: image, brings: findBuildArtifacts(custom.value, PROGRAMS), holds: LIBRARY_CHECK_FILES };
 }
 
 /** Returns whether a node's FRR has mgmtd. */
 export function hasMgmtd(builds?: CustomBuilds): boolean {
-  const own = ownBuild('frr', builds);
-  return !own?.version || Number.parseInt(own.value, 10) >= MGMTD_SINCE;
+  const custom = resolveCustomBuild('frr', builds);
+  return !custom?.version || Number.parseInt(custom.value, 10) >= MGMTD_MIN_VERSION;
 }
 
 /** Returns a start-up check for each custom daemon, so that the dynamic loader reports any missing library. */
-export function ownFrrChecks(
+export function getCustomFrrChecks(
   daemons: readonly string[],
   builds?: CustomBuilds,
 ): readonly { readonly program: string; readonly file: string; readonly command: readonly string[] }[] {
-  const own = ownBuild('frr', builds);
-  const build = own === undefined || own.version ? {} : builtIn(own.value, PROGRAMS);
+  const custom = resolveCustomBuild('frr', builds);
+  const build = custom === undefined || custom.version ? {} : findBuildArtifacts(custom.value, PROGRAMS);
   return daemons
     .filter((name) => build[name] !== undefined)
-    .map((name) => `${PLACE}/${name}`)
-    .map((file) => ({ program: 'the node', file, command: script('check-frr', file) }));
+    .map((name) => `${INSTALL_FOLDER}/${name}`)
+    .map((file) => ({ program: 'the node', file, command: scriptCommand('check-frr', file) }));
 }

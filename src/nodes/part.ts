@@ -52,9 +52,9 @@ export interface ConfigCheck {
  * Sysctls and `ip -batch` input for links that a program creates after boot. That program's setup applies them, sysctls
  * first.
  */
-export const LATE = { sysctls: '/lab/late-sysctl.conf', ip: '/lab/late-ip.batch' } as const;
+export const LATE_SETUP_FILES = { sysctls: '/lab/late-sysctl.conf', ip: '/lab/late-ip.batch' } as const;
 
-export const nothing: NodeConfig = {
+export const EMPTY_NODE_CONFIG: NodeConfig = {
   capabilities: [],
   modules: [],
   sysctls: {},
@@ -66,21 +66,21 @@ export const nothing: NodeConfig = {
 };
 
 /** Merges configurations, removing duplicates. Later values override earlier ones. */
-export function join(parts: readonly NodeConfig[]): NodeConfig {
+export function mergeNodeConfigs(configs: readonly NodeConfig[]): NodeConfig {
   return {
-    capabilities: [...new Set(parts.flatMap((p) => p.capabilities))],
-    modules: [...new Set(parts.flatMap((p) => p.modules))],
-    sysctls: Object.assign({}, ...parts.map((p) => p.sysctls)),
-    ip: [...new Set(parts.flatMap((p) => p.ip))],
-    tc: [...new Set(parts.flatMap((p) => p.tc))],
-    files: Object.assign({}, ...parts.map((p) => p.files)),
-    programs: Object.assign({}, ...parts.map((p) => p.programs)),
-    checks: parts.flatMap((p) => p.checks),
+    capabilities: [...new Set(configs.flatMap((p) => p.capabilities))],
+    modules: [...new Set(configs.flatMap((p) => p.modules))],
+    sysctls: Object.assign({}, ...configs.map((p) => p.sysctls)),
+    ip: [...new Set(configs.flatMap((p) => p.ip))],
+    tc: [...new Set(configs.flatMap((p) => p.tc))],
+    files: Object.assign({}, ...configs.map((p) => p.files)),
+    programs: Object.assign({}, ...configs.map((p) => p.programs)),
+    checks: configs.flatMap((p) => p.checks),
   };
 }
 
 /** Sysctls of a node that forwards packets, between any two of its links and back out of the same one. */
-export const FORWARDING: Readonly<Record<string, string>> = {
+export const FORWARDING_SYSCTLS: Readonly<Record<string, string>> = {
   'net.ipv4.ip_forward': '1',
   'net.ipv6.conf.all.forwarding': '1',
   'net.ipv4.conf.all.send_redirects': '0',
@@ -90,7 +90,7 @@ export const FORWARDING: Readonly<Record<string, string>> = {
 };
 
 /** Disables redirects and reverse path filtering, for nodes whose requests and replies take different paths. */
-export const ONE_WAY: Readonly<Record<string, string>> = {
+export const ASYMMETRIC_ROUTING_SYSCTLS: Readonly<Record<string, string>> = {
   'net.ipv4.conf.all.send_redirects': '0',
   'net.ipv4.conf.default.send_redirects': '0',
   'net.ipv4.conf.all.rp_filter': '0',
@@ -101,7 +101,7 @@ export const ONE_WAY: Readonly<Record<string, string>> = {
  * Returns the `ip -batch` line that adds an address: for IPv6 without duplicate address detection, which takes a
  * second.
  */
-export function addAddress(address: string, prefix: number, device: string): string {
+export function buildAddressCommand(address: string, prefix: number, device: string): string {
   return `addr replace ${address}/${prefix} dev ${device}${address.includes(':') ? ' nodad' : ''}`;
 }
 
@@ -109,8 +109,8 @@ export function addAddress(address: string, prefix: number, device: string): str
  * Returns the `ip -batch` line that adds a VIP or LIP as a /32 or /128. An IPv6 address is marked deprecated so that it
  * is not selected as the source of the node's own traffic, such as health checks and tunnel headers.
  */
-export function addHostAddress(address: string, device: string): string {
+export function buildHostAddressCommand(address: string, device: string): string {
   return address.includes(':')
-    ? `${addAddress(address, 128, device)} valid_lft forever preferred_lft 0`
-    : addAddress(address, 32, device);
+    ? `${buildAddressCommand(address, 128, device)} valid_lft forever preferred_lft 0`
+    : buildAddressCommand(address, 32, device);
 }

@@ -1,14 +1,14 @@
 import { type DeprecationKind, describeDeprecation, getAliases } from '../deprecations.ts';
 import type { Diagnostic } from '../lab/diagnostic.ts';
-import { visibleLine } from '../visible.ts';
-import { complain } from './print.ts';
+import { escapeToSingleLine } from '../visible.ts';
+import { printError } from './print.ts';
 
 /** A command may load the same lab many times, and a lab may repeat an alias. */
 const reported = new Set<string>();
 
 /** Prints a one-line deprecation warning on stderr. */
 export function warnDeprecated(oldName: string, newName: string): void {
-  complain(`warning: ${describeDeprecation(oldName, newName)}`);
+  printError(`warning: ${describeDeprecation(oldName, newName)}`);
 }
 
 /** Prints one line per file and deprecated name, with the location of its first use. */
@@ -18,7 +18,7 @@ export function warnDeprecatedInFile(deprecations: readonly Diagnostic[]): void 
     if (reported.has(key)) continue;
     reported.add(key);
     const location = place ? `${file}:${place.line}:${place.column}` : file;
-    complain(visibleLine(`warning: ${location} ${message}`));
+    printError(escapeToSingleLine(`warning: ${location} ${message}`));
   }
 }
 

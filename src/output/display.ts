@@ -1,10 +1,10 @@
 import { createLogUpdate } from 'log-update';
-import { padded } from '../columns.ts';
+import { padToWidth } from '../columns.ts';
 import type { Event, EventSink } from '../events.ts';
 import { formatMs } from '../net/duration.ts';
-import { checkLine, formatter, shown } from './lines.ts';
+import { createEventFormatter, formatCheckLine, sanitizeEvent } from './lines.ts';
 import type { OutputChannel } from './print.ts';
-import { type Style, styleFor } from './style.ts';
+import { createStyle, type Style } from './style.ts';
 
 /** Shows events. `close` restores the terminal. */
 export interface Display {
@@ -18,21 +18,21 @@ export interface DisplayOptions {
 }
 
 /** Opens a live display on a terminal, or plain lines if there is no terminal or CI is set. */
-export function openDisplay(channel: OutputChannel, shown: DisplayOptions = {}): Display {
-  return displayOn(process[channel], shown);
+export function openDisplay(channel: OutputChannel, options: DisplayOptions = {}): Display {
+  return createDisplay(process[channel], options);
 }
 
 /**
  * Creates a display on a stream. Control characters in events are escaped; only the display itself emits colours and
  * cursor movement.
  */
-export function displayOn(stream: NodeJS.WriteStream, { verbose = false }: DisplayOptions = {}): Display {
-  const style = styleFor(stream);
+export function createDisplay(stream: NodeJS.WriteStream, { verbose = false }: DisplayOptions = {}): Display {
+  const style = createStyle(stream);
   if (stream.isTTY && !process.env['CI']) return new LiveDisplay(stream, style, verbose);
-  const format = formatter(style);
+  const format = createEventFormatter(style);
   return {
     emit: (raw) => {
-      for (const line of format(shown(raw))) stream.write(`${line}\n`);
+      for (const line of format(sanitizeEvent(raw))) stream.write(`${line}\n`);
     },
     close: () => undefined,
   };
@@ -64,7 +64,7 @@ class LiveDisplay implements Display {
   readonly #stream: NodeJS.WriteStream;
   readonly #style: Style;
   readonly #verbose: boolean;
-  readonly #format: ReturnType<typeof formatter>;
+  readonly #format: ReturnType<typeof createEventFormatter>;
   readonly #rows = new Map<string, Row>();
   readonly #checks: RunningCheck[] = [];
   #waiting: { text: string; since: number } | undefined;
@@ -77,11 +77,11 @@ class LiveDisplay implements Display {
     this.#liveArea = createLogUpdate(stream, { showCursor: true });
     this.#style = style;
     this.#verbose = verbose;
-    this.#format = formatter(style);
+    this.#format = createEventFormatter(style);
   }
 
   readonly emit = (raw: Event): void => {
-    const event = shown(raw);
+    const event = sanitizeEvent(raw);
     this.#liveArea.clear();
     if (event.type === 'plan')
       for (const node of event.nodes)
@@ -114,15 +114,15 @@ class LiveDisplay implements Display {
       this.#checks.push({ text: `${event.id} ${event.subject}`, within: event.timeoutMs, since: performance.now() });
     if (event.type !== 'check') return;
     const { id, subject } = event.result;
-    const at = this.#checks.findIndex((c) => c.text === `${id} ${subject}`);
-    if (at >= 0) this.#checks.splice(at, 1);
+    const index = this.#checks.findIndex((c) => c.text === `${id} ${subject}`);
+    if (index >= 0) this.#checks.splice(index, 1);
   }
 
   #lines(event: Event): readonly string[] {
     const lines = this.#format(event);
     if (event.type === 'node') return [];
     const brief = event.type === 'check' && event.result.verdict === 'passed' && !this.#verbose;
-    return brief ? [checkLine(event.result, this.#style)] : lines;
+    return brief ? [formatCheckLine(event.result, this.#style)] : lines;
   }
 
   #note(node: string, state: string, detail: string | undefined): void {
@@ -137,7 +137,7 @@ class LiveDisplay implements Display {
     let mark = '·';
     if (row.state === 'ready') mark = this.#style.green('✓');
     else if (row.state.startsWith('failed')) mark = this.#style.red('✗');
-    return `  ${mark} ${padded(name, 12)} ${padded(row.state.slice(0, this.#room), 10)} ${this.#style.dim(time)}`;
+    return `  ${mark} ${padToWidth(name, 12)} ${padToWidth(row.state.slice(0, this.#room), 10)} ${this.#style.dim(time)}`;
   }
 
   /** Text is truncated to this width, because a wrapped line would break the redraw. */
@@ -151,15 +151,17 @@ class LiveDisplay implements Display {
       lines.push(
         `  … ${this.#waiting.text.slice(0, this.#room)} ${this.#style.dim(formatMs(performance.now() - this.#waiting.since))}`,
       );
-    for (const { text, within, since } of this.#checks) {
-      const limit = within > 0 ? ` of ${formatMs(within)}` : '';
+    for (const { text, within: timeoutMs, since: startedAtMs } of this.#checks) {
+      const limit = timeoutMs > 0 ? ` of ${formatMs(timeoutMs)}` : '';
       lines.push(
-        `  · ${text.slice(0, this.#room)} ${this.#style.dim(`${formatMs(performance.now() - since)}${limit}`)}`,
+        `  · ${text.slice(0, this.#room)} ${this.#style.dim(`${formatMs(performance.now() - startedAtMs)}${limit}`)}`,
       );
     }
-    const room = Math.max(1, (this.#stream.rows || 24) - 2);
+    const maxLines = Math.max(1, (this.#stream.rows || 24) - 2);
     const block =
-      lines.length > room ? [...lines.slice(0, room - 1), `  … and ${lines.length - room + 1} more`] : lines;
+      lines.length > maxLines
+        ? [...lines.slice(0, maxLines - 1), `  … and ${lines.length - maxLines + 1} more`]
+        : lines;
     if (block.length > 0) this.#liveArea(block.join('\n'));
   }
 }

@@ -1,16 +1,22 @@
-import { table } from '../columns.ts';
-import { counted } from '../counted.ts';
+import { formatColumns } from '../columns.ts';
+import { pluralize } from '../counted.ts';
 import { type CheckResult, type Counts, type Event, sumCounts, type Verdict } from '../events.ts';
 import { formatMs } from '../net/duration.ts';
-import { byLab, historyIn, historyOf, historyWords, worstOf } from '../report/history.ts';
+import {
+  buildRunHistory,
+  describeRunHistory,
+  findRunHistory,
+  getWorstRunVerdict,
+  groupReportsByLab,
+} from '../report/history.ts';
 import type { Report, RunHistory, RunVerdict } from '../report/report-types.ts';
 import { unreachable } from '../result.ts';
-import { type OutageStatistics, outagesIn } from '../scenario/measured.ts';
-import { mapStrings, visible, visibleLine } from '../visible.ts';
+import { type OutageStatistics, summarizeOutages } from '../scenario/measured.ts';
+import { escapeToSingleLine, escapeUnprintable, mapStrings } from '../visible.ts';
 import type { Style } from './style.ts';
 
 /** Returns a verdict's coloured label. */
-export function verdictWord(verdict: Verdict, style: Style): string {
+export function formatVerdict(verdict: Verdict, style: Style): string {
   switch (verdict) {
     case 'passed':
       return style.green('pass');
@@ -26,36 +32,43 @@ export function verdictWord(verdict: Verdict, style: Style): string {
 }
 
 /** Indents continuation lines of a check's details, so that they cannot be mistaken for other output. */
-const UNDER = ' '.repeat(17);
+const DETAIL_INDENT = ' '.repeat(17);
 
 /** Escapes control characters in an event. Only notes and a check's actual result keep their line breaks. */
-export function shown(event: Event): Event {
-  if (event.type === 'note') return { ...event, text: visible(event.text) };
-  const line = mapStrings(event, visibleLine);
+export function sanitizeEvent(event: Event): Event {
+  if (event.type === 'note') return { ...event, text: escapeUnprintable(event.text) };
+  const line = mapStrings(event, escapeToSingleLine);
   if (event.type !== 'check' || line.type !== 'check') return line;
-  return { ...line, result: { ...line.result, actual: visible(event.result.actual).replaceAll('\n', `\n${UNDER}`) } };
+  return {
+    ...line,
+    result: { ...line.result, actual: escapeUnprintable(event.result.actual).replaceAll('\n', `\n${DETAIL_INDENT}`) },
+  };
 }
 
 /** Formats a sanitised check result as one line. */
-export function checkLine(result: CheckResult, style: Style): string {
-  return `  ${verdictWord(result.verdict, style)} ${style.bold(result.id)} ${result.subject}  ${style.dim(formatMs(result.ms))}`;
+export function formatCheckLine(result: CheckResult, style: Style): string {
+  return `  ${formatVerdict(result.verdict, style)} ${style.bold(result.id)} ${result.subject}  ${style.dim(formatMs(result.ms))}`;
 }
 
-function checkLines(result: CheckResult, style: Style): string[] {
-  const lines = [checkLine(result, style), `       promised  ${result.expected}`, `       seen      ${result.actual}`];
+function formatCheckDetails(result: CheckResult, style: Style): string[] {
+  const lines = [
+    formatCheckLine(result, style),
+    `       promised  ${result.expected}`,
+    `       seen      ${result.actual}`,
+  ];
   if (result.evidence.length > 0) lines.push(`       evidence  ${style.dim(result.evidence.join(', '))}`);
   return lines;
 }
 
 /** Formats counts: `12 passed, 0 failed`, and other verdicts if there are any. */
-export function countsText(counts: Counts): string {
+export function formatCounts(counts: Counts): string {
   const parts = [`${counts.passed} passed`, `${counts.failed} failed`];
   if (counts.inconclusive > 0) parts.push(`${counts.inconclusive} inconclusive`);
   if (counts.skipped > 0) parts.push(`${counts.skipped} skipped`);
   return parts.join(', ');
 }
 
-const RUN_WORDS: Readonly<Record<RunVerdict, string>> = {
+const RUN_LABELS: Readonly<Record<RunVerdict, string>> = {
   passed: 'pass',
   failed: 'FAIL',
   inconclusive: '????',
@@ -63,43 +76,43 @@ const RUN_WORDS: Readonly<Record<RunVerdict, string>> = {
 };
 
 /** Formats one line per lab, the history of flaky checks, and a total. */
-export function allText(reports: readonly Report[], counts: Counts, ms: number): string {
-  const labs = byLab(reports);
+export function formatLabsSummary(reports: readonly Report[], counts: Counts, elapsedMs: number): string {
+  const labs = groupReportsByLab(reports);
   const rows = labs.map((runs) => {
-    const history = historyIn(runs);
+    const history = findRunHistory(runs);
     return [
       getLabLabel(runs),
       runs[0]?.lab ?? '',
-      history ? historyWords(history) : countsText(sumCounts(runs.map((r) => r.counts))),
+      history ? describeRunHistory(history) : formatCounts(sumCounts(runs.map((r) => r.counts))),
       formatMs(runs.reduce((sum, r) => sum + r.ms, 0)),
       runs.find((r) => r.error !== undefined)?.error?.split('\n')[0] ?? '',
     ];
   });
-  const unsteady = labs.flatMap((runs) => unsteadyLines(runs[0]?.lab ?? '', historyIn(runs)));
-  const good = labs.filter((runs) => worstOf(runs) === 'passed').length;
+  const flakyLines = labs.flatMap((runs) => formatFlakyChecks(runs[0]?.lab ?? '', findRunHistory(runs)));
+  const passedCount = labs.filter((runs) => getWorstRunVerdict(runs) === 'passed').length;
   return [
-    table(rows),
-    ...unsteady,
-    `${good} of ${counted(labs.length, 'lab')} passed: ${countsText(counts)} in ${formatMs(ms)}`,
+    formatColumns(rows),
+    ...flakyLines,
+    `${passedCount} of ${pluralize(labs.length, 'lab')} passed: ${formatCounts(counts)} in ${formatMs(elapsedMs)}`,
   ].join('\n');
 }
 
 /** Formats one line per lab and matrix cell, with the range of measured outages, and a total. */
-export function matrixText(reports: readonly Report[], counts: Counts, ms: number): string {
-  const labs = byLab(reports);
+export function formatMatrixSummary(reports: readonly Report[], counts: Counts, elapsedMs: number): string {
+  const labs = groupReportsByLab(reports);
   const skipped = labs.filter((runs) => runs.every(isSkipped));
   const rows = labs.map((runs) => [
     skipped.includes(runs) ? 'skip' : getLabLabel(runs),
     runs[0]?.cell ?? '',
     runs[0]?.lab ?? '',
-    countsText(sumCounts(runs.map((r) => r.counts))),
-    spreadWords(outagesIn(runs.flatMap((r) => r.results))),
+    formatCounts(sumCounts(runs.map((r) => r.counts))),
+    formatOutageRange(summarizeOutages(runs.flatMap((r) => r.results))),
     runs.find((r) => r.error !== undefined)?.error?.split('\n')[0] ?? '',
   ]);
-  const good = labs.filter((runs) => worstOf(runs) === 'passed').length;
-  const left = skipped.length > 0 ? `, ${skipped.length} skipped` : '';
-  const all = `${good} of ${counted(labs.length, 'run')} passed${left}: ${countsText(counts)} in ${formatMs(ms)}`;
-  return [table(rows), all].join('\n');
+  const passedCount = labs.filter((runs) => getWorstRunVerdict(runs) === 'passed').length;
+  const skippedNote = skipped.length > 0 ? `, ${skipped.length} skipped` : '';
+  const total = `${passedCount} of ${pluralize(labs.length, 'run')} passed${skippedNote}: ${formatCounts(counts)} in ${formatMs(elapsedMs)}`;
+  return [formatColumns(rows), total].join('\n');
 }
 
 /** Whether all checks were skipped, as when a lab cannot run with its matrix cell. */
@@ -107,27 +120,27 @@ function isSkipped({ counts }: Report): boolean {
   return counts.skipped > 0 && counts.passed + counts.failed + counts.inconclusive === 0;
 }
 
-function spreadWords({ measured }: OutageStatistics): string {
+function formatOutageRange({ measured }: OutageStatistics): string {
   const outage = measured.find((m) => m.name === 'outage')?.distribution;
   return outage ? `outage ${[...new Set([outage.min, outage.max].map(formatMs))].join(' to ')}` : '';
 }
 
 /** Summarises repeated runs of one lab. */
-export function historyText(runs: readonly Report[]): string {
+export function formatRunHistory(runs: readonly Report[]): string {
   const lab = runs[0]?.lab ?? '';
-  const history = historyOf(runs);
+  const history = buildRunHistory(runs);
   const errors = runs.flatMap(({ error }, i) => (error === undefined ? [] : [`  run ${i + 1} ended early: ${error}`]));
-  const head = `${lab}${history.flaky ? ' is flaky: it' : ''} ${historyWords(history)}`;
-  return [head, ...unsteadyLines(lab, history), ...errors].join('\n');
+  const head = `${lab}${history.flaky ? ' is flaky: it' : ''} ${describeRunHistory(history)}`;
+  return [head, ...formatFlakyChecks(lab, history), ...errors].join('\n');
 }
 
-function unsteadyLines(
+function formatFlakyChecks(
   lab: string,
   { unstableChecks: unsteady }: Pick<RunHistory, 'unstableChecks'> = { unstableChecks: [] },
 ): readonly string[] {
   return unsteady.map(
     ({ check, step, verdicts }) =>
-      `  ${visibleLine(`${lab}: ${check} (${step})`)}: ${verdicts.map((v) => v ?? 'not run').join(', ')}`,
+      `  ${escapeToSingleLine(`${lab}: ${check} (${step})`)}: ${verdicts.map((v) => v ?? 'not run').join(', ')}`,
   );
 }
 
@@ -135,18 +148,20 @@ function unsteadyLines(
  * Returns a formatter for sanitised events. When consecutive checks are skipped for the same reason, it prints the
  * reason once.
  */
-export function formatter(style: Style): (event: Event) => readonly string[] {
+export function createEventFormatter(style: Style): (event: Event) => readonly string[] {
   let reason: string | undefined;
   return (event) => {
-    if (event.type !== 'check') return eventLines(event, style);
-    const before = reason;
+    if (event.type !== 'check') return formatEvent(event, style);
+    const previousReason = reason;
     reason = event.result.verdict === 'skipped' ? event.result.actual : undefined;
-    return reason !== undefined && reason === before ? [checkLine(event.result, style)] : eventLines(event, style);
+    return reason !== undefined && reason === previousReason
+      ? [formatCheckLine(event.result, style)]
+      : formatEvent(event, style);
   };
 }
 
 /** Formats a sanitised event as lines. Returns none for events that only the live display shows. */
-function eventLines(event: Event, style: Style): readonly string[] {
+function formatEvent(event: Event, style: Style): readonly string[] {
   switch (event.type) {
     case 'retry':
       return [`${event.lab}: inconclusive: a node was stalled; retrying`];
@@ -155,7 +170,7 @@ function eventLines(event: Event, style: Style): readonly string[] {
     case 'note':
       return [event.text];
     case 'plan':
-      return [`${style.bold(event.lab)}: ${counted(event.nodes.length, 'node')}`];
+      return [`${style.bold(event.lab)}: ${pluralize(event.nodes.length, 'node')}`];
     case 'node':
       return event.state === 'ready' || event.state === 'failed'
         ? [`  ${event.node} ${event.state}${event.detail ? `: ${event.detail}` : ''}`]
@@ -172,10 +187,10 @@ function eventLines(event: Event, style: Style): readonly string[] {
     case 'cleanup-failed':
       return event.changes.map((change) => `${style.red('not undone')} in ${event.lab}: ${change}`);
     case 'check':
-      return checkLines(event.result, style);
+      return formatCheckDetails(event.result, style);
     case 'summary':
       return [
-        `${style.bold(event.lab)}: ${countsText(event.counts)}${event.interrupted ? ', interrupted' : ''} in ${formatMs(event.ms)}`,
+        `${style.bold(event.lab)}: ${formatCounts(event.counts)}${event.interrupted ? ', interrupted' : ''} in ${formatMs(event.ms)}`,
       ];
     default:
       return unreachable(event);

@@ -11,24 +11,26 @@ export interface GridPosition {
  * Returns a position for each node, in node order. A node goes between the segments it connects, in the first column
  * that is not blocked by another node or link.
  */
-export function gridOf(lab: Pick<Lab, 'segments' | 'nodes'>): readonly GridPosition[] {
-  const taken = new Map<number, Set<number>>();
+export function layOutGrid(lab: Pick<Lab, 'segments' | 'nodes'>): readonly GridPosition[] {
+  const occupied = new Map<number, Set<number>>();
   return lab.nodes.map((node) => {
-    const wires = [...new Set(node.interfaces.map((i) => lab.segments.findIndex((s) => s.name === i.segment)))];
-    const band = bandOf(node, wires);
-    const [first, last] = [Math.min(band, ...wires.map((w) => w + 1)), Math.max(band, ...wires)];
+    const segmentIndexes = [
+      ...new Set(node.interfaces.map((i) => lab.segments.findIndex((s) => s.name === i.segment))),
+    ];
+    const band = chooseBand(node, segmentIndexes);
+    const [first, last] = [Math.min(band, ...segmentIndexes.map((w) => w + 1)), Math.max(band, ...segmentIndexes)];
     const bands = Array.from({ length: last - first + 1 }, (_, i) => first + i);
     let column = 0;
-    while (bands.some((b) => taken.get(column)?.has(b))) column++;
-    const own = taken.get(column) ?? new Set();
-    for (const b of bands) own.add(b);
-    taken.set(column, own);
+    while (bands.some((b) => occupied.get(column)?.has(b))) column++;
+    const columnBands = occupied.get(column) ?? new Set();
+    for (const b of bands) columnBands.add(b);
+    occupied.set(column, columnBands);
     return { band, column };
   });
 }
 
-function bandOf({ kind }: Pick<LabNode, 'kind'>, wires: readonly number[]): number {
-  const [first = 0] = [...wires].sort((a, b) => a - b);
-  if (wires.length > 1) return first + 1;
+function chooseBand({ kind }: Pick<LabNode, 'kind'>, segmentIndexes: readonly number[]): number {
+  const [first = 0] = [...segmentIndexes].sort((a, b) => a - b);
+  if (segmentIndexes.length > 1) return first + 1;
   return kind === 'realserver' ? first + 1 : first;
 }

@@ -4,9 +4,9 @@ import type { FrameRef } from '../events.ts';
 import type { Packet } from '../net/packet.ts';
 import { parsePacket } from '../net/parse-packet.ts';
 import { type Frame, PcapReader } from '../net/pcap.ts';
-import { pcapName } from '../report/evidence.ts';
+import { getPcapFileName } from '../report/evidence.ts';
 
-const CHUNK = 1 << 20;
+const CHUNK_BYTES = 1 << 20;
 
 /** A time range on the engine's wall clock. */
 export interface CaptureTimeRange {
@@ -23,7 +23,7 @@ export interface ReportPackets {
 }
 
 /** Identifies a frame by segment and timestamp. */
-export function keyOf({ segment, timeUs: at }: Pick<FrameRef, 'segment' | 'timeUs'>): string {
+export function getFrameKey({ segment, timeUs: at }: Pick<FrameRef, 'segment' | 'timeUs'>): string {
   return `${segment} ${at}`;
 }
 
@@ -35,47 +35,47 @@ export function readPackets(
   folder: string,
   segments: readonly string[],
   frames: readonly FrameRef[],
-  stretches: readonly CaptureTimeRange[],
+  timeRanges: readonly CaptureTimeRange[],
 ): ReportPackets {
-  const wanted = new Set(frames.map(keyOf));
-  const named = new Map<string, Packet>();
-  const announced: Packet[] = [];
-  if (wanted.size === 0 && stretches.length === 0) return { named, announced };
+  const wanted = new Set(frames.map(getFrameKey));
+  const referenced = new Map<string, Packet>();
+  const announcements: Packet[] = [];
+  if (wanted.size === 0 && timeRanges.length === 0) return { named: referenced, announced: announcements };
   for (const segment of segments)
-    eachPacket(join(folder, pcapName(segment)), segment, ({ at, bytes }) => {
-      const key = keyOf({ segment, timeUs: at });
-      const within = mayAnnounce(bytes) && stretches.some((s) => at >= s.from && at <= s.to);
-      if (!wanted.has(key) && !within) return undefined;
+    forEachPacket(join(folder, getPcapFileName(segment)), segment, ({ at: timeUs, bytes }) => {
+      const key = getFrameKey({ segment, timeUs });
+      const isCandidate = mayBeAnnouncement(bytes) && timeRanges.some((s) => timeUs >= s.from && timeUs <= s.to);
+      if (!wanted.has(key) && !isCandidate) return undefined;
       return (packet) => {
-        if (wanted.has(key) && !named.has(key)) named.set(key, packet);
-        if (within && ['vrrp', 'arp', 'neighbour'].includes(packet.kind)) announced.push(packet);
+        if (wanted.has(key) && !referenced.has(key)) referenced.set(key, packet);
+        if (isCandidate && ['vrrp', 'arp', 'neighbour'].includes(packet.kind)) announcements.push(packet);
       };
     });
-  return { named, announced: announced.sort((a, b) => a.at - b.at) };
+  return { named: referenced, announced: announcements.sort((a, b) => a.at - b.at) };
 }
 
 /** Cheaply rules out most frames that are not VRRP, ARP or neighbour discovery. */
-function mayAnnounce(bytes: Buffer): boolean {
+function mayBeAnnouncement(bytes: Buffer): boolean {
   const [type, protocol] = [bytes.length < 24 ? 0 : bytes.readUInt16BE(12), bytes[23]];
   return type !== 0x0800 || protocol === 112;
 }
 
 /** Reads a capture in chunks. A frame is only parsed if `selectHandler` returns a handler for it. */
-function eachPacket(
+function forEachPacket(
   path: string,
   segment: string,
-  wants: (frame: Frame) => ((packet: Packet) => void) | undefined,
+  selectHandler: (frame: Frame) => ((packet: Packet) => void) | undefined,
 ): void {
   if (!existsSync(path)) return;
   const file = openSync(path, 'r');
   try {
     const reader = new PcapReader();
-    const chunk = Buffer.alloc(CHUNK);
+    const chunk = Buffer.alloc(CHUNK_BYTES);
     for (;;) {
-      const length = readSync(file, chunk, 0, CHUNK, null);
+      const length = readSync(file, chunk, 0, CHUNK_BYTES, null);
       if (length === 0) return;
-      for (const frame of framesIn(reader, Buffer.from(chunk.subarray(0, length))))
-        wants(frame)?.(parsePacket(frame, segment));
+      for (const frame of parseFrames(reader, Buffer.from(chunk.subarray(0, length))))
+        selectHandler(frame)?.(parsePacket(frame, segment));
     }
   } catch (error) {
     if (!(error instanceof CorruptCaptureError)) throw error;
@@ -86,7 +86,7 @@ function eachPacket(
 
 class CorruptCaptureError extends Error {}
 
-function framesIn(reader: PcapReader, chunk: Buffer): readonly Frame[] {
+function parseFrames(reader: PcapReader, chunk: Buffer): readonly Frame[] {
   try {
     return reader.push(chunk);
   } catch (error) {

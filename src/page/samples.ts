@@ -5,22 +5,22 @@ import type { PackedSamples } from './data.ts';
  * Packs samples in start order, with times relative to `originUs`. Downsamples if there are more than `maxSamples`, but
  * always keeps the samples at both edges of an outage.
  */
-export function packed(samples: readonly ProbeSample[], zero: number, most: number): PackedSamples {
+export function packSamples(samples: readonly ProbeSample[], originUs: number, maxSamples: number): PackedSamples {
   const sorted = [...samples].sort((a, b) => a.at - b.at);
-  const every = Math.max(1, Math.ceil(sorted.length / most));
-  const kept = sorted.filter(
-    (s, i) => i % every === 0 || sorted[i - 1]?.ok !== s.ok || (sorted[i + 1] && sorted[i + 1]?.ok !== s.ok),
+  const stride = Math.max(1, Math.ceil(sorted.length / maxSamples));
+  const retained = sorted.filter(
+    (s, i) => i % stride === 0 || sorted[i - 1]?.ok !== s.ok || (sorted[i + 1] && sorted[i + 1]?.ok !== s.ok),
   );
-  let before = 0;
-  const at = kept.map(({ at: time }) => {
-    const now = Math.round((time - zero) / 100);
-    const step = now - before;
-    before = now;
-    return step;
+  let previous = 0;
+  const startDeltasTenthMs = retained.map(({ at: timeUs }) => {
+    const current = Math.round((timeUs - originUs) / 100);
+    const delta = current - previous;
+    previous = current;
+    return delta;
   });
   return {
-    at,
-    took: kept.map((s) => Math.round((s.end - s.at) / 100)),
-    lost: kept.flatMap((s, i) => (s.ok ? [] : [i])),
+    at: startDeltasTenthMs,
+    took: retained.map((s) => Math.round((s.end - s.at) / 100)),
+    lost: retained.flatMap((s, i) => (s.ok ? [] : [i])),
   };
 }

@@ -1,14 +1,14 @@
 import * as z from 'zod';
 import { upgradeEvent } from '../deprecations.ts';
 import type { Lab } from '../model/lab.ts';
-import { DEVICES, MODES, NODE_KINDS, PROTOCOLS, SCHEDULERS } from '../model/words.ts';
+import { DEVICE_KINDS, MODES, NODE_KINDS, PROTOCOLS, SCHEDULERS } from '../model/words.ts';
 
 const address = z.looseObject({ address: z.string(), prefix: z.number() });
 const link = z.looseObject({ name: z.string(), addresses: z.array(address), mac: z.string() });
 const member = z.looseObject({ node: z.string(), priority: z.number() });
 
 /** The parts of lab.json needed to draw the lab and classify its packets. */
-export const LAB = z.looseObject({
+export const SAVED_LAB_SCHEMA = z.looseObject({
   name: z.string(),
   source: z.string(),
   segments: z.array(z.looseObject({ name: z.string(), subnets: z.array(z.string()) })),
@@ -17,7 +17,7 @@ export const LAB = z.looseObject({
       name: z.string(),
       kind: z.enum(NODE_KINDS),
       interfaces: z.array(link.extend({ segment: z.string() })),
-      devices: z.array(link.extend({ kind: z.enum(DEVICES) })),
+      devices: z.array(link.extend({ kind: z.enum(DEVICE_KINDS) })),
       routes: z.array(z.looseObject({ to: z.string() })),
       lips: z.array(z.looseObject({ address: z.string(), interface: z.string() })),
     }),
@@ -60,7 +60,7 @@ export const LAB = z.looseObject({
 }) as unknown as z.ZodType<Lab>;
 
 /** table-NODE.json. */
-export const TABLE = z.object({
+export const SAVED_TABLE_SCHEMA = z.object({
   services: z.array(
     z.looseObject({
       protocol: z.string(),
@@ -73,7 +73,7 @@ export const TABLE = z.object({
 });
 
 /** The events.ndjson entries shown on a timeline: faults, heals and waits. */
-export const HAPPENING = z.preprocess(
+export const TIMELINE_EVENT_SCHEMA = z.preprocess(
   upgradeEvent,
   z.union([
     z.object({ type: z.literal('fault'), text: z.string(), timeUs: z.number(), healed: z.literal(true).optional() }),

@@ -1,18 +1,18 @@
-import { reigns, SCHEDULING_MARGIN_MS } from '../checks/adverts.ts';
-import { isAdvertOf, sends } from '../checks/sender.ts';
-import { announcements } from '../checks/takeover.ts';
+import { findMasterIntervals, SCHEDULING_MARGIN_MS } from '../checks/adverts.ts';
+import { isAdvertForInstance, isAdvertSentBy } from '../checks/sender.ts';
+import { findAddressAnnouncements } from '../checks/takeover.ts';
 import type { CheckResult } from '../events.ts';
 import type { Lab } from '../model/lab.ts';
-import { nodeOf } from '../model/lookup.ts';
+import { getNode } from '../model/lookup.ts';
 import type { Packet, VrrpPacket } from '../net/packet.ts';
 import type { ProbeSample } from '../scenario/outage.ts';
 import type { LaneData, OutagePage, ProbeLine, Timeline, TimelineMarker } from './data.ts';
-import { type HealthChange, healthLanes } from './health-lanes.ts';
+import { buildHealthLanes, type HealthChange } from './health-lanes.ts';
 import type { CaptureTimeRange } from './packets.ts';
-import { packed } from './samples.ts';
+import { packSamples } from './samples.ts';
 
 /** How much time a timeline shows before the fault. */
-const BEFORE_MS = 1500;
+const LEAD_IN_MS = 1500;
 
 /** The samples of one probe, taken after the fault was injected (`loss`) or healed (`return`). */
 export interface ProbeFile {
@@ -35,115 +35,134 @@ export interface RecordedFaultRun {
 }
 
 /** Returns the time range covered by a run's samples, or undefined if there are none. */
-export function stretchOf({ probes }: RecordedFaultRun): CaptureTimeRange | undefined {
-  let [from, to] = [Number.POSITIVE_INFINITY, 0];
+export function getRunTimeRange({ probes }: RecordedFaultRun): CaptureTimeRange | undefined {
+  let [startUs, endUs] = [Number.POSITIVE_INFINITY, 0];
   for (const { samples } of probes)
     for (const s of samples) {
-      from = Math.min(from, s.at);
-      to = Math.max(to, s.end);
+      startUs = Math.min(startUs, s.at);
+      endUs = Math.max(endUs, s.end);
     }
-  return to > 0 ? { from, to } : undefined;
+  return endUs > 0 ? { from: startUs, to: endUs } : undefined;
 }
 
 /** Returns undefined if the run has no samples. */
-export function timelineOf(
+export function buildTimeline(
   lab: Lab | undefined,
   run: RecordedFaultRun,
-  happenings: readonly TimelineEvent[],
-  { announced, health }: { readonly announced: readonly Packet[]; readonly health: readonly HealthChange[] },
-  most: number,
+  events: readonly TimelineEvent[],
+  {
+    announced: announcements,
+    health,
+  }: { readonly announced: readonly Packet[]; readonly health: readonly HealthChange[] },
+  maxSamples: number,
 ): Timeline | undefined {
-  const stretch = stretchOf(run);
-  if (!stretch) return undefined;
-  const within = happenings.filter((h) => h.at >= stretch.from && h.at <= stretch.to);
-  const fault = within.find((h) => h.kind === 'fault');
-  const zero = fault?.at ?? stretch.from;
-  const after = (at: number) => (at - zero) / 1000;
-  const from = Math.max(after(stretch.from), -BEFORE_MS);
-  const inView = announced.filter((p) => p.at >= zero + from * 1000 && p.at <= stretch.to);
+  const range = getRunTimeRange(run);
+  if (!range) return undefined;
+  const eventsInRange = events.filter((h) => h.at >= range.from && h.at <= range.to);
+  const fault = eventsInRange.find((h) => h.kind === 'fault');
+  const originUs = fault?.at ?? range.from;
+  const toTimelineMs = (timeUs: number) => (timeUs - originUs) / 1000;
+  const startMs = Math.max(toTimelineMs(range.from), -LEAD_IN_MS);
+  const inView = announcements.filter((p) => p.at >= originUs + startMs * 1000 && p.at <= range.to);
   return {
     title: fault?.text ?? 'client impact',
-    from,
-    to: after(stretch.to),
-    probes: probeLines(run, zero, from, most),
-    marks: within.map(({ at, kind, text }) => ({ at: after(at), kind, text })),
+    from: startMs,
+    to: toTimelineMs(range.to),
+    probes: buildProbeLines(run, originUs, startMs, maxSamples),
+    marks: eventsInRange.map(({ at: timeUs, kind, text }) => ({ at: toTimelineMs(timeUs), kind, text })),
     lanes: [
-      ...(lab ? lanesOf(lab, inView, after) : []),
-      ...healthLanes(health, { from: zero + from * 1000, to: stretch.to }, after),
+      ...(lab ? buildVrrpLanes(lab, inView, toTimelineMs) : []),
+      ...buildHealthLanes(health, { from: originUs + startMs * 1000, to: range.to }, toTimelineMs),
     ],
-    outages: run.results.flatMap(({ key, result }) => outageOf(run, key, result, after) ?? []),
+    outages: run.results.flatMap(({ key, result }) => toOutagePage(run, key, result, toTimelineMs) ?? []),
   };
 }
 
-function probeLines({ probes }: RecordedFaultRun, zero: number, from: number, most: number): readonly ProbeLine[] {
+function buildProbeLines(
+  { probes }: RecordedFaultRun,
+  originUs: number,
+  startMs: number,
+  maxSamples: number,
+): readonly ProbeLine[] {
   const clients = [...new Set(probes.map((p) => p.client))];
   return clients.map((client) => {
     const samples = probes
       .filter((p) => p.client === client)
       .flatMap((p) => p.samples)
-      .filter((s) => (s.at - zero) / 1000 >= from);
+      .filter((s) => (s.at - originUs) / 1000 >= startMs);
     return {
       client: client ?? '',
-      fresh: packed(
+      fresh: packSamples(
         samples.filter((s) => s.kind === 'new'),
-        zero,
-        most,
+        originUs,
+        maxSamples,
       ),
-      held: packed(
+      held: packSamples(
         samples.filter((s) => s.kind === 'held' || s.kind === 'stream'),
-        zero,
-        most / 2,
+        originUs,
+        maxSamples / 2,
       ),
     };
   });
 }
 
 /** Builds a lane for each member of each VRRP instance from captured packets. */
-export function lanesOf(lab: Lab, packets: readonly Packet[], after: (at: number) => number): readonly LaneData[] {
+export function buildVrrpLanes(
+  lab: Lab,
+  packets: readonly Packet[],
+  toTimelineMs: (timeUs: number) => number,
+): readonly LaneData[] {
   return lab.vrrp.flatMap((vrrp) => {
-    const periods = reigns(lab, vrrp, packets);
+    const periods = findMasterIntervals(lab, vrrp, packets);
     return vrrp.members.map(({ node: name }): LaneData => {
-      const node = nodeOf(lab, name);
-      const own = packets.filter((p): p is VrrpPacket => isAdvertOf(vrrp, p) && sends(vrrp, node, p));
+      const node = getNode(lab, name);
+      const nodeAdverts = packets.filter(
+        (p): p is VrrpPacket => isAdvertForInstance(vrrp, p) && isAdvertSentBy(vrrp, node, p),
+      );
       return {
         node: name,
         instance: vrrp.name,
-        adverts: own.filter((p) => p.priority > 0).map((p) => after(p.at)),
-        resigned: own.filter((p) => p.priority === 0).map((p) => after(p.at)),
-        announced: announcements(vrrp, node, packets).map((a) => ({ at: after(a.at), address: a.address })),
-        reigns: periods.filter((r) => r.node === name).map((r) => ({ from: after(r.from), to: after(r.to) })),
+        adverts: nodeAdverts.filter((p) => p.priority > 0).map((p) => toTimelineMs(p.at)),
+        resigned: nodeAdverts.filter((p) => p.priority === 0).map((p) => toTimelineMs(p.at)),
+        announced: findAddressAnnouncements(vrrp, node, packets).map((a) => ({
+          at: toTimelineMs(a.at),
+          address: a.address,
+        })),
+        reigns: periods
+          .filter((r) => r.node === name)
+          .map((r) => ({ from: toTimelineMs(r.from), to: toTimelineMs(r.to) })),
       };
     });
   });
 }
 
 /** Returns undefined if the check did not measure an outage. */
-function outageOf(
+function toOutagePage(
   { probes }: RecordedFaultRun,
   key: string,
   { subject, verdict, expected: promised, metrics: figures, evidence }: CheckResult,
-  after: (at: number) => number,
+  toTimelineMs: (timeUs: number) => number,
 ): OutagePage | undefined {
-  const { outageMs: outage, budgetMs: budget } = figures ?? {};
+  const { outageMs, budgetMs } = figures ?? {};
   const probe = probes.find((p) => evidence.some((e) => e.startsWith(p.name)));
-  if (outage === undefined || !probe) return undefined;
-  const from = outage > 0 ? startOf(probe.samples, outage) : undefined;
+  if (outageMs === undefined || !probe) return undefined;
+  const startUs = outageMs > 0 ? findOutageStartUs(probe.samples, outageMs) : undefined;
   return {
     check: key,
     subject,
     verdict,
-    outage,
-    ...(budget === undefined ? {} : { budget }),
-    margin: budget === undefined || budget === 0 ? 0 : SCHEDULING_MARGIN_MS,
+    outage: outageMs,
+    ...(budgetMs === undefined ? {} : { budget: budgetMs }),
+    margin: budgetMs === undefined || budgetMs === 0 ? 0 : SCHEDULING_MARGIN_MS,
     words: /\((.*)\), margin/.exec(promised)?.[1] ?? promised,
-    ...(from === undefined ? {} : { from: after(from) }),
+    ...(startUs === undefined ? {} : { from: toTimelineMs(startUs) }),
   };
 }
 
 /** Calculates the start of an outage backwards from the first response after the last loss. */
-function startOf(samples: readonly ProbeSample[], outage: number): number | undefined {
-  const fresh = samples.filter((s) => s.kind === 'new').sort((a, b) => a.at - b.at);
-  const last = fresh.findLastIndex((s) => !s.ok);
-  const recovery = fresh[last + 1];
-  return last < 0 || !recovery ? undefined : recovery.at - outage * 1000;
+function findOutageStartUs(samples: readonly ProbeSample[], outageMs: number): number | undefined {
+  const newConnections = samples.filter((s) => s.kind === 'new').sort((a, b) => a.at - b.at);
+  const lastLostIndex = newConnections.findLastIndex((s) => !s.ok);
+  const recovery = newConnections[lastLostIndex + 1];
+  return lastLostIndex < 0 || !recovery ? undefined : recovery.at - outageMs * 1000;
 }

@@ -1,15 +1,15 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { HOME } from '../home.ts';
+import { PACKAGE_ROOT } from '../home.ts';
 import { writeSummaryFile } from '../report/write-summary.ts';
 import type { PageData } from './data.ts';
-import { pageOf } from './folder.ts';
-import { pageHtml } from './html.ts';
+import { buildPageData } from './folder.ts';
+import { renderPageHtml } from './html.ts';
 import type { PageLimits } from './lab-page.ts';
 
 export const PAGE_FILE = 'report.html';
 
-const MOST_BYTES = 5_000_000;
+const MAX_PAGE_BYTES = 5_000_000;
 
 /** Increasingly strict limits, tried in order until the page is small enough. */
 const LIMITS: readonly (PageLimits & { readonly left?: string })[] = [
@@ -20,21 +20,21 @@ const LIMITS: readonly (PageLimits & { readonly left?: string })[] = [
 ];
 
 /** Reads the HTML template produced by the build. */
-export function readShell(): string {
-  return readFileSync(join(HOME, 'dist', PAGE_FILE), 'utf8');
+export function readPageTemplate(): string {
+  return readFileSync(join(PACKAGE_ROOT, 'dist', PAGE_FILE), 'utf8');
 }
 
 /**
  * Generates report.html in the report folder of one or more labs and returns its path.
  * @throws Failure if the folder contains no report.
  */
-export function writeHtml(folder: string, shell = readShell()): string {
-  const made = new Date().toISOString();
+export function writeHtml(folder: string, template = readPageTemplate()): string {
+  const generatedAt = new Date().toISOString();
   let html = '';
-  for (const { left, ...limits } of LIMITS) {
-    const data: PageData = pageOf(folder, made, limits);
-    html = pageHtml(left === undefined ? data : { ...data, shortened: left }, shell);
-    if (html.length <= MOST_BYTES) break;
+  for (const { left: notice, ...limits } of LIMITS) {
+    const data: PageData = buildPageData(folder, generatedAt, limits);
+    html = renderPageHtml(notice === undefined ? data : { ...data, shortened: notice }, template);
+    if (html.length <= MAX_PAGE_BYTES) break;
   }
   return writeSummaryFile(folder, PAGE_FILE, html);
 }

@@ -7,23 +7,29 @@ export interface DeploymentProblem {
 }
 
 /** Returns the `lab up` command line that reproduces a running lab. */
-export function upCommand({ name, lab }: Pick<LabDeployment, 'name' | 'lab'>): string {
+export function formatUpCommand({ name, lab }: Pick<LabDeployment, 'name' | 'lab'>): string {
   const file = lab?.from ?? lab?.lab ?? name;
   return `lab up ${/[^\w./-]/.test(file) ? JSON.stringify(file) : file}${lab && lab.lab !== name ? ` --name ${name}` : ''}`;
 }
 
 /** Lists the problems of a deployed lab, most severe first, based on its containers and any interrupted start-up. */
-export function brokenOf(running: LabDeployment, unfinished: UnfinishedNodes = []): readonly DeploymentProblem[] {
+export function findDeploymentProblems(
+  running: LabDeployment,
+  unfinished: UnfinishedNodes = [],
+): readonly DeploymentProblem[] {
   const { name, lab, fabric } = running;
-  const up = `\`${upCommand(running)}\``;
-  const over = `run ${up} to recreate the lab, or \`lab down ${name}\` to remove it`;
-  if (!fabric) return [{ problem: 'its fabric container was removed, so all links are down', fix: over }];
-  if (!lab) return [{ problem: 'it was created by another version of lvslab', fix: over }];
+  const up = `\`${formatUpCommand(running)}\``;
+  const recreateHint = `run ${up} to recreate the lab, or \`lab down ${name}\` to remove it`;
+  if (!fabric) return [{ problem: 'its fabric container was removed, so all links are down', fix: recreateHint }];
+  if (!lab) return [{ problem: 'it was created by another version of lvslab', fix: recreateHint }];
   if (fabric.state === 'ended' || fabric.state === 'going')
-    return [{ problem: 'its fabric container has exited, so all links are down', fix: over }];
+    return [{ problem: 'its fabric container has exited, so all links are down', fix: recreateHint }];
   if (unfinished === 'all')
     return [
-      { problem: `its start-up did not finish: ${running.by ?? 'a process'} started it and then exited`, fix: over },
+      {
+        problem: `its start-up did not finish: ${running.by ?? 'a process'} started it and then exited`,
+        fix: recreateHint,
+      },
     ];
   return lab.nodes.flatMap((n): DeploymentProblem[] => {
     const container = running.nodes.get(n.name);

@@ -2,36 +2,50 @@ import { setMaxListeners } from 'node:events';
 import { ObservationError } from '../cannot-observe.ts';
 import { Failure } from '../failure.ts';
 import type { AbortableRunner, CommandRunner } from './command-runner.ts';
-import { type JournalEntry, lineOf, note, noted, strike, wordsOf } from './journal.ts';
+import {
+  appendToJournal,
+  describeJournalEntry,
+  type JournalEntry,
+  readJournal,
+  removeFromJournal,
+  serializeJournalEntry,
+} from './journal.ts';
 
 /** How long a change in progress may continue after the run is aborted. */
-export const SETTLE_MS = 15_000;
+export const ABORT_GRACE_MS = 15_000;
 /** Timeout for undoing one change or, after an abort, all changes. */
-export const UNDO_MS = 60_000;
+export const UNDO_TIMEOUT_MS = 60_000;
 
 /** A change and the function that undoes it. The executor passed to `undo` keeps working after the run is aborted. */
 export interface UndoableChange<Runner> {
   readonly change: JournalEntry;
-  readonly undo: (hand: Runner) => Promise<unknown>;
+  readonly undo: (executor: Runner) => Promise<unknown>;
 }
 
 /**
  * Creates the Failure for changes that could not be undone. If `cause` ended the command, its message and exit code are
  * preserved.
  */
-export function notPutBack(lab: string, left: readonly string[], why?: unknown): Failure {
-  if (why === undefined) return new Failure('not-undone', { lab, left });
-  const message = why instanceof Error ? why.message : String(why);
+export function createUndoFailure(lab: string, remaining: readonly string[], cause?: unknown): Failure {
+  if (cause === undefined) return new Failure('not-undone', { lab, left: remaining });
+  const message = cause instanceof Error ? cause.message : String(cause);
   return new Failure('not-undone', {
     lab,
-    left,
-    beside: { message, ending: why instanceof Failure ? why.kind : 'environment' },
+    left: remaining,
+    beside: { message, ending: cause instanceof Failure ? cause.kind : 'environment' },
   });
 }
 
 /** Creates a change that is undone by running a command in a node. */
-export function byCommand(what: string, node: string, command: readonly string[]): UndoableChange<CommandRunner> {
-  return { change: { what, node, command: [...command] }, undo: (hand) => hand.run(node, command) };
+export function createCommandChange(
+  description: string,
+  node: string,
+  command: readonly string[],
+): UndoableChange<CommandRunner> {
+  return {
+    change: { what: description, node, command: [...command] },
+    undo: (executor) => executor.run(node, command),
+  };
 }
 
 /**
@@ -49,23 +63,27 @@ export class ChangeTracker<Runner extends AbortableRunner<Runner>> {
   readonly #late = new AbortController();
 
   /** @param labRemoved Aborted when the lab is removed, after which there is nothing to undo. */
-  constructor(hand: Runner, within: number, gone?: AbortSignal) {
-    this.#hand = hand;
-    this.#within = within;
-    this.#gone = gone;
+  constructor(executor: Runner, undoTimeoutMs: number, labRemoved?: AbortSignal) {
+    this.#hand = executor;
+    this.#within = undoTimeoutMs;
+    this.#gone = labRemoved;
     setMaxListeners(0, this.#settle.signal, this.#late.signal);
     const abort = () => {
-      const late = (ms: number) => new ObservationError(`timed out ${ms / 1000} s after the interruption`);
-      setTimeout(() => this.#settle.abort(late(SETTLE_MS)), SETTLE_MS).unref();
-      setTimeout(() => this.#late.abort(late(SETTLE_MS + within)), SETTLE_MS + within).unref();
+      const createTimeoutError = (ms: number) =>
+        new ObservationError(`timed out ${ms / 1000} s after the interruption`);
+      setTimeout(() => this.#settle.abort(createTimeoutError(ABORT_GRACE_MS)), ABORT_GRACE_MS).unref();
+      setTimeout(
+        () => this.#late.abort(createTimeoutError(ABORT_GRACE_MS + undoTimeoutMs)),
+        ABORT_GRACE_MS + undoTimeoutMs,
+      ).unref();
     };
-    if (hand.signal.aborted) abort();
-    else hand.signal.addEventListener('abort', abort, { once: true });
+    if (executor.signal.aborted) abort();
+    else executor.signal.addEventListener('abort', abort, { once: true });
   }
 
   /** Descriptions of the changes that this process has not yet undone. */
   get standing(): readonly string[] {
-    return [...this.#own.values()].map(({ change }) => wordsOf(change));
+    return [...this.#own.values()].map(({ change }) => describeJournalEntry(change));
   }
 
   /**
@@ -75,26 +93,26 @@ export class ChangeTracker<Runner extends AbortableRunner<Runner>> {
    */
   async make<R>(
     changes: readonly UndoableChange<Runner>[],
-    work: (hand: Runner, beside: readonly JournalEntry[]) => Promise<R>,
+    work: (executor: Runner, otherChanges: readonly JournalEntry[]) => Promise<R>,
   ): Promise<R> {
     this.#hand.signal.throwIfAborted();
-    const hand = this.#hand.withSignal(this.#until(this.#settle.signal));
-    const lines = changes.map((c) => lineOf(c.change));
-    const before = (await noted(hand)).map(lineOf);
-    const fresh = changes.filter((c) => !before.includes(lineOf(c.change)));
-    const all = await note(
-      hand,
+    const executor = this.#hand.withSignal(this.#until(this.#settle.signal));
+    const lines = changes.map((c) => serializeJournalEntry(c.change));
+    const existingLines = (await readJournal(executor)).map(serializeJournalEntry);
+    const newChanges = changes.filter((c) => !existingLines.includes(serializeJournalEntry(c.change)));
+    const activeChanges = await appendToJournal(
+      executor,
       changes.map((c) => c.change),
     );
-    for (const each of fresh) this.#own.set(lineOf(each.change), each);
+    for (const entry of newChanges) this.#own.set(serializeJournalEntry(entry.change), entry);
     try {
       return await work(
-        hand,
-        all.filter((c) => !lines.includes(lineOf(c))),
+        executor,
+        activeChanges.filter((c) => !lines.includes(serializeJournalEntry(c))),
       );
     } catch (error) {
       // The failure of `work` is the one to report.
-      await this.undo(fresh).catch(() => undefined);
+      await this.undo(newChanges).catch(() => undefined);
       throw error;
     }
   }
@@ -105,40 +123,42 @@ export class ChangeTracker<Runner extends AbortableRunner<Runner>> {
    * @throws ObservationError for the first change that cannot be undone.
    */
   async undo<R>(
-    changes: readonly { change: JournalEntry; undo: (hand: Runner) => Promise<R> }[],
-    more = 0,
+    changes: readonly { change: JournalEntry; undo: (executor: Runner) => Promise<R> }[],
+    extraTimeoutMs = 0,
   ): Promise<R[]> {
-    const signal = this.#until(this.#late.signal, AbortSignal.timeout(this.#within + more));
-    const hand = this.#hand.withSignal(signal);
-    const done: { readonly change: JournalEntry; readonly gave: R }[] = [];
+    const signal = this.#until(this.#late.signal, AbortSignal.timeout(this.#within + extraTimeoutMs));
+    const executor = this.#hand.withSignal(signal);
+    const undone: { readonly change: JournalEntry; readonly gave: R }[] = [];
     let failure: { readonly error: unknown } | undefined;
     for (const { change, undo } of [...changes].reverse()) {
       try {
-        done.unshift({ change, gave: await undo(hand) });
+        undone.unshift({ change, gave: await undo(executor) });
       } catch (error) {
-        const late = signal.aborted && !this.#gone?.aborted;
-        failure ??= { error: late ? new ObservationError(`${wordsOf(change)} could not be undone in time`) : error };
+        const timedOut = signal.aborted && !this.#gone?.aborted;
+        failure ??= {
+          error: timedOut ? new ObservationError(`${describeJournalEntry(change)} could not be undone in time`) : error,
+        };
       }
     }
-    if (done.length > 0) {
-      await strike(
-        hand,
-        done.map((d) => d.change),
+    if (undone.length > 0) {
+      await removeFromJournal(
+        executor,
+        undone.map((d) => d.change),
       );
-      for (const { change } of done) this.#own.delete(lineOf(change));
+      for (const { change } of undone) this.#own.delete(serializeJournalEntry(change));
     }
     if (failure) throw failure.error;
-    return done.map((d) => d.gave);
+    return undone.map((d) => d.gave);
   }
 
   /** Makes changes for the duration of `work`, and always undoes them. */
   async during<T>(
     changes: readonly UndoableChange<Runner>[],
-    make: (hand: Runner) => Promise<unknown>,
+    apply: (executor: Runner) => Promise<unknown>,
     work: () => Promise<T>,
   ): Promise<T> {
     if (changes.length === 0) return work();
-    await this.make(changes, make);
+    await this.make(changes, apply);
     try {
       return await work();
     } finally {
@@ -151,19 +171,21 @@ export class ChangeTracker<Runner extends AbortableRunner<Runner>> {
    * reason.
    */
   async undoAll(): Promise<readonly string[]> {
-    const left: string[] = [];
-    for (const each of [...this.#own.values()].reverse()) {
+    const remaining: string[] = [];
+    for (const entry of [...this.#own.values()].reverse()) {
       if (this.#gone?.aborted) return [];
-      await this.undo([each]).catch((error: unknown) => {
-        left.unshift(`${wordsOf(each.change)} (${error instanceof Error ? error.message : String(error)})`);
+      await this.undo([entry]).catch((error: unknown) => {
+        remaining.unshift(
+          `${describeJournalEntry(entry.change)} (${error instanceof Error ? error.message : String(error)})`,
+        );
       });
     }
-    return this.#gone?.aborted ? [] : left;
+    return this.#gone?.aborted ? [] : remaining;
   }
 
   #until(...signals: readonly AbortSignal[]): AbortSignal {
-    const any = AbortSignal.any(this.#gone ? [...signals, this.#gone] : [...signals]);
-    setMaxListeners(0, any);
-    return any;
+    const combined = AbortSignal.any(this.#gone ? [...signals, this.#gone] : [...signals]);
+    setMaxListeners(0, combined);
+    return combined;
   }
 }

@@ -1,32 +1,38 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
-import { driverOf } from '../drivers/index.ts';
+import { getDriver } from '../drivers/index.ts';
 import type { Engine } from '../engine/engine.ts';
-import { type Image, imageTag, NODE } from '../engine/images.ts';
-import { containerName, packLab } from '../engine/labels.ts';
+import { getImageTag, type Image, NODE_IMAGE } from '../engine/images.ts';
+import { getContainerName, packLab } from '../engine/labels.ts';
 import { EngineError } from '../engine/refusal.ts';
 import type { EventSink } from '../events.ts';
-import { eventually } from '../eventually.ts';
-import { LINKS_FOLLOW, verifyWiring, WIRE, type WiringTarget, wiringJob } from '../fabric/wiring.ts';
+import { pollUntil } from '../eventually.ts';
+import {
+  buildWiringInput,
+  LINKS_SEPARATOR,
+  verifyWiring,
+  WIRING_COMMAND,
+  type WiringTarget,
+} from '../fabric/wiring.ts';
 import { Failure } from '../failure.ts';
-import { kernels, PLAIN } from '../kernels/index.ts';
-import { nodeFiles } from '../layout/files.ts';
-import { lackingHint } from '../layout/kernel-needs.ts';
-import { partOf } from '../layout/part-of.ts';
+import { HOST_KERNEL, kernels } from '../kernels/index.ts';
+import { buildNodeFiles } from '../layout/files.ts';
+import { getMissingFeatureHint } from '../layout/kernel-needs.ts';
+import { buildNodeConfig } from '../layout/part-of.ts';
 import type { ContainerRequirements } from '../model/container.ts';
 import { LABEL } from '../model/docker-labels.ts';
 import type { Lab } from '../model/lab.ts';
 import { collectLabSecrets } from '../model/lab-secrets.ts';
-import { nodeOf } from '../model/lookup.ts';
+import { getNode } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { KernelName } from '../model/words.ts';
 import { unreachable } from '../result.ts';
-import { script } from '../shell.ts';
+import { scriptCommand } from '../shell.ts';
 import { mapStrings } from '../visible.ts';
-import { imageOfNode } from './choose-kernels.ts';
-import { LabLock, whoWeAre } from './hold.ts';
+import { getNodeImage } from './choose-kernels.ts';
+import { describeCurrentProcess, LabLock } from './hold.ts';
 import type { LabDeployment } from './lab-state.ts';
-import { namedByLab } from './own-names.ts';
+import { restoreSourcePaths } from './own-names.ts';
 import type { DeploymentPlan, PlanOperation } from './reconcile.ts';
 
 export interface ExecuteOptions {
@@ -37,16 +43,16 @@ export interface ExecuteOptions {
 }
 
 /** The folder of the fabric's socket, in the fabric and in every node. */
-const WIRE_FOLDER = '/wire';
+const FABRIC_SOCKET_FOLDER = '/wire';
 /** How many log lines of a failed node are searched for the cause, and how many are shown. */
-const [READ_LINES, SHOWN_LINES] = [400, 15];
+const [LOG_LINES_READ, LOG_LINES_SHOWN] = [400, 15];
 /** How often to check that the containers of booting nodes are still running. */
-const WATCH_MS = 1000;
+const LIVENESS_INTERVAL_MS = 1000;
 /** A failed node's log is polled until it stops changing. */
-const WORDS_EVERY_MS = 100;
-const WORDS_MS = 2000;
+const LOG_POLL_INTERVAL_MS = 100;
+const LOG_SETTLE_TIMEOUT_MS = 2000;
 /** Enough for packet captures and the small guest kernels of netem hops. */
-const FABRIC_MB = 1024;
+const FABRIC_MEMORY_MB = 1024;
 
 /** Another process created the lab's fabric first, so the container name is taken. */
 export class ConcurrentCreationError extends Error {
@@ -56,9 +62,9 @@ export class ConcurrentCreationError extends Error {
 /**
  * Returns the fabric's container requirements, including those of netem hops if one of the lab's kernels supports them.
  */
-function fabricNeeds(nodeKernels: ReadonlyMap<string, KernelName>): ContainerRequirements {
+function getFabricRequirements(nodeKernels: ReadonlyMap<string, KernelName>): ContainerRequirements {
   const [hop] = [...nodeKernels.values()].flatMap((name) => kernels[name].hop ?? []);
-  return { ...(hop?.needs ?? kernels[PLAIN].needs), memoryMb: FABRIC_MB };
+  return { ...(hop?.needs ?? kernels[HOST_KERNEL].needs), memoryMb: FABRIC_MEMORY_MB };
 }
 
 /** Executes a deployment plan. All decisions are made beforehand, in `reconcile`. */
@@ -134,47 +140,47 @@ export class PlanRunner {
       case 'create-fabric':
         this.#ids.set(
           op.target,
-          await this.#create(op.target, NODE, {
+          await this.#create(op.target, NODE_IMAGE, {
             hostname: 'fabric',
             labels: {
               [LABEL.node]: '',
               [LABEL.kind]: 'fabric',
-              [LABEL.by]: whoWeAre(),
+              [LABEL.by]: describeCurrentProcess(),
               [LABEL.definition]: packLab(this.#lab),
             },
-            needs: fabricNeeds(this.#kernels),
+            needs: getFabricRequirements(this.#kernels),
             command: ['nodectl', 'fabric'],
-            shares: WIRE_FOLDER,
+            shares: FABRIC_SOCKET_FOLDER,
           }).catch((error: unknown) => {
             throw error instanceof EngineError && error.status === 409 ? new ConcurrentCreationError() : error;
           }),
         );
         return;
       case 'create': {
-        const node = nodeOf(this.#lab, op.target);
+        const node = getNode(this.#lab, op.target);
         const token = randomBytes(16).toString('hex');
         this.#tokens.set(node.name, token);
         this.#progress(node.name, 'creating');
         this.#ids.set(
           node.name,
-          await this.#create(containerName(this.#lab.name, node.name), imageOfNode(this.#lab, node, op.kernel), {
+          await this.#create(getContainerName(this.#lab.name, node.name), getNodeImage(this.#lab, node, op.kernel), {
             hostname: node.name,
             labels: {
               [LABEL.node]: node.name,
               [LABEL.kind]: node.kind,
               [LABEL.kernel]: op.kernel,
               [LABEL.token]: token,
-              [LABEL.fabric]: this.#id(containerName(this.#lab.name)),
+              [LABEL.fabric]: this.#id(getContainerName(this.#lab.name)),
             },
-            needs: needsOf(this.#lab, node, op.kernel),
+            needs: getNodeRequirements(this.#lab, node, op.kernel),
             command: [
-              ...(node.container === undefined ? script('private-network') : script('shared-network')),
+              ...(node.container === undefined ? scriptCommand('private-network') : scriptCommand('shared-network')),
               'nodectl',
               'init',
               token,
             ],
             network: node.container,
-            looksInto: this.#id(containerName(this.#lab.name)),
+            looksInto: this.#id(getContainerName(this.#lab.name)),
           }),
         );
         this.#progress(node.name, 'created');
@@ -204,7 +210,7 @@ export class PlanRunner {
     const id = await this.#engine.create({
       ...spec,
       name,
-      image: imageTag(image),
+      image: getImageTag(image),
       labels: { ...this.#lab.labels, ...spec.labels, [LABEL.lab]: this.#lab.name },
     });
     this.made.push(id);
@@ -219,104 +225,105 @@ export class PlanRunner {
     let afterNodes = false;
     const onLine = (line: string) => {
       if (afterNodes) links.push(line);
-      else if (line === LINKS_FOLLOW) afterNodes = true;
+      else if (line === LINKS_SEPARATOR) afterNodes = true;
       else {
-        const [name = '', state = '', ...why] = line.split(' ');
+        const [name = '', state = '', ...reason] = line.split(' ');
         if (state === 'ready') this.#progress(name, 'ready');
         else {
-          const detail = state === 'late' ? `not ready after ${this.#within / 1000} s` : why.join(' ');
+          const detail = state === 'late' ? `not ready after ${this.#within / 1000} s` : reason.join(' ');
           failed.push(`${name}: ${detail}`);
           this.#progress(name, 'failed', detail);
         }
       }
     };
-    const input = await wiringJob(this.#lab, targets, { bridges, deadlineMs: this.#within });
+    const input = await buildWiringInput(this.#lab, targets, { bridges, deadlineMs: this.#within });
     const result = await this.#whileAllRun(names, (signal) =>
-      this.#engine.exec(this.#id(containerName(this.#lab.name)), WIRE, { signal, input, onLine }),
+      this.#engine.exec(this.#id(getContainerName(this.#lab.name)), WIRING_COMMAND, { signal, input, onLine }),
     );
     if (result.code !== 0) throw new Failure('no-wires', { said: result.stderr.trim() || result.stdout.trim() });
     if (failed.length > 0) throw await this.#notUp(failed);
-    const wrong = verifyWiring(
+    const problems = verifyWiring(
       targets.map((t) => t.node),
       links.join('\n'),
     );
-    if (wrong.length > 0) throw new Failure('wrong-wires', { wrong });
+    if (problems.length > 0) throw new Failure('wrong-wires', { wrong: problems });
   }
 
   /** Runs `work`, but throws as soon as a node's container exits, because the other nodes cannot detect that. */
   async #whileAllRun<T>(names: readonly string[], work: (signal: AbortSignal) => Promise<T>): Promise<T> {
-    const over = new AbortController();
-    const signal = AbortSignal.any([over.signal, ...(this.#options.signal ? [this.#options.signal] : [])]);
-    const look = async () => {
-      const all = await this.#engine.list(`${LABEL.lab}=${this.#lab.name}`);
-      return names.find((name) => all.some((c) => c.id === this.#id(name) && !c.running));
+    const finished = new AbortController();
+    const signal = AbortSignal.any([finished.signal, ...(this.#options.signal ? [this.#options.signal] : [])]);
+    const findExitedNode = async () => {
+      const containers = await this.#engine.list(`${LABEL.lab}=${this.#lab.name}`);
+      return names.find((name) => containers.some((c) => c.id === this.#id(name) && !c.running));
     };
     const watch = async (): Promise<never> => {
-      await delay(WATCH_MS, undefined, { signal });
-      const ended = await eventually(look, { within: this.#within, every: WATCH_MS, signal });
-      if (ended === undefined) return new Promise(() => undefined); // the work has its own deadline
-      this.#progress(ended, 'failed', 'its container exited');
-      throw await this.#notUp([`${ended}: its container exited`]);
+      await delay(LIVENESS_INTERVAL_MS, undefined, { signal });
+      const exitedNode = await pollUntil(findExitedNode, { within: this.#within, every: LIVENESS_INTERVAL_MS, signal });
+      if (exitedNode === undefined) return new Promise(() => undefined); // the work has its own deadline
+      this.#progress(exitedNode, 'failed', 'its container exited');
+      throw await this.#notUp([`${exitedNode}: its container exited`]);
     };
     const watching = watch();
     watching.catch(() => undefined);
     try {
       return await Promise.race([work(signal), watching]);
     } finally {
-      over.abort();
+      finished.abort();
     }
   }
 
   async #notUp(failed: readonly string[]): Promise<Failure> {
-    const culprit = nodeOf(this.#lab, failed[0]?.split(':')[0] ?? '');
-    const words = await this.#lastWords(culprit);
-    const kernel = kernels[this.#kernels.get(culprit.name) ?? PLAIN];
-    const why = (culprit.driver ? driverOf(culprit).explains(words) : undefined) ?? lackingHint(words, kernel);
-    const output = words
+    const failedNode = getNode(this.#lab, failed[0]?.split(':')[0] ?? '');
+    const log = await this.#lastWords(failedNode);
+    const kernel = kernels[this.#kernels.get(failedNode.name) ?? HOST_KERNEL];
+    const reason =
+      (failedNode.driver ? getDriver(failedNode).explains(log) : undefined) ?? getMissingFeatureHint(log, kernel);
+    const output = log
       .split('\n')
-      .slice(-SHOWN_LINES)
-      .map((line) => `    ${culprit.name}| ${line}`)
+      .slice(-LOG_LINES_SHOWN)
+      .map((line) => `    ${failedNode.name}| ${line}`)
       .join('\n');
     const { redact } = collectLabSecrets(this.#lab);
-    return new Failure('nodes-not-up', mapStrings({ nodes: failed, output, why }, redact));
+    return new Failure('nodes-not-up', mapStrings({ nodes: failed, output, why: reason }, redact));
   }
 
   #target(name: string): WiringTarget {
-    const node = nodeOf(this.#lab, name);
-    const kernel = kernels[this.#kernels.get(name) ?? PLAIN];
-    return { node, token: this.#tokens.get(name) ?? '', files: nodeFiles(this.#lab, node, kernel) };
+    const node = getNode(this.#lab, name);
+    const kernel = kernels[this.#kernels.get(name) ?? HOST_KERNEL];
+    return { node, token: this.#tokens.get(name) ?? '', files: buildNodeFiles(this.#lab, node, kernel) };
   }
 
   /** Reads a node's last log lines, which may reach the engine after the failure is reported. */
   async #lastWords(node: LabNode): Promise<string> {
     const read = async () => {
-      const options = { follow: false, tail: READ_LINES, timestamps: false };
+      const options = { follow: false, tail: LOG_LINES_READ, timestamps: false };
       let text = '';
       for await (const chunk of await this.#engine.logs(this.#id(node.name), options)) text += String(chunk);
       return text;
     };
     let text: string | undefined;
-    const whole = async () => {
-      const before = text;
+    const isStable = async () => {
+      const previous = text;
       text = await read();
-      return text === before ? true : undefined;
+      return text === previous ? true : undefined;
     };
-    await eventually(whole, { within: WORDS_MS, every: WORDS_EVERY_MS });
-    return namedByLab(node, (text ?? '').replaceAll('\r\n', '\n')).trimEnd(); // a guest console uses CRLF
+    await pollUntil(isStable, { within: LOG_SETTLE_TIMEOUT_MS, every: LOG_POLL_INTERVAL_MS });
+    return restoreSourcePaths(node, (text ?? '').replaceAll('\r\n', '\n')).trimEnd(); // a guest console uses CRLF
   }
 }
 
 /** Returns what a node's container needs: for its kernel, for the driver of a director, and for its programs. */
-function needsOf(lab: Lab, node: LabNode, kernel: KernelName): ContainerRequirements {
+function getNodeRequirements(lab: Lab, node: LabNode, kernel: KernelName): ContainerRequirements {
   const { needs, capabilities } = kernels[kernel];
-  const own = node.driver ? driverOf(node).needs : { capabilities: [], devices: [], tmpfs: {}, memoryMb: 0 };
-  const devices = node.driver ? (driverOf(node).extra(node)?.devices ?? []) : [];
-  const more = capabilities([...partOf(lab, node).capabilities, ...own.capabilities]);
+  const driverNeeds = node.driver ? getDriver(node).needs : { capabilities: [], devices: [], tmpfs: {}, memoryMb: 0 };
+  const devices = node.driver ? (getDriver(node).extra(node)?.devices ?? []) : [];
+  const extraCapabilities = capabilities([...buildNodeConfig(lab, node).capabilities, ...driverNeeds.capabilities]);
   return {
     ...needs,
-    capabilities: [...new Set([...needs.capabilities, ...more])],
-    devices: [...new Set([...needs.devices, ...own.devices, ...devices])],
-    tmpfs: { ...needs.tmpfs, ...own.tmpfs },
-    memoryMb: needs.memoryMb + own.memoryMb,
+    capabilities: [...new Set([...needs.capabilities, ...extraCapabilities])],
+    devices: [...new Set([...needs.devices, ...driverNeeds.devices, ...devices])],
+    tmpfs: { ...needs.tmpfs, ...driverNeeds.tmpfs },
+    memoryMb: needs.memoryMb + driverNeeds.memoryMb,
   };
 }

@@ -1,20 +1,20 @@
 import { MissedObservationError, ObservationError } from '../cannot-observe.ts';
-import { CommandLimitError, type Engine, type ExecResult, type ExecStream, LOOK } from '../engine/engine.ts';
+import { CommandLimitError, type Engine, type ExecResult, type ExecStream, READ_ONLY_LANE } from '../engine/engine.ts';
 import { EngineError } from '../engine/refusal.ts';
-import { unlessAborted } from '../engine/streams.ts';
-import { eventually } from '../eventually.ts';
+import { raceWithAbort } from '../engine/streams.ts';
+import { pollUntil } from '../eventually.ts';
 import type { Lab } from '../model/lab.ts';
-import { shell } from '../shell.ts';
-import { ChangeTracker, UNDO_MS } from './changes.ts';
+import { shellCommand } from '../shell.ts';
+import { ChangeTracker, UNDO_TIMEOUT_MS } from './changes.ts';
 import type { AbortableRunner } from './command-runner.ts';
 import type { RunningLab } from './lab-state.ts';
 
 export { MissedObservationError, ObservationError };
 
 /** No built-in command takes this long, but a user-supplied replacement might never exit. */
-const LONGEST_MS = 180_000;
+const COMMAND_TIMEOUT_MS = 180_000;
 /** How long background programs get to exit in `release`. */
-const RELEASE_MS = 10_000;
+const RELEASE_TIMEOUT_MS = 10_000;
 
 /** A command result with its start time. */
 export interface TimedExecResult extends ExecResult {
@@ -30,7 +30,7 @@ export interface LabExecutorOptions {
 }
 
 /** Environment variable that identifies commands that modify the lab. It also names their command server lane. */
-const CHANGE = 'LAB_CHANGE=1';
+const CHANGE_MARKER = 'LAB_CHANGE=1';
 
 /** Runs commands in the nodes and the fabric of a running lab. */
 export class LabExecutor implements AbortableRunner<LabExecutor> {
@@ -59,13 +59,17 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
 
   /** The temporary changes that this process makes in the lab and must undo. */
   get changes(): ChangeTracker<LabExecutor> {
-    this.#changes ??= new ChangeTracker<LabExecutor>(this, this.#options.undoWithin ?? UNDO_MS, this.#options.gone);
+    this.#changes ??= new ChangeTracker<LabExecutor>(
+      this,
+      this.#options.undoWithin ?? UNDO_TIMEOUT_MS,
+      this.#options.gone,
+    );
     return this.#changes;
   }
 
   /** Returns an executor for applying changes to the same lab, with a different abort signal. */
   withSignal(signal: AbortSignal): LabExecutor {
-    return new LabExecutor(this.engine, this.running, signal, this.#options, ['env', CHANGE]);
+    return new LabExecutor(this.engine, this.running, signal, this.#options, ['env', CHANGE_MARKER]);
   }
 
   get lab(): Lab {
@@ -91,37 +95,37 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
    * @throws ObservationError if the command fails.
    */
   async run(node: string, command: readonly string[]): Promise<string> {
-    return succeeded(node, command, await this.tryRun(node, command)).stdout;
+    return assertSuccess(node, command, await this.tryRun(node, command)).stdout;
   }
 
   /**
    * Like `tryRun`, but also returns the actual start time. The engine can take more than a second to start a command.
    */
   async tryTimed(node: string, command: readonly string[]): Promise<TimedExecResult> {
-    return timed(await this.#exec(this.containerOf(node), clocked(this.#tethered(command)), node));
+    return parseTimedResult(await this.#exec(this.containerOf(node), withTimestamp(this.#tethered(command)), node));
   }
 
   /** Like `tryRunTimed`, but throws ObservationError if the command fails. */
   async timed(node: string, command: readonly string[]): Promise<TimedExecResult> {
-    return succeeded(node, command, await this.tryTimed(node, command));
+    return assertSuccess(node, command, await this.tryTimed(node, command));
   }
 
   /** Like `runTimed`, but runs in the node's container, outside its guest kernel. */
   async timedOutside(node: string, command: readonly string[]): Promise<TimedExecResult> {
-    const where = `${node} (outside the guest kernel)`;
-    return succeeded(
-      where,
+    const location = `${node} (outside the guest kernel)`;
+    return assertSuccess(
+      location,
       command,
-      timed(await this.#exec(this.containerOf(node), clocked(this.marked(command)), where)),
+      parseTimedResult(await this.#exec(this.containerOf(node), withTimestamp(this.marked(command)), location)),
     );
   }
 
   /** Like `runTimed`, but runs in the fabric. */
   async timedInFabric(command: readonly string[]): Promise<TimedExecResult> {
-    return succeeded(
+    return assertSuccess(
       'fabric',
       command,
-      timed(await this.#exec(this.running.fabric.id, clocked(this.#tethered(command)), 'fabric')),
+      parseTimedResult(await this.#exec(this.running.fabric.id, withTimestamp(this.#tethered(command)), 'fabric')),
     );
   }
 
@@ -131,7 +135,7 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
    */
   async runInFabric(command: readonly string[]): Promise<string> {
     const result = await this.#exec(this.running.fabric.id, this.#tethered(command), 'fabric');
-    return succeeded('fabric', command, result).stdout;
+    return assertSuccess('fabric', command, result).stdout;
   }
 
   /** Marks a command as a change if this executor was created by `withSignal`. */
@@ -140,7 +144,7 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
   }
 
   get #lane(): string {
-    return this.#prefix.length > 0 ? CHANGE : LOOK;
+    return this.#prefix.length > 0 ? CHANGE_MARKER : READ_ONLY_LANE;
   }
 
   /** Wraps a command so that it runs on the node's kernel (guest or host) and terminates when this process exits. */
@@ -148,12 +152,12 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
     return ['nodectl', 'exec', '--tether', '--', ...this.marked(command)];
   }
 
-  async #exec(container: string, command: readonly string[], where: string): Promise<ExecResult> {
-    const options = { signal: this.signal, within: LONGEST_MS, lane: this.#lane };
+  async #exec(container: string, command: readonly string[], location: string): Promise<ExecResult> {
+    const options = { signal: this.signal, within: COMMAND_TIMEOUT_MS, lane: this.#lane };
     return this.engine.exec(container, command, options).catch((error: unknown) => {
       if (error instanceof EngineError) throw new ObservationError(error.message, error.hint);
       if (error instanceof CommandLimitError)
-        throw new ObservationError(`${where}: ${error.message}: ${command.join(' ').slice(0, 80)}`);
+        throw new ObservationError(`${location}: ${error.message}: ${command.join(' ').slice(0, 80)}`);
       throw error;
     });
   }
@@ -166,50 +170,50 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
   /** Starts a background program in a node. It is terminated by `release` or when this process exits. */
   async spawn(node: string, command: readonly string[]): Promise<ExecStream> {
     const starting = this.engine.execStream(this.containerOf(node), this.#tethered(command), { lane: this.#lane });
-    const run = await unlessAborted(starting, this.signal).catch((error: unknown) => {
-      starting.then((late) => late.stdin.end()).catch(() => undefined);
+    const stream = await raceWithAbort(starting, this.signal).catch((error: unknown) => {
+      starting.then((started) => started.stdin.end()).catch(() => undefined);
       throw error;
     });
-    this.#programs.add(run);
-    const forget = () => this.#programs.delete(run);
-    run.exit.then(forget, forget);
-    return run;
+    this.#programs.add(stream);
+    const untrack = () => this.#programs.delete(stream);
+    stream.exit.then(untrack, untrack);
+    return stream;
   }
 
   /** Terminates all spawned programs and waits for them to exit, unless the lab has been removed. */
   async release(): Promise<void> {
-    for (const run of this.#programs) run.stdin.end();
-    const over = () => (this.#programs.size === 0 || this.#options.gone?.aborted ? true : undefined);
-    await eventually(over, { within: RELEASE_MS, every: 5 });
+    for (const stream of this.#programs) stream.stdin.end();
+    const allExited = () => (this.#programs.size === 0 || this.#options.gone?.aborted ? true : undefined);
+    await pollUntil(allExited, { within: RELEASE_TIMEOUT_MS, every: 5 });
   }
 
   /**
    * Waits until no command that modifies the lab is running, whichever process started it. The engine may still start a
    * command after its caller was killed. Returns false on timeout.
    */
-  async changesEnded(within: number): Promise<boolean> {
+  async changesEnded(timeoutMs: number): Promise<boolean> {
     const containers = [this.running.fabric, ...this.running.nodes.values()].map((c) => c.id);
-    const look = async () => {
-      const all = await Promise.all(containers.map((id) => this.engine.commands(id)));
-      return all.flat().some((command) => command.includes(CHANGE)) ? undefined : true;
+    const poll = async () => {
+      const commands = await Promise.all(containers.map((id) => this.engine.commands(id)));
+      return commands.flat().some((command) => command.includes(CHANGE_MARKER)) ? undefined : true;
     };
-    return (await eventually(look, { within, every: 50, signal: this.signal })) ?? false;
+    return (await pollUntil(poll, { within: timeoutMs, every: 50, signal: this.signal })) ?? false;
   }
 }
 
 /** Wraps a command so that it first prints a timestamp for `parseTimedResult`. */
-function clocked(command: readonly string[]): readonly string[] {
-  return shell('date +%s%6N; exec "$@"', ...command);
+function withTimestamp(command: readonly string[]): readonly string[] {
+  return shellCommand('date +%s%6N; exec "$@"', ...command);
 }
 
-function timed(result: ExecResult): TimedExecResult {
+function parseTimedResult(result: ExecResult): TimedExecResult {
   const end = result.stdout.indexOf('\n');
   return { ...result, at: Number(result.stdout.slice(0, end)), stdout: result.stdout.slice(end + 1) };
 }
 
-function succeeded<R extends ExecResult>(where: string, command: readonly string[], result: R): R {
+function assertSuccess<R extends ExecResult>(location: string, command: readonly string[], result: R): R {
   if (result.code === 0) return result;
   throw new ObservationError(
-    `${where}: \`${command.join(' ').slice(0, 80)}\` exited with code ${result.code}: ${result.stderr.trim() || result.stdout.trim()}`,
+    `${location}: \`${command.join(' ').slice(0, 80)}\` exited with code ${result.code}: ${result.stderr.trim() || result.stdout.trim()}`,
   );
 }

@@ -3,24 +3,24 @@ import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Engine, ExecStream } from '../engine/engine.ts';
 import { EngineError } from '../engine/refusal.ts';
-import { unlessAborted } from '../engine/streams.ts';
+import { raceWithAbort } from '../engine/streams.ts';
 import type { EventSink } from '../events.ts';
 import { Failure } from '../failure.ts';
-import { script } from '../shell.ts';
+import { scriptCommand } from '../shell.ts';
 import type { LabDeployment, UnfinishedNodes } from './lab-state.ts';
-import { observe } from './observe.ts';
+import { inspectDeployment } from './observe.ts';
 
 /**
  * How long an unlocked lab may go without container changes before it counts as abandoned, depending on whether its
  * creator is alive. A creator in a container with this machine's hostname appears to have exited.
  */
-const LEFT_MS = { runs: Number.POSITIVE_INFINITY, ended: 3000, unknown: 20_000 };
-const LOOK_MS = 100;
+const ABANDONED_AFTER_MS = { runs: Number.POSITIVE_INFINITY, ended: 3000, unknown: 20_000 };
+const POLL_INTERVAL_MS = 100;
 
-const LOST = new Failure('fabric-ended', {});
+const FABRIC_EXITED = new Failure('fabric-ended', {});
 
 /** Identifies this process to other processes by PID, host and time. */
-export function whoWeAre(): string {
+export function describeCurrentProcess(): string {
   return `process ${process.pid} on ${hostname()}, since ${new Date().toISOString().replace(/\.\d+Z$/, 'Z')}`;
 }
 
@@ -28,8 +28,8 @@ export function whoWeAre(): string {
  * Checks whether the process identified by `describeCurrentProcess` is alive. Returns `unknown` if it is on another
  * machine. A timeout alone cannot tell, because a busy engine can be very slow.
  */
-export function fateOf(who: string): keyof typeof LEFT_MS {
-  const [, pid, host] = /^process (\d+) on (\S+), since /.exec(who) ?? [];
+export function getProcessLiveness(identity: string): keyof typeof ABANDONED_AFTER_MS {
+  const [, pid, host] = /^process (\d+) on (\S+), since /.exec(identity) ?? [];
   if (pid === undefined || host !== hostname()) return 'unknown';
   try {
     process.kill(Number(pid), 0);
@@ -47,30 +47,30 @@ export class LabLock {
   readonly #keeper: ExecStream;
   readonly #lines: AsyncIterator<string>;
 
-  private constructor(keeper: ExecStream) {
-    this.#keeper = keeper;
-    keeper.stdin.on('error', () => undefined); // `nextMessage` reports that the fabric is gone
-    this.#lines = createInterface({ input: keeper.stdout })[Symbol.asyncIterator]();
+  private constructor(lockProcess: ExecStream) {
+    this.#keeper = lockProcess;
+    lockProcess.stdin.on('error', () => undefined); // `nextMessage` reports that the fabric is gone
+    this.#lines = createInterface({ input: lockProcess.stdout })[Symbol.asyncIterator]();
   }
 
   /** Requests the lock in a fabric. Read the outcome with `nextMessage`. */
   static async ask(engine: Engine, fabric: string, turn: 'first' | 'next'): Promise<LabLock> {
-    return new LabLock(await engine.execStream(fabric, script('lock-lab', whoWeAre(), turn)));
+    return new LabLock(await engine.execStream(fabric, scriptCommand('lock-lab', describeCurrentProcess(), turn)));
   }
 
   /** Locks a lab whose fabric this process created. Throws if the fabric has exited. */
   static async first(engine: Engine, fabric: string): Promise<LabLock> {
-    const hold = await LabLock.ask(engine, fabric, 'first');
-    if ((await hold.next())?.word !== 'held') throw LOST;
-    return hold;
+    const lock = await LabLock.ask(engine, fabric, 'first');
+    if ((await lock.next())?.word !== 'held') throw FABRIC_EXITED;
+    return lock;
   }
 
   /** Returns the lock script's next message, or undefined if the script or the fabric has exited. */
   async next(signal?: AbortSignal): Promise<{ readonly word: string; readonly rest: string } | undefined> {
-    const { done, value } = await unlessAborted(this.#lines.next(), signal);
+    const { done, value } = await raceWithAbort(this.#lines.next(), signal);
     if (done) return undefined;
-    const [word = '', ...rest] = (value as string).split(' ');
-    return { word, rest: rest.join(' ') };
+    const [status = '', ...rest] = (value as string).split(' ');
+    return { word: status, rest: rest.join(' ') };
   }
 
   /**
@@ -85,7 +85,7 @@ export class LabLock {
   /** Marks the work as finished and releases the lock. Throws if the fabric has exited in the meantime. */
   async done(): Promise<void> {
     this.#keeper.stdin.write('done\n');
-    if ((await this.next())?.word !== 'finished') throw LOST;
+    if ((await this.next())?.word !== 'finished') throw FABRIC_EXITED;
   }
 
   /** Releases the lock, leaving unfinished work on record. Does nothing after `commit`. */
@@ -115,56 +115,59 @@ export interface LabLockOptions {
  * creator that died before taking the lock is detected when its containers stop changing.
  * @throws Failure naming the other process, on timeout.
  */
-export async function takeTurn(engine: Engine, name: string, options: LabLockOptions): Promise<LockedLabState> {
+export async function acquireLabLock(engine: Engine, name: string, options: LabLockOptions): Promise<LockedLabState> {
   const { signal } = options;
-  const deadline = performance.now() + options.within;
+  const deadlineMs = performance.now() + options.within;
   const reported = new Set<string>();
-  const wait = (by: string) => {
-    if (performance.now() >= deadline) throw new Failure('being-brought-up', { lab: name, by });
-    const [who = by] = by.split(', since '); // the fabric label and the lock carry different times for the same process
-    if (!reported.has(who)) options.emit({ type: 'note', text: `${name} is being started by ${by}; waiting` });
-    reported.add(who);
+  const onWait = (holder: string) => {
+    if (performance.now() >= deadlineMs) throw new Failure('being-brought-up', { lab: name, by: holder });
+    const [identity = holder] = holder.split(', since '); // the fabric label and the lock carry different times for the same process
+    if (!reported.has(identity)) options.emit({ type: 'note', text: `${name} is being started by ${holder}; waiting` });
+    reported.add(identity);
   };
-  let seen = '';
-  let changed = performance.now();
+  let previousState = '';
+  let changedAtMs = performance.now();
   for (;;) {
     signal?.throwIfAborted();
-    const running = await observe(engine, name);
+    const running = await inspectDeployment(engine, name);
     const { fabric } = running;
     if (!fabric || !running.lab || fabric.state === 'ended') return { running, unfinished: [] };
-    const answer = fabric.running ? await hold(engine, running, fabric.id, { deadline, wait, signal }) : undefined;
-    if (answer) {
-      const now = await observe(engine, name);
-      if (now.fabric?.id === fabric.id) return { ...answer, running: now };
-      answer.hold.release();
+    const acquired = fabric.running
+      ? await waitForLock(engine, running, fabric.id, { deadline: deadlineMs, wait: onWait, signal })
+      : undefined;
+    if (acquired) {
+      const current = await inspectDeployment(engine, name);
+      if (current.fabric?.id === fabric.id) return { ...acquired, running: current };
+      acquired.hold.release();
       continue;
     }
     const state = running.containers.map((c) => `${c.id} ${c.state}`).join();
-    if (state !== seen) changed = performance.now();
-    seen = state;
-    if (performance.now() - changed > LEFT_MS[fateOf(running.by ?? '')]) return { running, unfinished: 'all' };
-    wait(running.by ?? 'another process');
-    await delay(LOOK_MS, undefined, signal ? { signal } : {});
+    if (state !== previousState) changedAtMs = performance.now();
+    previousState = state;
+    if (performance.now() - changedAtMs > ABANDONED_AFTER_MS[getProcessLiveness(running.by ?? '')])
+      return { running, unfinished: 'all' };
+    onWait(running.by ?? 'another process');
+    await delay(POLL_INTERVAL_MS, undefined, signal ? { signal } : {});
   }
 }
 
 /** Returns the current lock holder or, if the lock is free, any unfinished work. Does not wait. */
-export async function peek(
+export async function peekLabLock(
   engine: Engine,
-  { fabric, by = 'another process' }: LabDeployment,
+  { fabric, by: createdBy = 'another process' }: LabDeployment,
 ): Promise<{ readonly by?: string; readonly unfinished?: UnfinishedNodes }> {
-  if (!fabric?.running) return fabric?.state === 'created' ? { by } : {};
-  const asked = await LabLock.ask(engine, fabric.id, 'next');
+  if (!fabric?.running) return fabric?.state === 'created' ? { by: createdBy } : {};
+  const request = await LabLock.ask(engine, fabric.id, 'next');
   try {
-    const said = await asked.next();
-    if (said?.word === 'held') return { unfinished: unfinishedOf(said.rest) };
-    return said ? { by: said.rest || by } : {};
+    const message = await request.next();
+    if (message?.word === 'held') return { unfinished: parseUnfinishedNodes(message.rest) };
+    return message ? { by: message.rest || createdBy } : {};
   } finally {
-    asked.release();
+    request.release();
   }
 }
 
-function unfinishedOf(text: string): UnfinishedNodes {
+function parseUnfinishedNodes(text: string): UnfinishedNodes {
   return text === '*' ? 'all' : text.split(' ').filter((n) => n !== '');
 }
 
@@ -179,35 +182,35 @@ interface WaitOptions {
  * Waits for the lock in a running fabric. Returns undefined if the creator has not taken the lock yet or the fabric has
  * exited.
  */
-async function hold(
+async function waitForLock(
   engine: Engine,
-  { by }: LabDeployment,
+  { by: createdBy }: LabDeployment,
   fabric: string,
-  { deadline, wait, signal }: WaitOptions,
+  { deadline: deadlineMs, wait: onWait, signal }: WaitOptions,
 ): Promise<{ readonly hold: LabLock; readonly unfinished: UnfinishedNodes } | undefined> {
-  const asked = await LabLock.ask(engine, fabric, 'next').catch((error: unknown) => {
+  const request = await LabLock.ask(engine, fabric, 'next').catch((error: unknown) => {
     if (error instanceof EngineError) return undefined; // the fabric has just exited
     throw error;
   });
-  if (!asked) return undefined;
-  const late = AbortSignal.timeout(Math.max(0, Math.round(deadline - performance.now())));
-  const until = signal ? AbortSignal.any([late, signal]) : late;
-  let holder = by ?? 'another process';
+  if (!request) return undefined;
+  const timeout = AbortSignal.timeout(Math.max(0, Math.round(deadlineMs - performance.now())));
+  const combinedSignal = signal ? AbortSignal.any([timeout, signal]) : timeout;
+  let holder = createdBy ?? 'another process';
   try {
     for (;;) {
-      const said = await asked.next(until);
-      if (said?.word === 'held') return { hold: asked, unfinished: unfinishedOf(said.rest) };
-      if (said?.word !== 'busy') {
-        asked.release();
+      const message = await request.next(combinedSignal);
+      if (message?.word === 'held') return { hold: request, unfinished: parseUnfinishedNodes(message.rest) };
+      if (message?.word !== 'busy') {
+        request.release();
         return undefined;
       }
-      holder = said.rest || holder;
-      wait(holder);
+      holder = message.rest || holder;
+      onWait(holder);
     }
   } catch (error) {
-    asked.release();
+    request.release();
     signal?.throwIfAborted();
-    if (late.aborted) wait(holder);
+    if (timeout.aborted) onWait(holder);
     throw error;
   }
 }

@@ -1,26 +1,26 @@
-import { counted } from '../counted.ts';
+import { pluralize } from '../counted.ts';
 import type { Container, Engine } from '../engine/engine.ts';
-import { fabricOf, isFabric, unpackLab } from '../engine/labels.ts';
+import { getFabricId, isFabric, unpackLab } from '../engine/labels.ts';
 import { Failure } from '../failure.ts';
 import { LABEL } from '../model/docker-labels.ts';
 import type { Lab } from '../model/lab.ts';
-import { brokenOf } from './broken.ts';
+import { findDeploymentProblems } from './broken.ts';
 import type { LabDeployment, RunningLab } from './lab-state.ts';
 
-function toRunning(name: string, containers: readonly Container[]): LabDeployment {
+function toDeployment(name: string, containers: readonly Container[]): LabDeployment {
   const fabric = containers.find(isFabric);
   const definition = fabric?.labels[LABEL.definition];
-  const by = fabric?.labels[LABEL.by];
-  const lab = definition === undefined || by === undefined ? undefined : readDefinition(definition);
-  const ours = containers.filter((c) => c !== fabric && (!fabric || fabricOf(c) === fabric.id));
-  const nodes = new Map(ours.map((c) => [c.labels[LABEL.node] ?? c.name, c]));
+  const createdBy = fabric?.labels[LABEL.by];
+  const lab = definition === undefined || createdBy === undefined ? undefined : readDefinition(definition);
+  const nodeContainers = containers.filter((c) => c !== fabric && (!fabric || getFabricId(c) === fabric.id));
+  const nodes = new Map(nodeContainers.map((c) => [c.labels[LABEL.node] ?? c.name, c]));
   return {
     name,
     containers,
     nodes,
     ...(lab ? { lab } : {}),
     ...(fabric ? { fabric } : {}),
-    ...(by === undefined ? {} : { by }),
+    ...(createdBy === undefined ? {} : { by: createdBy }),
   };
 }
 
@@ -33,26 +33,26 @@ function readDefinition(text: string): Lab | undefined {
 }
 
 /** Summarizes a lab's state: `running`, `broken` or `3 of 5 nodes`. */
-export function stateOf({ lab, fabric, nodes }: LabDeployment): string {
+export function describeDeploymentState({ lab, fabric, nodes }: LabDeployment): string {
   if (!lab || !fabric?.running) return 'broken';
-  const up = lab.nodes.filter((n) => nodes.get(n.name)?.running).length;
-  return up === lab.nodes.length ? 'running' : `${up} of ${counted(lab.nodes.length, 'node')}`;
+  const runningCount = lab.nodes.filter((n) => nodes.get(n.name)?.running).length;
+  return runningCount === lab.nodes.length ? 'running' : `${runningCount} of ${pluralize(lab.nodes.length, 'node')}`;
 }
 
 /** Returns the current state of a lab. If it is not deployed, the container list is empty. */
-export async function observe(engine: Engine, name: string): Promise<LabDeployment> {
-  return toRunning(name, await engine.list(`${LABEL.lab}=${name}`));
+export async function inspectDeployment(engine: Engine, name: string): Promise<LabDeployment> {
+  return toDeployment(name, await engine.list(`${LABEL.lab}=${name}`));
 }
 
 /** Returns every lab in the engine, by name. */
-export async function observeAll(engine: Engine): Promise<readonly LabDeployment[]> {
+export async function listDeployments(engine: Engine): Promise<readonly LabDeployment[]> {
   const byName = new Map<string, Container[]>();
   for (const c of await engine.list(LABEL.lab)) {
     const name = c.labels[LABEL.lab] ?? '';
     byName.set(name, [...(byName.get(name) ?? []), c]);
   }
   return [...byName]
-    .map(([name, containers]) => toRunning(name, containers))
+    .map(([name, containers]) => toDeployment(name, containers))
     .sort((a, b) => a.name.localeCompare(b.name));
 }
 
@@ -60,22 +60,22 @@ export async function observeAll(engine: Engine): Promise<readonly LabDeployment
  * Returns a running lab by name.
  * @throws Failure if it is broken or not running, suggesting a similar name.
  */
-export async function mustRun(engine: Engine, name: string): Promise<RunningLab> {
-  const running = await observe(engine, name);
+export async function requireRunningLab(engine: Engine, name: string): Promise<RunningLab> {
+  const running = await inspectDeployment(engine, name);
   const { lab, fabric } = running;
   if (lab && fabric) return { ...running, lab, fabric };
   if (running.containers.length > 0) {
-    const [worst] = brokenOf(running);
+    const [worst] = findDeploymentProblems(running);
     throw new Failure('lab-broken', { name, what: worst?.problem, mend: worst?.fix });
   }
-  throw new Failure('lab-not-running', { name, running: (await observeAll(engine)).map((r) => r.name) });
+  throw new Failure('lab-not-running', { name, running: (await listDeployments(engine)).map((r) => r.name) });
 }
 
 /**
  * Returns the container of a node.
  * @throws Failure if there is none, suggesting a similar name.
  */
-export async function mustHaveNode(running: RunningLab, node: string): Promise<Container> {
+export async function requireNodeContainer(running: RunningLab, node: string): Promise<Container> {
   const container = running.nodes.get(node);
   if (container) return container;
   const names = running.lab.nodes.map((n) => n.name);

@@ -2,8 +2,8 @@ import { KEEPALIVED_CONF } from '../drivers/keepalived-conf.ts';
 import type { LabNode } from '../model/node.ts';
 
 /** Replaces the in-node paths of user files in a message with the paths written in the lab file. */
-export function namedByLab(node: LabNode, words: string): string {
-  const own = Object.entries(node.files).map(([place, file]): [string, string] => [place, file.path]);
-  if (node.keepalived) own.push([KEEPALIVED_CONF, node.keepalived.path]);
-  return own.reduce((text, [place, name]) => text.replaceAll(place, () => name), words);
+export function restoreSourcePaths(node: LabNode, message: string): string {
+  const replacements = Object.entries(node.files).map(([nodePath, file]): [string, string] => [nodePath, file.path]);
+  if (node.keepalived) replacements.push([KEEPALIVED_CONF, node.keepalived.path]);
+  return replacements.reduce((text, [nodePath, sourcePath]) => text.replaceAll(nodePath, () => sourcePath), message);
 }

@@ -1,8 +1,8 @@
 import type { Container } from '../engine/engine.ts';
-import { containerName, isFabric } from '../engine/labels.ts';
+import { getContainerName, isFabric } from '../engine/labels.ts';
 import { LABEL } from '../model/docker-labels.ts';
 import type { Lab } from '../model/lab.ts';
-import { found } from '../model/lookup.ts';
+import { requireDefined } from '../model/lookup.ts';
 import type { KernelName } from '../model/words.ts';
 import type { LabDeployment, UnfinishedNodes } from './lab-state.ts';
 
@@ -28,26 +28,26 @@ export type PlanOperation =
 export type DeploymentPlan = readonly (readonly PlanOperation[])[];
 
 /** Describes each difference between the running lab and the desired one. */
-export function differences(running: Lab, wanted: Lab): readonly string[] {
-  const out: string[] = [];
-  const compare = (what: string, a: readonly { name: string }[], b: readonly { name: string }[]) => {
+export function diffLabs(running: Lab, desired: Lab): readonly string[] {
+  const changes: string[] = [];
+  const compare = (kind: string, a: readonly { name: string }[], b: readonly { name: string }[]) => {
     for (const name of new Set([...a, ...b].map((x) => x.name))) {
       const [before, after] = [a.find((x) => x.name === name), b.find((x) => x.name === name)];
-      if (!before) out.push(`${what} ${name} was added`);
-      else if (!after) out.push(`${what} ${name} was removed`);
-      else if (JSON.stringify(before) !== JSON.stringify(after)) out.push(`${what} ${name} has changed`);
+      if (!before) changes.push(`${kind} ${name} was added`);
+      else if (!after) changes.push(`${kind} ${name} was removed`);
+      else if (JSON.stringify(before) !== JSON.stringify(after)) changes.push(`${kind} ${name} has changed`);
     }
   };
-  compare('segment', running.segments, wanted.segments);
-  compare('node', running.nodes, wanted.nodes);
-  compare('service', running.services, wanted.services);
-  compare('SNAT rule', running.snat, wanted.snat);
-  compare('vrrp instance', running.vrrp, wanted.vrrp);
-  compare('ospf domain', running.ospf, wanted.ospf);
-  compare('bgp domain', running.bgp ?? [], wanted.bgp ?? []);
-  if (JSON.stringify(running.timeouts) !== JSON.stringify(wanted.timeouts)) out.push('the timeouts have changed');
-  if (JSON.stringify(running.scenario) !== JSON.stringify(wanted.scenario)) out.push('the scenario has changed');
-  return out;
+  compare('segment', running.segments, desired.segments);
+  compare('node', running.nodes, desired.nodes);
+  compare('service', running.services, desired.services);
+  compare('SNAT rule', running.snat, desired.snat);
+  compare('vrrp instance', running.vrrp, desired.vrrp);
+  compare('ospf domain', running.ospf, desired.ospf);
+  compare('bgp domain', running.bgp ?? [], desired.bgp ?? []);
+  if (JSON.stringify(running.timeouts) !== JSON.stringify(desired.timeouts)) changes.push('the timeouts have changed');
+  if (JSON.stringify(running.scenario) !== JSON.stringify(desired.scenario)) changes.push('the scenario has changed');
+  return changes;
 }
 
 /**
@@ -61,42 +61,44 @@ export function reconcile(
   running: LabDeployment,
   { recreate = false, unfinished = [] }: { readonly recreate?: boolean; readonly unfinished?: UnfinishedNodes } = {},
 ): DeploymentPlan {
-  const why = startOver(running, { recreate, unfinished });
-  if (why === undefined && running.fabric) {
-    const left = lab.nodes.filter((n) => unfinished.includes(n.name) && running.nodes.has(n.name)).map((n) => n.name);
-    const ended = lab.nodes
-      .filter((n) => running.nodes.get(n.name)?.running === false && !left.includes(n.name))
+  const reason = getRecreateReason(running, { recreate, unfinished });
+  if (reason === undefined && running.fabric) {
+    const interrupted = lab.nodes
+      .filter((n) => unfinished.includes(n.name) && running.nodes.has(n.name))
+      .map((n) => n.name);
+    const exited = lab.nodes
+      .filter((n) => running.nodes.get(n.name)?.running === false && !interrupted.includes(n.name))
       .map((n) => n.name);
     const absent = lab.nodes.filter((n) => !running.nodes.has(n.name)).map((n) => n.name);
-    const made = [...absent, ...left];
-    const back = [...ended, ...made];
-    if (back.length === 0) return [];
+    const toCreate = [...absent, ...interrupted];
+    const toStart = [...exited, ...toCreate];
+    if (toStart.length === 0) return [];
     return [
       [
-        ...strays(running).map(
+        ...findOrphans(running).map(
           (c): PlanOperation => ({ op: 'remove', target: c.name, id: c.id, cause: 'left over from another run' }),
         ),
-        ...left.map((n): PlanOperation => {
-          const { name, id } = found(running.nodes.get(n), `container of ${n}`);
+        ...interrupted.map((n): PlanOperation => {
+          const { name, id } = requireDefined(running.nodes.get(n), `container of ${n}`);
           return { op: 'remove', target: name, id, cause: 'start-up was interrupted' };
         }),
       ],
-      made.map(
+      toCreate.map(
         (n): PlanOperation => ({
           op: 'create',
           target: n,
-          kernel: kernelFor(kernels, n),
-          cause: left.includes(n) ? 'start-up was interrupted' : 'container is missing',
+          kernel: getKernel(kernels, n),
+          cause: interrupted.includes(n) ? 'start-up was interrupted' : 'container is missing',
         }),
       ),
-      back.map(
-        (n): PlanOperation => ({ op: 'start', target: n, cause: ended.includes(n) ? 'container exited' : 'new' }),
+      toStart.map(
+        (n): PlanOperation => ({ op: 'start', target: n, cause: exited.includes(n) ? 'container exited' : 'new' }),
       ),
       [
         {
           op: 'wire',
-          target: containerName(lab.name),
-          nodes: back,
+          target: getContainerName(lab.name),
+          nodes: toStart,
           bridges: false,
           cause: 'links were lost with the network namespaces',
         },
@@ -105,21 +107,21 @@ export function reconcile(
   }
   const names = lab.nodes.map((n) => n.name);
   const stages: (readonly PlanOperation[])[] = [
-    ...removal(running.containers, why ?? ''),
+    ...planRemoval(running.containers, reason ?? ''),
     // Create the fabric first, so that everything else can be found and removed through it.
-    [{ op: 'create-fabric', target: containerName(lab.name), cause: 'new' }],
+    [{ op: 'create-fabric', target: getContainerName(lab.name), cause: 'new' }],
     [
-      { op: 'hold', target: containerName(lab.name), cause: 'new' },
-      ...names.map((n): PlanOperation => ({ op: 'create', target: n, kernel: kernelFor(kernels, n), cause: 'new' })),
+      { op: 'hold', target: getContainerName(lab.name), cause: 'new' },
+      ...names.map((n): PlanOperation => ({ op: 'create', target: n, kernel: getKernel(kernels, n), cause: 'new' })),
     ],
     names.map((n): PlanOperation => ({ op: 'start', target: n, cause: 'new' })),
-    [{ op: 'wire', target: containerName(lab.name), nodes: names, bridges: true, cause: 'new' }],
+    [{ op: 'wire', target: getContainerName(lab.name), nodes: names, bridges: true, cause: 'new' }],
   ];
   return stages.filter((stage) => stage.length > 0);
 }
 
 /** Returns why the lab must be recreated: '' if it does not exist yet, undefined if it can be reused. */
-function startOver(
+function getRecreateReason(
   running: LabDeployment,
   { recreate, unfinished }: { readonly recreate: boolean; readonly unfinished: UnfinishedNodes },
 ): string | undefined {
@@ -133,12 +135,12 @@ function startOver(
 }
 
 /** Returns containers with the lab's name that belong to no existing fabric. */
-function strays(running: LabDeployment): readonly Container[] {
-  const own = new Set([running.fabric, ...running.nodes.values()]);
-  return running.containers.filter((c) => !own.has(c));
+function findOrphans(running: LabDeployment): readonly Container[] {
+  const known = new Set([running.fabric, ...running.nodes.values()]);
+  return running.containers.filter((c) => !known.has(c));
 }
 
-function kernelFor(kernels: ReadonlyMap<string, KernelName>, node: string): KernelName {
+function getKernel(kernels: ReadonlyMap<string, KernelName>, node: string): KernelName {
   const kernel = kernels.get(node);
   if (!kernel) throw new Error(`no kernel was chosen for ${node}`);
   return kernel;
@@ -148,14 +150,14 @@ function kernelFor(kernels: ReadonlyMap<string, KernelName>, node: string): Kern
  * Plans the removal of a lab's containers. The fabric goes last, because it identifies the nodes and they mount its
  * volume.
  */
-export function removal(containers: readonly Container[], cause = 'lab teardown'): DeploymentPlan {
+export function planRemoval(containers: readonly Container[], cause = 'lab teardown'): DeploymentPlan {
   const remove = (c: Container): PlanOperation => ({ op: 'remove', target: c.name, id: c.id, cause });
   const [fabrics, nodes] = [containers.filter(isFabric), containers.filter((c) => !isFabric(c))];
   return [nodes.map(remove), fabrics.map(remove)].filter((stage) => stage.length > 0);
 }
 
 /** Returns the targets that a plan starts. */
-export function startedBy(plan: DeploymentPlan): readonly string[] {
+export function getStartedNodes(plan: DeploymentPlan): readonly string[] {
   return plan.flat().flatMap((op) => (op.op === 'start' ? [op.target] : []));
 }
 
@@ -172,6 +174,6 @@ export function formatPlan(plan: DeploymentPlan): string {
 }
 
 /** Returns the kernels for which a running lab's nodes were created. */
-export function runningKernels(running: LabDeployment): ReadonlyMap<string, KernelName> {
+export function getRunningKernels(running: LabDeployment): ReadonlyMap<string, KernelName> {
   return new Map([...running.nodes].map(([name, c]) => [name, c.labels[LABEL.kernel] as KernelName]));
 }

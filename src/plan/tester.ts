@@ -1,31 +1,31 @@
 import { createInterface } from 'node:readline';
 import type { Engine, ExecStream } from '../engine/engine.ts';
 import { EngineError } from '../engine/refusal.ts';
-import { unlessAborted } from '../engine/streams.ts';
+import { raceWithAbort } from '../engine/streams.ts';
 import type { EventSink } from '../events.ts';
-import { whoWeAre } from './hold.ts';
+import { describeCurrentProcess } from './hold.ts';
 import type { RunningLab } from './lab-state.ts';
 
 /** Files in the fabric: the test lock, and the identity of its holder. */
-const [LOCK, TESTER] = ['/lab/testing', '/lab/tester'];
+const [LOCK_FILE, HOLDER_FILE] = ['/lab/testing', '/lab/tester'];
 /** Time for an earlier test in this process to release the lock. */
-const LETS_GO = '2';
+const RELEASE_WAIT_SECONDS = '2';
 
 /** Returns the process that holds the lock once it is acquired, or undefined on timeout or if the fabric exits. */
-async function ask(
+async function tryLock(
   engine: Engine,
   fabric: string,
-  limit: readonly string[],
+  timeoutArgs: readonly string[],
   signal: AbortSignal,
 ): Promise<ExecStream | undefined> {
-  const keeper = await engine.execStream(fabric, ['flock', ...limit, LOCK, 'tee', TESTER]);
-  keeper.stdin.on('error', () => undefined); // the fabric has exited, which also ends stdout
-  keeper.stdin.write(`${whoWeAre()}\n`);
-  const lines = createInterface({ input: keeper.stdout })[Symbol.asyncIterator]();
+  const lockProcess = await engine.execStream(fabric, ['flock', ...timeoutArgs, LOCK_FILE, 'tee', HOLDER_FILE]);
+  lockProcess.stdin.on('error', () => undefined); // the fabric has exited, which also ends stdout
+  lockProcess.stdin.write(`${describeCurrentProcess()}\n`);
+  const lines = createInterface({ input: lockProcess.stdout })[Symbol.asyncIterator]();
   try {
-    return (await unlessAborted(lines.next(), signal)).done ? undefined : keeper;
+    return (await raceWithAbort(lines.next(), signal)).done ? undefined : lockProcess;
   } catch (error) {
-    keeper.stdin.end();
+    lockProcess.stdin.end();
     throw error;
   }
 }
@@ -34,20 +34,20 @@ async function ask(
  * Waits until no other process is testing or measuring the lab, since its faults would cause false failures. Returns a
  * function that releases the lock, or undefined if the lab was taken down. Exiting also releases the lock.
  */
-export async function becomeTester(
+export async function acquireTestLock(
   engine: Engine,
   { name, fabric }: RunningLab,
   emit: EventSink,
   signal: AbortSignal,
 ): Promise<(() => void) | undefined> {
   try {
-    let keeper = await ask(engine, fabric.id, ['-w', LETS_GO], signal);
-    if (!keeper) {
-      const { stdout } = await engine.exec(fabric.id, ['cat', TESTER]);
+    let lockProcess = await tryLock(engine, fabric.id, ['-w', RELEASE_WAIT_SECONDS], signal);
+    if (!lockProcess) {
+      const { stdout } = await engine.exec(fabric.id, ['cat', HOLDER_FILE]);
       emit({ type: 'note', text: `${name} is being tested by ${stdout.trim()}; waiting` });
-      keeper = await ask(engine, fabric.id, [], signal);
+      lockProcess = await tryLock(engine, fabric.id, [], signal);
     }
-    return keeper && (() => void keeper.stdin.end());
+    return lockProcess && (() => void lockProcess.stdin.end());
   } catch (error) {
     if (error instanceof EngineError) return undefined;
     throw error;

@@ -1,4 +1,4 @@
-import { byLab, historyIn, verdictsOf } from './history.ts';
+import { findRunHistory, groupReportsByLab, groupVerdictsByCheck } from './history.ts';
 import type { Report } from './report-types.ts';
 
 /** A path relative to the repository, and a 1-based line. */
@@ -11,65 +11,74 @@ export interface AnnotationLocation {
  * Returns GitHub workflow commands that annotate lab files: errors for failed checks and aborted runs, warnings for
  * inconclusive checks and flaky labs. `locate` finds a step, or the lab itself, in its file.
  */
-export function annotations(
+export function buildGithubAnnotations(
   reports: readonly Report[],
-  whereOf: (report: Report, step: string | undefined) => AnnotationLocation | undefined,
+  locate: (report: Report, step: string | undefined) => AnnotationLocation | undefined,
 ): readonly string[] {
-  const annotations = byLab(reports).flatMap((runs) => {
-    const verdicts = verdictsOf(runs);
+  const annotations = groupReportsByLab(reports).flatMap((runs) => {
+    const verdicts = groupVerdictsByCheck(runs);
     const [first] = runs;
-    const history = historyIn(runs);
+    const history = findRunHistory(runs);
     const flaky =
       first && history?.flaky
-        ? [command('warning', whereOf(first, undefined), `${first.lab} is flaky`, `runs: ${history.runs.join(', ')}`)]
+        ? [
+            formatWorkflowCommand(
+              'warning',
+              locate(first, undefined),
+              `${first.lab} is flaky`,
+              `runs: ${history.runs.join(', ')}`,
+            ),
+          ]
         : [];
     // Annotate each check once, even if it fails in several runs.
-    const marked = [...verdicts.values()].flatMap(({ check, step, verdicts: each }) => {
-      const kind = getSeverity(each);
-      const run = kind && runs[each.indexOf(kind === 'error' ? 'failed' : 'inconclusive')];
-      const bad = run?.results.find(
+    const checkAnnotations = [...verdicts.values()].flatMap(({ check, step, verdicts: runVerdicts }) => {
+      const kind = getSeverity(runVerdicts);
+      const run = kind && runs[runVerdicts.indexOf(kind === 'error' ? 'failed' : 'inconclusive')];
+      const result = run?.results.find(
         (r) => r.step === step && `${r.id} ${r.subject}` === check && r.verdict !== 'passed',
       );
-      if (!kind || !run || !bad) return [];
-      const word = kind === 'error' ? '' : 'inconclusive: ';
+      if (!kind || !run || !result) return [];
+      const prefix = kind === 'error' ? '' : 'inconclusive: ';
       return [
-        command(
+        formatWorkflowCommand(
           kind,
-          whereOf(run, step),
+          locate(run, step),
           `${run.lab}: ${check}`,
-          `${word}${step}\npromised: ${bad.expected}\nseen: ${bad.actual}`,
+          `${prefix}${step}\npromised: ${result.expected}\nseen: ${result.actual}`,
         ),
       ];
     });
-    const early = runs.flatMap((run) =>
-      run.error === undefined ? [] : command('error', whereOf(run, undefined), `${run.lab} ended early`, run.error),
+    const runErrors = runs.flatMap((run) =>
+      run.error === undefined
+        ? []
+        : formatWorkflowCommand('error', locate(run, undefined), `${run.lab} ended early`, run.error),
     );
-    return [...early.slice(0, 1), ...marked, ...flaky];
+    return [...runErrors.slice(0, 1), ...checkAnnotations, ...flaky];
   });
   // GitHub shows only the first ten annotations of each kind per step.
   return [...annotations].sort((a, b) => Number(b.startsWith('::error')) - Number(a.startsWith('::error')));
 }
 
-function command(
+function formatWorkflowCommand(
   kind: 'error' | 'warning',
-  where: AnnotationLocation | undefined,
+  location: AnnotationLocation | undefined,
   title: string,
   message: string,
 ): string {
   const properties = [
-    ...(where ? [`file=${property(where.file)}`] : []),
-    ...(where?.line === undefined ? [] : [`line=${where.line}`]),
-    `title=${property(title)}`,
+    ...(location ? [`file=${escapeProperty(location.file)}`] : []),
+    ...(location?.line === undefined ? [] : [`line=${location.line}`]),
+    `title=${escapeProperty(title)}`,
   ];
-  return `::${kind} ${properties.join(',')}::${data(message)}`;
+  return `::${kind} ${properties.join(',')}::${escapeData(message)}`;
 }
 
 /** Escapes the message of a workflow command (actions/toolkit, packages/core/src/command.ts). */
-function data(text: string): string {
+function escapeData(text: string): string {
   return text.replaceAll('%', '%25').replaceAll('\r', '%0D').replaceAll('\n', '%0A');
 }
 
 /** Escapes a property value of a workflow command (same source). */
-function property(text: string): string {
-  return data(text).replaceAll(':', '%3A').replaceAll(',', '%2C');
+function escapeProperty(text: string): string {
+  return escapeData(text).replaceAll(':', '%3A').replaceAll(',', '%2C');
 }

@@ -1,7 +1,7 @@
 import type { CheckResult, Verdict } from '../events.ts';
-import { visibleLine } from '../visible.ts';
-import { distribution } from './distribution.ts';
-import { leastRankSum, rankSum } from './rank-sum.ts';
+import { escapeToSingleLine } from '../visible.ts';
+import { computeDistribution } from './distribution.ts';
+import { minRankSumPValue, rankSumPValue } from './rank-sum.ts';
 import type { Report } from './report-types.ts';
 
 /** A metric to compare. Lower is better. */
@@ -11,7 +11,7 @@ interface MetricDefinition {
   /** Measured by the probe, so its resolution is limited by the probe's interval and lag. */
   readonly probed?: true;
 }
-const COMPARED = {
+const METRICS = {
   outageMs: { name: 'outage', unit: 'ms', probed: true },
   splitBrainMs: { name: 'two masters', unit: 'ms' },
   flowsBroken: { name: 'held connections broken', unit: '' },
@@ -21,10 +21,10 @@ const COMPARED = {
   convergenceMs: { name: 'routes', unit: 'ms' },
   expiryMs: { name: 'persistence expired', unit: 'ms' },
 } as const satisfies Record<string, MetricDefinition>;
-type MetricKey = keyof typeof COMPARED;
+type MetricKey = keyof typeof METRICS;
 
 /** The probability of reporting any metric as changed when none has. */
-export const CHANCE = 0.01;
+export const SIGNIFICANCE_LEVEL = 0.01;
 
 /** `other` means neither better nor worse, such as a check that became inconclusive. */
 export type ChangeDirection = 'worse' | 'better' | 'other';
@@ -96,22 +96,26 @@ interface CheckPair {
  * changed if the rank-sum test is significant at 0.01 divided by the number of metrics (Bonferroni), and its median
  * moved by more than the measurement uncertainty, which includes `probeIntervalMs`.
  */
-export function compare(before: readonly Report[], after: readonly Report[], everyMs: number): Comparison {
-  const labs = labsOf(before, after);
-  const checks = labs.flatMap(checksOf);
-  const verdicts = checks.flatMap((c) => verdictChange(c) ?? []);
+export function compareReports(
+  before: readonly Report[],
+  after: readonly Report[],
+  probeIntervalMs: number,
+): Comparison {
+  const labs = pairLabs(before, after);
+  const checks = labs.flatMap(pairChecks);
+  const verdicts = checks.flatMap((c) => detectVerdictChange(c) ?? []);
   const pairs = checks.flatMap((c) =>
-    (Object.keys(COMPARED) as MetricKey[]).flatMap((f) => pairOf(c, f, everyMs) ?? []),
+    (Object.keys(METRICS) as MetricKey[]).flatMap((f) => collectSamples(c, f, probeIntervalMs) ?? []),
   );
   // Metrics with too few runs to ever reach significance are excluded from the correction.
-  const able = pairs.filter((p) => leastRankSum(p.a.length, p.b.length) <= CHANCE / pairs.length);
-  const figures = able.flatMap((p) => figureChange(p, CHANCE / able.length) ?? []);
+  const testable = pairs.filter((p) => minRankSumPValue(p.a.length, p.b.length) <= SIGNIFICANCE_LEVEL / pairs.length);
+  const metricChanges = testable.flatMap((p) => detectMetricChange(p, SIGNIFICANCE_LEVEL / testable.length) ?? []);
   return {
-    changes: [...labs.flatMap((l) => labChange(l) ?? []), ...verdicts, ...figures],
+    changes: [...labs.flatMap((l) => detectLabChange(l) ?? []), ...verdicts, ...metricChanges],
     unchanged: checks.length - verdicts.length,
-    metricsCompared: able.length,
-    metricsSkipped: pairs.length - able.length,
-    setup: setupOf(before, after),
+    metricsCompared: testable.length,
+    metricsSkipped: pairs.length - testable.length,
+    setup: describeEnvironmentChanges(before, after),
   };
 }
 
@@ -126,54 +130,56 @@ interface LabPair {
  * Pairs labs by name. Instances can be renamed (`--name`, matrix cells), so unmatched labs are paired by lab file where
  * that is unambiguous.
  */
-function labsOf(before: readonly Report[], after: readonly Report[]): readonly LabPair[] {
-  const [a, b] = [byLab(before), byLab(after)];
-  const lone = (side: ReportsByLab, other: ReportsByLab, file: string) => {
-    const made = [...side].filter(([name, [first]]) => !other.has(name) && first?.file === file);
-    return made.length === 1 ? made[0]?.[0] : undefined;
+function pairLabs(before: readonly Report[], after: readonly Report[]): readonly LabPair[] {
+  const [a, b] = [indexByLab(before), indexByLab(after)];
+  const findSoleUnmatched = (side: ReportsByLab, other: ReportsByLab, file: string) => {
+    const unmatched = [...side].filter(([name, [first]]) => !other.has(name) && first?.file === file);
+    return unmatched.length === 1 ? unmatched[0]?.[0] : undefined;
   };
-  const twin = (name: string) => {
+  const findCounterpart = (name: string) => {
     const file = a.get(name)?.[0]?.file;
     if (b.has(name) || file === undefined) return name;
-    return lone(a, b, file) === name ? (lone(b, a, file) ?? name) : name;
+    return findSoleUnmatched(a, b, file) === name ? (findSoleUnmatched(b, a, file) ?? name) : name;
   };
-  const pairs = [...a.keys()].map((name) => [name, twin(name)] as const);
-  const rest = [...b.keys()].filter((name) => !pairs.some(([, known]) => known === name));
-  return [...pairs, ...rest.map((name) => [name, name] as const)].map(([was, is]) => ({
-    lab: was,
-    before: a.get(was) ?? [],
-    after: b.get(is) ?? [],
+  const pairs = [...a.keys()].map((name) => [name, findCounterpart(name)] as const);
+  const rest = [...b.keys()].filter((name) => !pairs.some(([, matched]) => matched === name));
+  return [...pairs, ...rest.map((name) => [name, name] as const)].map(([beforeName, afterName]) => ({
+    lab: beforeName,
+    before: a.get(beforeName) ?? [],
+    after: b.get(afterName) ?? [],
   }));
 }
 
 type ReportsByLab = ReadonlyMap<string, readonly Report[]>;
 
-function byLab(reports: readonly Report[]): ReportsByLab {
+function indexByLab(reports: readonly Report[]): ReportsByLab {
   return new Map(reports.map(({ lab }) => [lab, reports.filter((r) => r.lab === lab)]));
 }
 
 /** Returns why a lab has no results to compare and whether the lab itself failed, or undefined if it has results. */
-function nothingIn(reports: readonly Report[]): { readonly why: string; readonly failed: boolean } | undefined {
+function explainMissingResults(
+  reports: readonly Report[],
+): { readonly why: string; readonly failed: boolean } | undefined {
   if (reports.length === 0) return { why: 'not tested', failed: false };
-  if (reports.some((r) => r.results.some((one) => one.verdict !== 'skipped'))) return undefined;
-  const ended = reports.find((r) => r.error !== undefined);
-  if (!ended) return reports.every((r) => r.interrupted) ? { why: 'interrupted', failed: false } : undefined;
-  const [why = ''] = (ended.error ?? '').split('\n');
-  return { why: visibleLine(why), failed: ended.errorKind === 'failed' };
+  if (reports.some((r) => r.results.some((result) => result.verdict !== 'skipped'))) return undefined;
+  const aborted = reports.find((r) => r.error !== undefined);
+  if (!aborted) return reports.every((r) => r.interrupted) ? { why: 'interrupted', failed: false } : undefined;
+  const [reason = ''] = (aborted.error ?? '').split('\n');
+  return { why: escapeToSingleLine(reason), failed: aborted.errorKind === 'failed' };
 }
 
 /** Failing to start is a regression. Not being tested, or being unable to run on the host, is neutral. */
-function labChange({ lab, before, after }: LabPair): LabChange | undefined {
-  const [a, b] = [nothingIn(before), nothingIn(after)];
+function detectLabChange({ lab, before, after }: LabPair): LabChange | undefined {
+  const [a, b] = [explainMissingResults(before), explainMissingResults(after)];
   if (a === undefined ? b === undefined : b !== undefined) return undefined;
-  let way: ChangeDirection = 'other';
-  if (b?.failed) way = 'worse';
-  else if (a?.failed) way = 'better';
-  return { kind: 'lab', lab, direction: way, before: a?.why, after: b?.why };
+  let direction: ChangeDirection = 'other';
+  if (b?.failed) direction = 'worse';
+  else if (a?.failed) direction = 'better';
+  return { kind: 'lab', lab, direction, before: a?.why, after: b?.why };
 }
 
-function checksOf({ lab, before, after }: LabPair): readonly CheckPair[] {
-  if (nothingIn(before) || nothingIn(after)) return [];
+function pairChecks({ lab, before, after }: LabPair): readonly CheckPair[] {
+  if (explainMissingResults(before) || explainMissingResults(after)) return [];
   const interrupted = after.every((r) => r.interrupted);
   const all = new Map<string, CheckPair>();
   for (const [side, reports] of [
@@ -183,9 +189,9 @@ function checksOf({ lab, before, after }: LabPair): readonly CheckPair[] {
     for (const result of reports.flatMap((r) => r.results)) {
       const check = `${result.id} ${result.subject}`;
       const key = JSON.stringify([result.step, check]);
-      const known = all.get(key) ?? { lab, check: `${check} (${result.step})`, interrupted, before: [], after: [] };
-      all.set(key, known);
-      known[side].push(result);
+      const pair = all.get(key) ?? { lab, check: `${check} (${result.step})`, interrupted, before: [], after: [] };
+      all.set(key, pair);
+      pair[side].push(result);
     }
   return [...all.values()];
 }
@@ -193,25 +199,25 @@ function checksOf({ lab, before, after }: LabPair): readonly CheckPair[] {
 /** From best to worst. */
 const VERDICTS: readonly Verdict[] = ['passed', 'skipped', 'inconclusive', 'failed'];
 
-function worst(results: readonly CheckResult[]): CheckResult | undefined {
+function findWorstResult(results: readonly CheckResult[]): CheckResult | undefined {
   return VERDICTS.toReversed()
     .flatMap((v) => results.find((r) => r.verdict === v) ?? [])
     .at(0);
 }
 
-function verdictChange({ lab, check, interrupted, before, after }: CheckPair): VerdictChange | undefined {
-  const [a, b] = [worst(before), worst(after)];
+function detectVerdictChange({ lab, check, interrupted, before, after }: CheckPair): VerdictChange | undefined {
+  const [a, b] = [findWorstResult(before), findWorstResult(after)];
   if (a?.verdict === b?.verdict) return undefined;
   const changed = { kind: 'verdict', lab, check, before: a?.verdict, after: b?.verdict } as const;
-  const way = interrupted && b === undefined ? 'other' : wayOf(a?.verdict, b?.verdict);
-  return { ...changed, direction: way, actual: (b ?? a)?.actual ?? '' };
+  const direction = interrupted && b === undefined ? 'other' : getVerdictDirection(a?.verdict, b?.verdict);
+  return { ...changed, direction, actual: (b ?? a)?.actual ?? '' };
 }
 
 /**
  * A passing check that disappears is a regression, because coverage is lost. Becoming skipped or inconclusive is
  * neutral.
  */
-function wayOf(before: Verdict | undefined, after: Verdict | undefined): ChangeDirection {
+function getVerdictDirection(before: Verdict | undefined, after: Verdict | undefined): ChangeDirection {
   if (after === 'failed' || (before === 'passed' && after === undefined)) return 'worse';
   return after === 'passed' ? 'better' : 'other';
 }
@@ -224,55 +230,57 @@ interface MetricSamples {
   readonly uncertainty: number;
 }
 
-function pairOf(of: CheckPair, figure: MetricKey, everyMs: number): MetricSamples | undefined {
+function collectSamples(checkPair: CheckPair, figure: MetricKey, probeIntervalMs: number): MetricSamples | undefined {
   const values = (results: readonly CheckResult[]) => results.flatMap((r) => r.metrics?.[figure] ?? []);
-  const [a, b] = [values(of.before), values(of.after)];
+  const [a, b] = [values(checkPair.before), values(checkPair.after)];
   if (a.length === 0 || b.length === 0) return undefined;
-  const lag = Math.max(0, ...[...of.before, ...of.after].flatMap((r) => r.metrics?.['maxLagMs'] ?? []));
-  const { probed }: MetricDefinition = COMPARED[figure];
-  return { of, metric: figure, a, b, uncertainty: probed ? everyMs + lag : 0 };
+  const lagMs = Math.max(0, ...[...checkPair.before, ...checkPair.after].flatMap((r) => r.metrics?.['maxLagMs'] ?? []));
+  const { probed }: MetricDefinition = METRICS[figure];
+  return { of: checkPair, metric: figure, a, b, uncertainty: probed ? probeIntervalMs + lagMs : 0 };
 }
 
-function figureChange(
-  { of, metric: figure, a, b, uncertainty: error }: MetricSamples,
-  chance: number,
+function detectMetricChange(
+  { of: checkPair, metric: figure, a: beforeValues, b: afterValues, uncertainty: error }: MetricSamples,
+  threshold: number,
 ): MetricChange | undefined {
-  const [before, after] = [a, b].map((values) => distribution(values)?.median ?? 0) as [number, number];
-  const found = rankSum(a, b);
-  if (found > chance || Math.abs(after - before) <= error) return undefined;
+  const [before, after] = [beforeValues, afterValues].map((values) => computeDistribution(values)?.median ?? 0) as [
+    number,
+    number,
+  ];
+  const pValue = rankSumPValue(beforeValues, afterValues);
+  if (pValue > threshold || Math.abs(after - before) <= error) return undefined;
   return {
     kind: 'metric',
-    lab: of.lab,
-    check: of.check,
-    metric: COMPARED[figure].name,
-    unit: COMPARED[figure].unit,
+    lab: checkPair.lab,
+    check: checkPair.check,
+    metric: METRICS[figure].name,
+    unit: METRICS[figure].unit,
     direction: after > before ? 'worse' : 'better',
     before,
     after,
-    runs: [a.length, b.length],
-    pValue: found,
+    runs: [beforeValues.length, afterValues.length],
+    pValue,
     uncertainty: error,
   };
 }
 
 /** Describes differences in engines, kernels, load balancers and software versions. */
-function setupOf(before: readonly Report[], after: readonly Report[]): readonly string[] {
-  const [a, b] = [before, after].map((side) => facts(side.filter((r) => nothingIn([r]) === undefined))) as [
-    Environment,
-    Environment,
-  ];
+function describeEnvironmentChanges(before: readonly Report[], after: readonly Report[]): readonly string[] {
+  const [a, b] = [before, after].map((side) =>
+    collectEnvironment(side.filter((r) => explainMissingResults([r]) === undefined)),
+  ) as [Environment, Environment];
   if (a.size === 0 || b.size === 0) return [];
-  return [...new Set([...a.keys(), ...b.keys()])].flatMap((what) => {
-    const [was, is] = [a, b].map((side) => [...(side.get(what) ?? ['none'])].sort().join(' and '));
-    return was === is ? [] : [visibleLine(`${what}: ${was}, now ${is}`)];
+  return [...new Set([...a.keys(), ...b.keys()])].flatMap((component) => {
+    const [oldValue, newValue] = [a, b].map((side) => [...(side.get(component) ?? ['none'])].sort().join(' and '));
+    return oldValue === newValue ? [] : [escapeToSingleLine(`${component}: ${oldValue}, now ${newValue}`)];
   });
 }
 
 type Environment = ReadonlyMap<string, ReadonlySet<string>>;
 
-function facts(reports: readonly Report[]): Environment {
+function collectEnvironment(reports: readonly Report[]): Environment {
   const all = new Map<string, Set<string>>();
-  const add = (what: string, value: string) => all.set(what, (all.get(what) ?? new Set()).add(value));
+  const add = (component: string, value: string) => all.set(component, (all.get(component) ?? new Set()).add(value));
   for (const { engine, nodes, software } of reports) {
     add('engine', engine.version);
     for (const { kernel, kernelVersion, driver } of nodes) {

@@ -9,16 +9,16 @@ export interface Distribution {
 }
 
 /** Uses nearest-rank percentiles. Returns undefined if there are no values. */
-export function distribution(values: readonly number[]): Distribution | undefined {
+export function computeDistribution(values: readonly number[]): Distribution | undefined {
   const sorted = [...values].sort((a, b) => a - b);
-  const rank = (share: number) => sorted[Math.max(0, Math.ceil(share * sorted.length) - 1)] ?? 0;
+  const quantile = (fraction: number) => sorted[Math.max(0, Math.ceil(fraction * sorted.length) - 1)] ?? 0;
   if (sorted.length === 0) return undefined;
   return {
     runs: sorted.length,
-    min: rank(0),
-    median: rank(0.5),
-    p95: rank(0.95),
-    max: rank(1),
+    min: quantile(0),
+    median: quantile(0.5),
+    p95: quantile(0.95),
+    max: quantile(1),
     values,
   };
 }
@@ -31,12 +31,12 @@ export interface HistogramBin {
 }
 
 /** Groups values into equal-width bins, or a single bin if all are equal. */
-export function histogram({ values, min, max }: Distribution, bars: number): readonly HistogramBin[] {
+export function buildHistogram({ values, min, max }: Distribution, binCount: number): readonly HistogramBin[] {
   if (max === min) return [{ from: min, to: max, count: values.length }];
-  const width = (max - min) / bars;
-  return Array.from({ length: bars }, (_, i) => ({
+  const width = (max - min) / binCount;
+  return Array.from({ length: binCount }, (_, i) => ({
     from: min + i * width,
     to: min + (i + 1) * width,
-    count: values.filter((v) => Math.min(bars - 1, Math.floor((v - min) / width)) === i).length,
+    count: values.filter((v) => Math.min(binCount - 1, Math.floor((v - min) / width)) === i).length,
   }));
 }

@@ -5,15 +5,15 @@ import { readReports } from './read.ts';
 import type { Report } from './report-types.ts';
 
 /** Maps lab names to seconds. Found in merged reports and in labs/. */
-export const DURATIONS = 'durations.json';
+export const DURATIONS_FILE = 'durations.json';
 
-const shape = z.record(z.string(), z.number().nonnegative());
+const durationsSchema = z.record(z.string(), z.number().nonnegative());
 
 /** Returns the duration of each lab's longest run. */
-export function durationsOf(reports: readonly Report[]): ReadonlyMap<string, number> {
-  const all = new Map<string, number>();
-  for (const { lab, ms } of reports) all.set(lab, Math.max(ms, all.get(lab) ?? 0));
-  return all;
+export function getLabDurationsMs(reports: readonly Report[]): ReadonlyMap<string, number> {
+  const durations = new Map<string, number>();
+  for (const { lab, ms } of reports) durations.set(lab, Math.max(ms, durations.get(lab) ?? 0));
+  return durations;
 }
 
 /** Formats a durations.json, sorted by lab to keep diffs small. */
@@ -28,14 +28,14 @@ export function formatDurations(durations: ReadonlyMap<string, number>): string 
  */
 export function readDurations(path: string): ReadonlyMap<string, number> {
   const stat = statSync(path, { throwIfNoEntry: false });
-  if (!stat?.isFile()) return durationsOf(readReports(path));
+  if (!stat?.isFile()) return getLabDurationsMs(readReports(path));
   let value: unknown;
   try {
     value = JSON.parse(readFileSync(path, 'utf8'));
   } catch (error) {
     throw new Failure('no-durations', { path, why: (error as Error).message });
   }
-  const parsed = shape.safeParse(value);
+  const parsed = durationsSchema.safeParse(value);
   if (!parsed.success)
     throw new Failure('no-durations', { path, why: 'expected an object that maps lab names to seconds' });
   return new Map(Object.entries(parsed.data).map(([lab, seconds]) => [lab, seconds * 1000]));

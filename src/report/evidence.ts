@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import type { Event } from '../events.ts';
 import type { Lab } from '../model/lab.ts';
 import { listUserFiles } from '../model/lab-secrets.ts';
-import { makeFolder, ownPath } from '../own-file.ts';
+import { ensureFolder, prepareOutputPath } from '../own-file.ts';
 import {
   DEFAULT_MODES,
   isWorldReadable,
@@ -13,7 +13,7 @@ import {
   writeRestricted,
 } from '../permissions.ts';
 import { Redactor } from '../secrets.ts';
-import { visible, visibleJson } from '../visible.ts';
+import { escapeUnprintable, toPrintableJson } from '../visible.ts';
 
 /**
  * The evidence folder of a test run. Data is written as it arrives, so it survives an interruption. Write errors do not
@@ -36,14 +36,14 @@ export class Evidence {
     this.redactor = redactor;
     this.#fileMode = modes.file;
     this.folder = folder;
-    makeFolder(folder);
+    ensureFolder(folder);
   }
 
   /** Writes a text file with control characters escaped, and returns its name. */
   write(name: string, content: string): string {
     // Structured files are redacted field by field before they are serialized, which keeps their syntax intact.
     const text = /\.(json|xml)$/.test(name) ? content : this.redactor.redact(content);
-    this.#keep(() => writeRestricted(this.#at(name), visible(text), this.#fileMode));
+    this.#keep(() => writeRestricted(this.#at(name), escapeUnprintable(text), this.#fileMode));
     return name;
   }
 
@@ -52,7 +52,7 @@ export class Evidence {
     this.#keep(() => {
       const file = this.#open.get(name) ?? openRestricted(this.#at(name), 'a', this.#fileMode);
       this.#open.set(name, file);
-      appendFileSync(file, typeof content === 'string' ? visible(content) : content);
+      appendFileSync(file, typeof content === 'string' ? escapeUnprintable(content) : content);
     });
   }
 
@@ -63,7 +63,7 @@ export class Evidence {
   }
 
   #at(name: string): string {
-    const path = this.#paths.get(name) ?? ownPath(join(this.folder, name));
+    const path = this.#paths.get(name) ?? prepareOutputPath(join(this.folder, name));
     this.#paths.set(name, path);
     return path;
   }
@@ -77,11 +77,11 @@ export class Evidence {
   }
 
   /** Appends bytes to a capture. */
-  readonly keepPacket = (segment: string, bytes: Buffer): void => this.append(pcapName(segment), bytes);
+  readonly keepPacket = (segment: string, bytes: Buffer): void => this.append(getPcapFileName(segment), bytes);
 
   /** Appends an event to the run's log, one JSON object per line, with its time. */
   event(event: Event): void {
-    this.append('events.ndjson', `${visibleJson({ at: new Date().toISOString(), ...event })}\n`);
+    this.append('events.ndjson', `${toPrintableJson({ at: new Date().toISOString(), ...event })}\n`);
   }
 }
 
@@ -96,6 +96,6 @@ export function getReportModes(lab: Lab): OutputModes {
 }
 
 /** Returns the name of a segment's capture in the evidence folder. */
-export function pcapName(segment: string): string {
+export function getPcapFileName(segment: string): string {
   return `${segment}.pcap`;
 }

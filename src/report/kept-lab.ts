@@ -4,27 +4,27 @@ import type { UserFile } from '../model/node.ts';
 import { mapStrings } from '../visible.ts';
 
 /** The file in a report folder that holds the tested lab. */
-export const LAB_FILE = 'lab.json';
+export const SAVED_LAB_FILE = 'lab.json';
 
 /**
  * Prepares a lab for a report by removing the contents of custom files, the paths of the lab file and custom builds,
  * and passwords.
  */
-export function keptLab(lab: Lab): Lab {
-  const bare = (file: UserFile): UserFile => ({ ...file, base64: '' });
+export function redactLab(lab: Lab): Lab {
+  const withoutContent = (file: UserFile): UserFile => ({ ...file, base64: '' });
   const { builds: _, from: __, ...rest } = lab;
   const stripped: Lab = {
     ...rest,
     nodes: lab.nodes.map(({ setup, keepalived, ...node }) => ({
       ...node,
-      ...(setup ? { setup: bare(setup) } : {}),
-      ...(keepalived ? { keepalived: bare(keepalived) } : {}),
-      files: Object.fromEntries(Object.entries(node.files).map(([path, file]) => [path, bare(file)])),
+      ...(setup ? { setup: withoutContent(setup) } : {}),
+      ...(keepalived ? { keepalived: withoutContent(keepalived) } : {}),
+      files: Object.fromEntries(Object.entries(node.files).map(([path, file]) => [path, withoutContent(file)])),
     })),
     vrrp: lab.vrrp.map(({ password: _, ...instance }) => instance),
     scenario: lab.scenario.map((step) =>
       step.kind === 'fault' && step.fault.brings
-        ? { ...step, fault: { ...step.fault, brings: bare(step.fault.brings) } }
+        ? { ...step, fault: { ...step.fault, brings: withoutContent(step.fault.brings) } }
         : step,
     ),
   };

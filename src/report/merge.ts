@@ -1,4 +1,4 @@
-import { byLab, historyOf } from './history.ts';
+import { buildRunHistory, groupReportsByLab } from './history.ts';
 import type { Report } from './report-types.ts';
 import type { ShardManifest } from './shard-file.ts';
 
@@ -22,82 +22,82 @@ export interface MergedReports {
  * all its runs. Earlier tests stay in its history, so mixed results mark it as flaky. Labs assigned to a shard but not
  * reported are listed as missing.
  */
-export function merge(found: readonly StoredReport[], shards: readonly ShardManifest[]): MergedReports {
+export function mergeStoredReports(found: readonly StoredReport[], shards: readonly ShardManifest[]): MergedReports {
   const notes: string[] = [];
-  const kept = [...testsByLab(found)].flatMap(([lab, tests]) => {
+  const stored = [...groupTestsByLab(found)].flatMap(([lab, tests]) => {
     const last = tests.at(-1) ?? [];
     if (tests.length > 1) {
       const started = last[0]?.report.started ?? '';
       notes.push(`${lab} was tested ${tests.length} times; using the latest test, started ${started}`);
     }
-    const history = historyOf(tests.flat().map((k) => k.report));
+    const history = buildRunHistory(tests.flat().map((k) => k.report));
     return last.map(({ report, folder }, i) => ({
       folder,
       report: tests.length > 1 && i === last.length - 1 ? { ...report, history } : report,
     }));
   });
-  const missing = missingOf(
-    kept.map((k) => k.report.lab),
+  const missing = findMissing(
+    stored.map((k) => k.report.lab),
     shards,
   );
   if (missing.absent.length > 0)
     notes.push(
       `no report folder for shard${missing.absent.length === 1 ? '' : 's'} ${missing.absent.join(', ')} of ${shards[0]?.shard.of}`,
     );
-  return { kept, notes, missing: missing.labs.map((lab) => absent(lab, missing.absent, shards)) };
+  return { kept: stored, notes, missing: missing.labs.map((lab) => reportMissingLab(lab, missing.absent, shards)) };
 }
 
 /** Groups runs into tests, and tests by lab. Labs are sorted by name and tests by start time. */
-function testsByLab(found: readonly StoredReport[]): ReadonlyMap<string, readonly (readonly StoredReport[])[]> {
+function groupTestsByLab(found: readonly StoredReport[]): ReadonlyMap<string, readonly (readonly StoredReport[])[]> {
   const tests = new Map<string, StoredReport[]>();
-  for (const kept of found) {
-    const of = JSON.stringify([kept.report.lab, testFolder(kept)]);
-    tests.set(of, [...(tests.get(of) ?? []), kept]);
+  for (const stored of found) {
+    const key = JSON.stringify([stored.report.lab, getTestFolder(stored)]);
+    tests.set(key, [...(tests.get(key) ?? []), stored]);
   }
   const sorted = [...tests.values()]
     .map((runs) => runs.sort((a, b) => (a.report.run ?? 0) - (b.report.run ?? 0)))
-    .sort((a, b) => compare(a[0]?.report.started ?? '', b[0]?.report.started ?? ''));
+    .sort((a, b) => compareStrings(a[0]?.report.started ?? '', b[0]?.report.started ?? ''));
   const labs = new Map<string, (readonly StoredReport[])[]>();
   for (const runs of sorted) {
     const lab = runs[0]?.report.lab ?? '';
     labs.set(lab, [...(labs.get(lab) ?? []), runs]);
   }
-  return new Map([...labs].sort(([a], [b]) => compare(a, b)));
+  return new Map([...labs].sort(([a], [b]) => compareStrings(a, b)));
 }
 
-function compare(a: string, b: string): number {
+function compareStrings(a: string, b: string): number {
   return a === b ? 0 : a < b ? -1 : 1;
 }
 
 /** The runs of a repeated test share a parent folder. */
-function testFolder({ report, folder }: StoredReport): string {
+function getTestFolder({ report, folder }: StoredReport): string {
   return report.run === undefined ? folder : folder.replace(/[\\/][^\\/]*$/, '');
 }
 
 /** Returns the labs that have no report and the shards that have no folder. */
-function missingOf(
+function findMissing(
   labs: readonly string[],
   shards: readonly ShardManifest[],
 ): { readonly labs: readonly string[]; readonly absent: readonly number[] } {
   const [first] = shards;
   if (!first) return { labs: [], absent: [] };
-  const numbers = Array.from({ length: first.shard.of }, (_, i) => i + 1);
+  const shardIndexes = Array.from({ length: first.shard.of }, (_, i) => i + 1);
   return {
     labs: first.all.filter((lab) => !labs.includes(lab)),
-    absent: numbers.filter((n) => !shards.some((s) => s.shard.index === n)),
+    absent: shardIndexes.filter((n) => !shards.some((s) => s.shard.index === n)),
   };
 }
 
-function absent(lab: string, numbers: readonly number[], shards: readonly ShardManifest[]): Report {
-  const of = shards.find((s) => s.labs.includes(lab))?.shard;
-  const why = of
-    ? `shard ${of.index} of ${of.of} has no report for this lab`
-    : `no report for this lab; missing shards: ${numbers.join(', ')} of ${shards[0]?.shard.of}`;
-  return unreported(lab, why);
+function reportMissingLab(lab: string, shardIndexes: readonly number[], shards: readonly ShardManifest[]): Report {
+  const shard = shards.find((s) => s.labs.includes(lab))?.shard;
+  const reason = shard
+    ? `shard ${shard.index} of ${shard.of} has no report for this lab`
+    : `no report for this lab; missing shards: ${shardIndexes.join(', ')} of ${shards[0]?.shard.of}`;
+  return createPlaceholderReport(lab, reason);
 }
 
 /** Creates an error report for a lab that has no results. */
-export function unreported(lab: string, why: string): Report {
+export function createPlaceholderReport(lab: string, reason: string): Report {
   return {
     lab,
     file: lab,
@@ -105,7 +105,7 @@ export function unreported(lab: string, why: string): Report {
     started: '',
     ms: 0,
     interrupted: false,
-    error: why,
+    error: reason,
     errorKind: 'environment',
     engine: { version: '', apiVersion: '', kernel: '', address: '' },
     nodes: [],
@@ -121,7 +121,7 @@ export function unreported(lab: string, why: string): Report {
  * Returns an error message if shards disagree on the shard count or the set of labs, or if they overlap. A rerun shard
  * may appear twice.
  */
-export function mismatch(shards: readonly ShardManifest[]): string | undefined {
+export function findShardMismatch(shards: readonly ShardManifest[]): string | undefined {
   const [first, ...rest] = shards;
   if (!first) return undefined;
   for (const other of rest) {
@@ -130,30 +130,35 @@ export function mismatch(shards: readonly ShardManifest[]): string | undefined {
     if (first.all.join() !== other.all.join())
       return `shards ${a.index} and ${b.index} were split from different sets of labs`;
   }
-  for (const one of shards) {
+  for (const current of shards) {
     for (const other of shards) {
-      const twice = one.labs.find((lab) => one.shard.index !== other.shard.index && other.labs.includes(lab));
-      if (twice !== undefined) return `shards ${one.shard.index} and ${other.shard.index} both contain ${twice}`;
+      const duplicate = current.labs.find(
+        (lab) => current.shard.index !== other.shard.index && other.labs.includes(lab),
+      );
+      if (duplicate !== undefined)
+        return `shards ${current.shard.index} and ${other.shard.index} both contain ${duplicate}`;
     }
   }
   return undefined;
 }
 
 /** Returns the time from the first start to the last end, in milliseconds. */
-export function spanOf(reports: readonly Report[]): number {
+export function getReportsSpanMs(reports: readonly Report[]): number {
   const times = reports.flatMap(({ started, ms }) => {
-    const at = Date.parse(started);
-    return Number.isNaN(at) ? [] : [at, at + ms];
+    const startMs = Date.parse(started);
+    return Number.isNaN(startMs) ? [] : [startMs, startMs + ms];
   });
   return times.length === 0 ? 0 : Math.max(...times) - Math.min(...times);
 }
 
 /** Returns a report's path within a merged report: `LAB` or `LAB/run-N`. */
-export function folderOf(report: Report): string {
+export function getReportSubfolder(report: Report): string {
   return report.run === undefined ? report.lab : `${report.lab}/run-${report.run}`;
 }
 
 /** Lab names come from untrusted files and are used as folder names. */
-export function oddNames(reports: readonly Report[]): readonly string[] {
-  return byLab(reports).flatMap(([first]) => (first && !/^[a-z][a-z0-9-]{0,60}$/.test(first.lab) ? [first.lab] : []));
+export function findInvalidLabNames(reports: readonly Report[]): readonly string[] {
+  return groupReportsByLab(reports).flatMap(([first]) =>
+    first && !/^[a-z][a-z0-9-]{0,60}$/.test(first.lab) ? [first.lab] : [],
+  );
 }

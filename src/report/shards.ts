@@ -7,8 +7,10 @@ export interface Shard {
 
 /** Parses text such as `2/8`. Returns undefined if it is invalid. */
 export function parseShard(text: string): Shard | undefined {
-  const [, index, of] = /^(\d{1,4})\/(\d{1,4})$/.exec(text)?.map(Number) ?? [];
-  return index !== undefined && of !== undefined && index >= 1 && index <= of ? { index, of } : undefined;
+  const [, index, shardCount] = /^(\d{1,4})\/(\d{1,4})$/.exec(text)?.map(Number) ?? [];
+  return index !== undefined && shardCount !== undefined && index >= 1 && index <= shardCount
+    ? { index, of: shardCount }
+    : undefined;
 }
 
 /**
@@ -16,19 +18,19 @@ export function parseShard(text: string): Shard | undefined {
  * with no recorded duration get the median. The result depends only on names and durations, so it is the same on every
  * machine.
  */
-export function divide(
+export function splitIntoShards(
   labs: readonly string[],
-  of: number,
-  durations: ReadonlyMap<string, number>,
+  shardCount: number,
+  durationsMs: ReadonlyMap<string, number>,
 ): readonly (readonly string[])[] {
-  const usual = median(labs.flatMap((lab) => durations.get(lab) ?? [])) ?? 1;
-  const weight = (lab: string) => durations.get(lab) ?? usual;
+  const defaultMs = median(labs.flatMap((lab) => durationsMs.get(lab) ?? [])) ?? 1;
+  const weight = (lab: string) => durationsMs.get(lab) ?? defaultMs;
   const order = [...labs].sort((a, b) => weight(b) - weight(a) || (a < b ? -1 : 1));
-  const shards = Array.from({ length: of }, (): { labs: string[]; ms: number } => ({ labs: [], ms: 0 }));
+  const shards = Array.from({ length: shardCount }, (): { labs: string[]; ms: number } => ({ labs: [], ms: 0 }));
   for (const lab of order) {
-    const least = shards.reduce((best, shard) => (shard.ms < best.ms ? shard : best));
-    least.labs.push(lab);
-    least.ms += weight(lab);
+    const lightest = shards.reduce((best, shard) => (shard.ms < best.ms ? shard : best));
+    lightest.labs.push(lab);
+    lightest.ms += weight(lab);
   }
   return shards.map((shard) => shard.labs);
 }

@@ -1,29 +1,46 @@
-import { otherAsked } from '../apps/asked.ts';
-import { appOf } from '../apps/index.ts';
-import { returnBudget, reunionBudget, warmingUp } from '../checks/health.ts';
-import { joining, silence, spreading } from '../checks/routes.ts';
-import { driverOf } from '../drivers/index.ts';
-import { keepsDeadClients, refusedBudget, silentBudget } from '../faults/health-budget.ts';
-import { faults } from '../faults/index.ts';
-import { orphanedBy, startsAnew, type VrrpFailover, type Withdrawal, withdrawalsOf } from '../faults/moves.ts';
-import { sparesServer } from '../faults/server-effects.ts';
+import { findSeparateHealthProgram } from '../apps/asked.ts';
+import { getServiceApp } from '../apps/index.ts';
+import { extraWarmupMs, maxRecoveryAfterPartitionMs, maxServerRecoveryMs } from '../checks/health.ts';
+import { getAdjacencyBudget, getNeighbourTimeoutBudget, getPropagationBudget } from '../checks/routes.ts';
+import { getDriver } from '../drivers/index.ts';
+import { getRefusingServerBudget, getSilentServerBudget, pinsClientsToDeadServers } from '../faults/health-budget.ts';
+import { faultDefinitions } from '../faults/index.ts';
+import {
+  findMasterlessInstances,
+  predictWithdrawals,
+  restartsKeepalived,
+  type VrrpFailover,
+  type Withdrawal,
+} from '../faults/moves.ts';
+import { leavesServerUnaffected } from '../faults/server-effects.ts';
 import type { Budget } from '../model/check-summary.ts';
 import type { Fault } from '../model/fault.ts';
 import type { HealthCheck } from '../model/health.ts';
 import type { Lab } from '../model/lab.ts';
-import { bestOf, directors, domainOf, instancesUnder, memberOf } from '../model/lookup.ts';
+import {
+  findRoutingDomain,
+  getDirectors,
+  getPreferredMasters,
+  getServiceVrrpInstances,
+  getVrrpMember,
+} from '../model/lookup.ts';
 import type { Service } from '../model/service.ts';
-import { strandsClients } from '../model/turn.ts';
+import { dropsClientsWhenDrained } from '../model/turn.ts';
 import type { VrrpInstance } from '../model/vrrp.ts';
-import { masterDownInterval, masterDownWords, skew, skewWords } from '../model/vrrp-timers.ts';
+import {
+  describeMasterDownInterval,
+  describeSkewTime,
+  masterDownIntervalMs,
+  skewTimeMs,
+} from '../model/vrrp-timers.ts';
 import { formatMs } from '../net/duration.ts';
 
 /**
  * Returns how long real servers stay down in `alpha` mode until their first health check. Undefined without `alpha`.
  */
-export function firstCheck({ alpha, health }: Service): Budget | undefined {
+export function getFirstHealthCheckBudget({ alpha, health }: Service): Budget | undefined {
   if (!alpha || !health) return undefined;
-  const ms = warmingUp(health) + returnBudget(health);
+  const ms = extraWarmupMs(health) + maxServerRecoveryMs(health);
   return { ms, words: `first health check (alpha) ${formatMs(ms)}` };
 }
 
@@ -31,78 +48,98 @@ export function firstCheck({ alpha, health }: Service): Budget | undefined {
  * Returns how long a backup may take to become master: the master down interval, or just the skew time after a
  * resignation (RFC 3768 §6.4.2, RFC 5798 §6.4.2).
  */
-export function takeover({ vrrp, to, resigned, dataPlane }: VrrpFailover): Budget {
-  const { priority } = memberOf(vrrp, to.name);
-  const waits = resigned
-    ? { ms: skew(vrrp, priority), words: `resigned: ${skewWords(vrrp, priority)}` }
-    : { ms: masterDownInterval(vrrp, priority), words: masterDownWords(vrrp, priority) };
-  return after(dataPlane?.noticed, waits);
+export function getTakeoverBudget({ vrrp, to, resigned, dataPlane }: VrrpFailover): Budget {
+  const { priority } = getVrrpMember(vrrp, to.name);
+  const backupWait = resigned
+    ? { ms: skewTimeMs(vrrp, priority), words: `resigned: ${describeSkewTime(vrrp, priority)}` }
+    : { ms: masterDownIntervalMs(vrrp, priority), words: describeMasterDownInterval(vrrp, priority) };
+  return addBudgets(dataPlane?.noticed, backupWait);
 }
 
 /** Adds two consecutive budgets, the first of which is optional. */
-export function after(first: Budget | undefined, then: Budget): Budget {
-  return first ? { ms: first.ms + then.ms, words: `${first.words} + ${then.words}` } : then;
+export function addBudgets(first: Budget | undefined, second: Budget): Budget {
+  return first ? { ms: first.ms + second.ms, words: `${first.words} + ${second.words}` } : second;
 }
 
 /** Returns how long routers may keep sending to a failed director. */
-export function withdrawal(left: Withdrawal): Budget {
-  return after(left.dataPlane?.noticed ?? slowestOf(left.quorum, quorumGone), leaving(left));
+export function getWithdrawalBudget(routeWithdrawal: Withdrawal): Budget {
+  return addBudgets(
+    routeWithdrawal.dataPlane?.noticed ?? getSlowestBudget(routeWithdrawal.quorum, getQuorumLossBudget),
+    getRouteRemovalBudget(routeWithdrawal),
+  );
 }
 
 /** Returns the longest of the budgets of several services; undefined if there is none. */
-function slowestOf(services: readonly Service[] = [], budget: (health: HealthCheck) => Budget): Budget | undefined {
-  return services.flatMap(({ health }) => (health ? [budget(health)] : [])).sort((a, b) => b.ms - a.ms)[0];
+function getSlowestBudget(
+  services: readonly Service[] = [],
+  getBudget: (health: HealthCheck) => Budget,
+): Budget | undefined {
+  return services.flatMap(({ health }) => (health ? [getBudget(health)] : [])).sort((a, b) => b.ms - a.ms)[0];
 }
 
 /** Returns how long a director may take to detect that all its real servers are unreachable. */
-function quorumGone(health: HealthCheck): Budget {
-  const silent = silentBudget(health);
-  return { ms: silent.ms, words: `quorum lost: ${silent.words}` };
+function getQuorumLossBudget(health: HealthCheck): Budget {
+  const removal = getSilentServerBudget(health);
+  return { ms: removal.ms, words: `quorum lost: ${removal.words}` };
 }
 
 /** Returns how long a director may take to detect that its real servers are reachable again. */
-function quorumBack(health: HealthCheck): Budget {
-  return { ms: reunionBudget(health), words: `quorum gained: health check ${formatMs(reunionBudget(health))}` };
+function getQuorumRecoveryBudget(health: HealthCheck): Budget {
+  return {
+    ms: maxRecoveryAfterPartitionMs(health),
+    words: `quorum gained: health check ${formatMs(maxRecoveryAfterPartitionMs(health))}`,
+  };
 }
 
 /**
  * Returns the shortest silence after which a peer or router declares a director dead. Infinity if nothing monitors it.
  */
-export function unnoticed(lab: Lab, service: Service): number {
-  const domain = domainOf(lab, service.name);
+export function minFailureDetectionMs(lab: Lab, service: Service): number {
+  const domain = findRoutingDomain(lab, service.name);
   return Math.min(
-    ...instancesUnder(lab, service).flatMap((v) => v.members.map((m) => masterDownInterval(v, m.priority))),
-    ...(domain ? [silence(domain).ms, ...(domain.bfd ? [domain.bfd.misses * domain.bfd.every] : [])] : []),
+    ...getServiceVrrpInstances(lab, service).flatMap((v) => v.members.map((m) => masterDownIntervalMs(v, m.priority))),
+    ...(domain
+      ? [getNeighbourTimeoutBudget(domain).ms, ...(domain.bfd ? [domain.bfd.misses * domain.bfd.every] : [])]
+      : []),
   );
 }
 
-function leaving({ domain, notified, seenByBfd }: Withdrawal): Budget {
+function getRouteRemovalBudget({ domain, notified, seenByBfd: detectedByBfd }: Withdrawal): Budget {
   const { bfd } = domain;
-  const spread = spreading(domain);
-  if (notified) return spread;
-  if (bfd && seenByBfd)
-    return after({ ms: bfd.misses * bfd.every, words: `BFD ${bfd.misses} × ${formatMs(bfd.every)}` }, spread);
-  return after(silence(domain), spread);
+  const propagation = getPropagationBudget(domain);
+  if (notified) return propagation;
+  if (bfd && detectedByBfd)
+    return addBudgets({ ms: bfd.misses * bfd.every, words: `BFD ${bfd.misses} × ${formatMs(bfd.every)}` }, propagation);
+  return addBudgets(getNeighbourTimeoutBudget(domain), propagation);
 }
 
 /** Returns how long routers may take to use a recovered director again. */
-export function rejoining({ domain, dataPlane, quorum }: Withdrawal): Budget {
-  return after(dataPlane?.returns ?? slowestOf(quorum, quorumBack), after(joining(domain), spreading(domain)));
+export function getRouteRecoveryBudget({ domain, dataPlane, quorum }: Withdrawal): Budget {
+  return addBudgets(
+    dataPlane?.returns ?? getSlowestBudget(quorum, getQuorumRecoveryBudget),
+    addBudgets(getAdjacencyBudget(domain), getPropagationBudget(domain)),
+  );
 }
 
 /** Returns how long a director waits before becoming master, including the startup delay if keepalived restarts. */
-function electing(vrrp: VrrpInstance, priority: number, starts: boolean): Budget {
-  const silence = { ms: masterDownInterval(vrrp, priority), words: masterDownWords(vrrp, priority) };
+function getElectionBudget(vrrp: VrrpInstance, priority: number, restarts: boolean): Budget {
+  const masterDown = { ms: masterDownIntervalMs(vrrp, priority), words: describeMasterDownInterval(vrrp, priority) };
   const { startupDelay: ms } = vrrp;
-  return starts && ms > 0 ? after(silence, { ms, words: `vrrp_startup_delay ${formatMs(ms)}` }) : silence;
+  return restarts && ms > 0 ? addBudgets(masterDown, { ms, words: `vrrp_startup_delay ${formatMs(ms)}` }) : masterDown;
 }
 
 /** Returns how long the higher-priority director may take to become master again after it recovers. */
-export function preemption({ vrrp, from, starts, dataPlane, cable }: VrrpFailover): Budget {
-  const elected = electing(vrrp, memberOf(vrrp, from.name).priority, starts);
+export function getPreemptionBudget({
+  vrrp,
+  from,
+  starts: restarts,
+  dataPlane,
+  cable: linkUpDetection,
+}: VrrpFailover): Budget {
+  const elected = getElectionBudget(vrrp, getVrrpMember(vrrp, from.name).priority, restarts);
   const { preemptDelay: ms } = vrrp;
-  const preempts = ms > 0 ? after(elected, { ms, words: `preempt_delay ${formatMs(ms)}` }) : elected;
-  return after(dataPlane?.returns ?? cable, preempts);
+  const preempts = ms > 0 ? addBudgets(elected, { ms, words: `preempt_delay ${formatMs(ms)}` }) : elected;
+  return addBudgets(dataPlane?.returns ?? linkUpDetection, preempts);
 }
 
 /**
@@ -110,29 +147,31 @@ export function preemption({ vrrp, from, starts, dataPlane, cable }: VrrpFailove
  * up to 45 s, delayed for 5 s, then probed three times (arp(7): base_reachable_time, delay_first_probe_time,
  * ucast_solicit).
  */
-const NEIGHBOUR_MS = 53_000;
+const NEIGHBOUR_LIFETIME_MS = 53_000;
 
 /**
  * Returns the allowed outage during failback: the current master yields on the next advert, then clients must learn the
  * new MAC address.
  */
-export function handover(lab: Lab, fault: Fault, instances: readonly VrrpInstance[]): Budget {
+export function getHandoverBudget(lab: Lab, fault: Fault, instances: readonly VrrpInstance[]): Budget {
   const [slowest] = [...instances].sort((a, b) => b.advert + b.refresh - a.advert - a.refresh);
   if (!slowest) return { ms: 0, words: 'recovery should not interrupt traffic' };
   const advert = { ms: slowest.advert, words: `advert interval ${formatMs(slowest.advert)}` };
-  if (!faults[fault.kind].returnsUnaware(fault, lab)) return advert;
+  if (!faultDefinitions[fault.kind].returnsUnaware(fault, lab)) return advert;
   const refreshed = instances.every((v) => v.refresh > 0)
     ? { ms: slowest.refresh, words: `garp_master_refresh ${formatMs(slowest.refresh)}` }
-    : { ms: NEIGHBOUR_MS, words: `neighbour entry lifetime ${formatMs(NEIGHBOUR_MS)}` };
+    : { ms: NEIGHBOUR_LIFETIME_MS, words: `neighbour entry lifetime ${formatMs(NEIGHBOUR_LIFETIME_MS)}` };
   return { ms: advert.ms + refreshed.ms, words: `${advert.words} + ${refreshed.words}` };
 }
 
 /** Returns how long an instance that the fault left without a master may take to elect one. */
-function election(lab: Lab, service: Service, fault: Fault): Budget | undefined {
-  const own = instancesUnder(lab, service);
-  const [budget] = orphanedBy(lab, fault)
-    .filter((v) => own.includes(v))
-    .flatMap((v) => bestOf(v).map(({ priority }) => electing(v, priority, startsAnew(lab, fault, v))))
+function getReelectionBudget(lab: Lab, service: Service, fault: Fault): Budget | undefined {
+  const serviceInstances = getServiceVrrpInstances(lab, service);
+  const [budget] = findMasterlessInstances(lab, fault)
+    .filter((v) => serviceInstances.includes(v))
+    .flatMap((v) =>
+      getPreferredMasters(v).map(({ priority }) => getElectionBudget(v, priority, restartsKeepalived(lab, fault, v))),
+    )
     .sort((a, b) => b.ms - a.ms);
   return budget && { ...budget, words: `master election: ${budget.words}` };
 }
@@ -141,17 +180,18 @@ function election(lab: Lab, service: Service, fault: Fault): Budget | undefined 
  * Returns how long a service may take to recover from a fault that may have taken it down: master election, health
  * checks and routing adjacencies.
  */
-export function regaining(lab: Lab, service: Service, fault: Fault): Budget | undefined {
+export function getServiceRecoveryBudget(lab: Lab, service: Service, fault: Fault): Budget | undefined {
   const { name, health } = service;
-  const domain = domainOf(lab, name);
-  const meets = domain !== undefined && !lab.nodes.some((n) => n.name === fault.node && n.kind === 'realserver');
-  const routes = meets ? after(joining(domain), spreading(domain)) : undefined;
-  const checked = health && {
-    ms: reunionBudget(health),
-    words: `real server recovery ${formatMs(reunionBudget(health))}`,
+  const domain = findRoutingDomain(lab, name);
+  const needsAdjacency =
+    domain !== undefined && !lab.nodes.some((n) => n.name === fault.node && n.kind === 'realserver');
+  const routes = needsAdjacency ? addBudgets(getAdjacencyBudget(domain), getPropagationBudget(domain)) : undefined;
+  const healthRecovery = health && {
+    ms: maxRecoveryAfterPartitionMs(health),
+    words: `real server recovery ${formatMs(maxRecoveryAfterPartitionMs(health))}`,
   };
-  const all = [election(lab, service, fault), checked, routes].flatMap((budget) => budget ?? []);
-  return all.length === 0 ? undefined : all.reduce((sum: Budget, next) => after(sum, next));
+  const budgets = [getReelectionBudget(lab, service, fault), healthRecovery, routes].flatMap((budget) => budget ?? []);
+  return budgets.length === 0 ? undefined : budgets.reduce((sum: Budget, next) => addBudgets(sum, next));
 }
 
 /** Time after which a master announces its addresses again (keepalived.conf(5), garp_master_delay). */
@@ -161,7 +201,7 @@ const GARP_DELAY_MS = 5000;
  * Extends a budget for the case where the yielding director announced the addresses last. Clients then send to it until
  * the new master repeats its announcement.
  */
-export function crossing(budget: Budget, yielding: string): Budget {
+export function extendForAnnouncementRace(budget: Budget, yielding: string): Budget {
   return {
     ms: budget.ms + GARP_DELAY_MS,
     words: `${budget.words} + garp_master_delay ${formatMs(GARP_DELAY_MS)}, because ${yielding} announced the addresses after the new master did`,
@@ -169,51 +209,52 @@ export function crossing(budget: Budget, yielding: string): Budget {
 }
 
 /** Returns how long a split brain takes to develop after a partition, or to resolve after it heals. */
-export function splitting(vrrp: VrrpInstance): Budget {
-  const worst = Math.min(...vrrp.members.map((m) => m.priority));
-  return { ms: masterDownInterval(vrrp, worst), words: masterDownWords(vrrp, worst) };
+export function getSplitBrainBudget(vrrp: VrrpInstance): Budget {
+  const lowestPriority = Math.min(...vrrp.members.map((m) => m.priority));
+  return { ms: masterDownIntervalMs(vrrp, lowestPriority), words: describeMasterDownInterval(vrrp, lowestPriority) };
 }
 
 /** Returns a zero-loss budget if neither the fault nor its recovery may lose a request. */
-export function sparing({ kind }: Fault): Budget | undefined {
-  const words = faults[kind].spares;
-  return words === undefined ? undefined : { ms: 0, words, lossless: true };
+export function getLosslessBudget({ kind }: Fault): Budget | undefined {
+  const description = faultDefinitions[kind].spares;
+  return description === undefined ? undefined : { ms: 0, words: description, lossless: true };
 }
 
 /**
  * Returns the allowed outage while a fault is active. Undefined if the configuration implies no limit (packet loss, CPU
  * starvation); the outage is then only measured.
  */
-export function outageBudget(
+export function getOutageBudget(
   lab: Lab,
   service: Service,
   fault: Fault,
   moves: readonly VrrpFailover[],
 ): Budget | undefined {
-  const spared = sparing(fault);
-  if (spared) return spared;
-  const withdrawals = withdrawalsOf(lab, fault)
+  const lossless = getLosslessBudget(fault);
+  if (lossless) return lossless;
+  const withdrawals = predictWithdrawals(lab, fault)
     .filter((w) => w.domain.services.includes(service.name))
-    .map(withdrawal);
-  const own = instancesUnder(lab, service);
-  const begins = service.suspends ? firstCheck(service) : undefined;
+    .map(getWithdrawalBudget);
+  const serviceInstances = getServiceVrrpInstances(lab, service);
+  const initialCheck = service.suspends ? getFirstHealthCheckBudget(service) : undefined;
   const takeovers = moves
-    .filter((m) => own.includes(m.vrrp))
-    .map((m) => (begins ? after(takeover(m), begins) : takeover(m)));
+    .filter((m) => serviceInstances.includes(m.vrrp))
+    .map((m) => (initialCheck ? addBudgets(getTakeoverBudget(m), initialCheck) : getTakeoverBudget(m)));
   const [slowest] = [...takeovers, ...withdrawals].sort((a, b) => b.ms - a.ms);
-  const real = service.reals.some((r) => r.node === fault.node);
-  if (slowest && real && !sparesServer(service, fault)) {
+  const isRealServer = service.reals.some((r) => r.node === fault.node);
+  if (slowest && isRealServer && !leavesServerUnaffected(service, fault)) {
     // The director is also a real server, so both failures must be detected.
-    const removal = lossBudget(lab, service, fault);
+    const removal = getServerOutageBudget(lab, service, fault);
     return removal && (removal.ms > slowest.ms ? removal : slowest);
   }
   if (slowest) return slowest;
-  if (real) return lossBudget(lab, service, fault);
-  const bystander = lab.vrrp.length > 0 && lab.vrrp.every((v) => bestOf(v).every((m) => m.node !== fault.node));
+  if (isRealServer) return getServerOutageBudget(lab, service, fault);
+  const isBackup =
+    lab.vrrp.length > 0 && lab.vrrp.every((v) => getPreferredMasters(v).every((m) => m.node !== fault.node));
   if (
-    bystander &&
-    orphanedBy(lab, fault).length === 0 &&
-    faults[fault.kind].sparesBackup &&
+    isBackup &&
+    findMasterlessInstances(lab, fault).length === 0 &&
+    faultDefinitions[fault.kind].sparesBackup &&
     lab.vrrp.some((v) => v.members.some((m) => m.node === fault.node))
   )
     return { ms: 0, words: 'a backup carries no traffic' };
@@ -223,58 +264,59 @@ export function outageBudget(
 /**
  * Returns how long health checks may take to remove the affected real server, or undefined if they will not remove it.
  */
-export function removing(lab: Lab, service: Service, fault: Fault): Budget | undefined {
-  const hit = service.reals.some((r) => r.node === fault.node) && !sparesServer(service, fault);
-  const budget = hit ? serverBudget(lab, service, fault) : undefined;
+export function getServerRemovalBudget(lab: Lab, service: Service, fault: Fault): Budget | undefined {
+  const isAffected = service.reals.some((r) => r.node === fault.node) && !leavesServerUnaffected(service, fault);
+  const budget = isAffected ? getFailureDetectionBudget(lab, service, fault) : undefined;
   return budget && budget.ms > 0 ? budget : undefined;
 }
 
 /** Returns the allowed outage for clients of the affected real server, or undefined if there is no limit. */
-function lossBudget(lab: Lab, service: Service, fault: Fault): Budget | undefined {
-  const removal = serverBudget(lab, service, fault);
-  return removal && removal.ms > 0 && keepsDeadClients(lab, service) ? undefined : removal;
+function getServerOutageBudget(lab: Lab, service: Service, fault: Fault): Budget | undefined {
+  const removal = getFailureDetectionBudget(lab, service, fault);
+  return removal && removal.ms > 0 && pinsClientsToDeadServers(lab, service) ? undefined : removal;
 }
 
-function serverBudget(lab: Lab, service: Service, fault: Fault): Budget | undefined {
-  const serving = faults[fault.kind].serving(fault);
+function getFailureDetectionBudget(lab: Lab, service: Service, fault: Fault): Budget | undefined {
+  const serving = faultDefinitions[fault.kind].serving(fault);
   // Whether the test client is among those affected is random.
-  if (serving === 'keeps' && strandsClients(service)) return undefined;
+  if (serving === 'keeps' && dropsClientsWhenDrained(service)) return undefined;
   if (serving === 'keeps') return { ms: 0, words: 'a drained server keeps its connections' };
   const { health } = service;
-  if (!health || (fault.program !== undefined && fault.program !== appOf(service).program)) return undefined;
+  if (!health || (fault.program !== undefined && fault.program !== getServiceApp(service).program)) return undefined;
   // The health check targets a different program, which keeps running.
-  if (fault.program !== undefined && otherAsked(lab, service, fault.node) !== undefined) return undefined;
+  if (fault.program !== undefined && findSeparateHealthProgram(lab, service, fault.node) !== undefined)
+    return undefined;
   // The kernel replies to pings as long as the node and its link are up.
   if (health.probe.kind === 'ping' && serving !== 'silent') return undefined;
   // UDP_CHECK treats silence as success (udp_check_thread in keepalived's check/check_udp.c).
   if (health.probe.kind === 'udp' && serving !== 'refuses') return undefined;
-  if (serving === 'refuses') return refusedBudget(health);
+  if (serving === 'refuses') return getRefusingServerBudget(health);
   // TCP_CHECK passes as long as the kernel accepts connections, and a custom check may do the same.
-  const unseen = serving === 'accepts' && ['tcp', 'custom'].includes(health.probe.kind);
-  if (serving === 'open' || unseen) return undefined;
-  return silentBudget(health);
+  const undetected = serving === 'accepts' && ['tcp', 'custom'].includes(health.probe.kind);
+  if (serving === 'open' || undetected) return undefined;
+  return getSilentServerBudget(health);
 }
 
 /**
  * Returns the allowed outage for a single UDP flow. It exceeds `budget` if the director drops the flow's packets until
  * its connection entry expires. With inhibit, flows stay on the failed server indefinitely.
  */
-export function flowBudget(lab: Lab, service: Service, fault: Fault, budget: Budget): Budget {
+export function getUdpFlowBudget(lab: Lab, service: Service, fault: Fault, budget: Budget): Budget {
   const { health, protocol } = service;
-  const leaves = health !== undefined && service.reals.some((r) => r.node === fault.node) && budget.ms > 0;
-  if (protocol !== 'udp' || !leaves) return budget;
-  const balancers = directors(lab);
-  if (balancers.every((d) => driverOf(d).movesFlows(d)) && !health.inhibit) return budget;
+  const serverIsRemoved = health !== undefined && service.reals.some((r) => r.node === fault.node) && budget.ms > 0;
+  if (protocol !== 'udp' || !serverIsRemoved) return budget;
+  const balancers = getDirectors(lab);
+  if (balancers.every((d) => getDriver(d).movesFlows(d)) && !health.inhibit) return budget;
   if (health.inhibit)
     return { ms: Number.POSITIVE_INFINITY, words: 'with inhibit, the server stays in the table and keeps its flows' };
-  const expiry = Math.max(
+  const expiryMs = Math.max(
     ...balancers.map((d) => {
-      const timeout = lab.timeouts?.udp ?? driverOf(d).timeouts.udp * 1000;
-      return timeout + driverOf(d).forgetsLate(timeout);
+      const timeoutMs = lab.timeouts?.udp ?? getDriver(d).timeouts.udp * 1000;
+      return timeoutMs + getDriver(d).forgetsLate(timeoutMs);
     }),
   );
   return {
-    ms: budget.ms + expiry,
-    words: `${budget.words} + connection entry expiry ${formatMs(expiry)} (expire_nodest_conn is 0)`,
+    ms: budget.ms + expiryMs,
+    words: `${budget.words} + connection entry expiry ${formatMs(expiryMs)} (expire_nodest_conn is 0)`,
   };
 }

@@ -1,21 +1,21 @@
-import { lookBack } from '../checks/adverts.ts';
+import { advertLookbackMs } from '../checks/adverts.ts';
 import type { Testbed } from '../checks/bed.ts';
 import { type CheckSpec, runCheck } from '../checks/check.ts';
-import { lateKeepalived } from '../checks/lateness.ts';
-import { senders } from '../checks/sender.ts';
+import { detectStarvedKeepalived } from '../checks/lateness.ts';
+import { findAdvertSenders } from '../checks/sender.ts';
 import { STALL_MS, type StallCriteria } from '../checks/stalls.ts';
 import { REQUEST_TIMEOUT_MS } from '../checks/traffic.ts';
-import { removalWords, slowScriptWords } from '../drivers/keepalived-words.ts';
+import { findScriptTimeoutMessage, findServerRemovalMessage } from '../drivers/keepalived-words.ts';
 import type { CheckResult, EventSink, Verdict } from '../events.ts';
 import type { CheckExpectation } from '../model/check-summary.ts';
-import { directors, domainOf, instancesUnder } from '../model/lookup.ts';
+import { findRoutingDomain, getDirectors, getServiceVrrpInstances } from '../model/lookup.ts';
 import type { Service } from '../model/service.ts';
-import { lostWords } from '../nodes/frr-words.ts';
+import { findNeighbourDownMessage } from '../nodes/frr-words.ts';
 import { MissedObservationError, ObservationError } from '../plan/hand.ts';
-import { isAsPromised } from './ready.ts';
+import { isServiceHealthy } from './ready.ts';
 
 /** Minimum capture history to retain from before a step. Long advert intervals need more. */
-const BEFORE_MS = 10_000;
+const PACKET_HISTORY_MS = 10_000;
 
 export interface StepOptions {
   readonly title: string;
@@ -28,7 +28,7 @@ export interface StepOptions {
 }
 
 /** A node stalled for this fraction of the time is starved, and its programs run many times slower. */
-const STARVED = 0.05;
+const STARVED_FRACTION = 0.05;
 
 /** Gives a step access to the testbed and collects its results. */
 export class StepContext {
@@ -41,15 +41,15 @@ export class StepContext {
   readonly timed: boolean;
   #began: number;
 
-  constructor(bed: Testbed, emit: EventSink, step: StepOptions, results: CheckResult[]) {
-    this.bed = bed;
+  constructor(testbed: Testbed, emit: EventSink, step: StepOptions, results: CheckResult[]) {
+    this.bed = testbed;
     this.emit = emit;
     this.title = step.title;
     this.slug = step.slug;
     this.bootDeadline = step.bootDeadline;
     this.timed = step.timed;
     this.results = results;
-    this.#began = bed.wire.newest;
+    this.#began = testbed.wire.newest;
     this.#forget();
   }
 
@@ -57,12 +57,12 @@ export class StepContext {
     this.emit({ type: 'wait', lab: this.bed.running.name, text });
   }
 
-  fault(text: string, at: number): void {
-    this.emit({ type: 'fault', lab: this.bed.running.name, text, timeUs: at });
+  fault(text: string, timeUs: number): void {
+    this.emit({ type: 'fault', lab: this.bed.running.name, text, timeUs });
   }
 
-  faultOver(text: string, at: number): void {
-    this.emit({ type: 'fault', lab: this.bed.running.name, text, timeUs: at, healed: true });
+  faultOver(text: string, timeUs: number): void {
+    this.emit({ type: 'fault', lab: this.bed.running.name, text, timeUs, healed: true });
   }
 
   add(result: CheckResult): void {
@@ -78,26 +78,29 @@ export class StepContext {
    */
   async check(
     specs: readonly CheckSpec[],
-    excuse = async (spec: CheckSpec) => (this.timed ? this.stall(spec.excusable) : undefined),
+    findStall = async (spec: CheckSpec) => (this.timed ? this.stall(spec.excusable) : undefined),
   ): Promise<void> {
     const lab = this.bed.running.name;
-    for (const { id, subject, within } of specs) this.emit({ type: 'checking', lab, id, subject, timeoutMs: within });
+    for (const { id, subject, within: timeoutMs } of specs)
+      this.emit({ type: 'checking', lab, id, subject, timeoutMs });
     const running = specs.map((spec) => ({ spec, result: runCheck(spec, this.bed, this.title) }));
     for (const { result } of running) result.catch(() => undefined); // each is awaited below
     for (const { spec, result } of running) {
-      const known = await result;
-      const stall = known.verdict === 'failed' ? await excuse(spec) : undefined;
-      if (stall === undefined) this.add(known);
-      else this.add((await this.#lasting(spec, known)) ?? inconclusive(known, stall));
+      const initial = await result;
+      const stall = initial.verdict === 'failed' ? await findStall(spec) : undefined;
+      if (stall === undefined) this.add(initial);
+      else this.add((await this.#lasting(spec, initial)) ?? markInconclusive(initial, stall));
     }
   }
 
   /** Reruns a failed check and returns the failure if it lasts longer than any stall in this step. */
-  async #lasting(spec: CheckSpec, known: CheckResult): Promise<CheckResult | undefined> {
+  async #lasting(spec: CheckSpec, initial: CheckResult): Promise<CheckResult | undefined> {
     if (!spec.lasting) return undefined;
-    const later = await runCheck(spec, this.bed, this.title);
-    if (later.verdict !== 'failed' || later.ms < spec.within) return undefined;
-    return (await this.stall({ least: spec.within })) === undefined ? { ...later, ms: known.ms + later.ms } : undefined;
+    const repeated = await runCheck(spec, this.bed, this.title);
+    if (repeated.verdict !== 'failed' || repeated.ms < spec.within) return undefined;
+    return (await this.stall({ least: spec.within })) === undefined
+      ? { ...repeated, ms: initial.ms + repeated.ms }
+      : undefined;
   }
 
   /** Starts the next repetition of a repeated step. */
@@ -108,18 +111,21 @@ export class StepContext {
 
   /** Discards packets that this step does not need. Otherwise long scenarios slow to a crawl on slow machines. */
   #forget(): void {
-    const { lab, wire } = this.bed;
-    wire.forget(this.#began - 1000 * Math.max(BEFORE_MS, lookBack(lab)));
+    const { lab, wire: capture } = this.bed;
+    capture.forget(this.#began - 1000 * Math.max(PACKET_HISTORY_MS, advertLookbackMs(lab)));
   }
 
   /**
    * Describes a stalled node or CPU-starved director since this step or repetition began (or since `sinceUs`, if
    * later). Undefined if nothing meets the criteria.
    */
-  async stall({ from = 0, ...asked }: StallCriteria = {}): Promise<string | undefined> {
-    const since = Math.max(this.#began, from);
-    const { least = STALL_MS, atOnce = 0 } = asked;
-    return (await this.bed.stalls.since(since, asked)) ?? lateKeepalived(this.bed, since, Math.max(least, atOnce));
+  async stall({ from: sinceUs = 0, ...thresholds }: StallCriteria = {}): Promise<string | undefined> {
+    const startUs = Math.max(this.#began, sinceUs);
+    const { least: minTotalMs = STALL_MS, atOnce: minSingleStallMs = 0 } = thresholds;
+    return (
+      (await this.bed.stalls.since(startUs, thresholds)) ??
+      detectStarvedKeepalived(this.bed, startUs, Math.max(minTotalMs, minSingleStallMs))
+    );
   }
 
   /**
@@ -128,14 +134,15 @@ export class StepContext {
    * If the service has not recovered, the stall is not the cause. The exception is a check script that keeps timing out
    * on a starved node.
    */
-  async upset(service: Service, since: number): Promise<string | undefined> {
-    const slow = await this.#slowScript(service);
-    if (slow !== undefined) return slow;
-    const stall = await this.stall({ from: since });
+  async upset(service: Service, startUs: number): Promise<string | undefined> {
+    const slowScript = await this.#slowScript(service);
+    if (slowScript !== undefined) return slowScript;
+    const stall = await this.stall({ from: startUs });
     if (stall === undefined) return undefined;
-    const change = await this.#changeOf(service, since);
-    if (change === undefined && !(await this.stall({ from: since, atOnce: REQUEST_TIMEOUT_MS / 2 }))) return undefined;
-    if (!(await isAsPromised(this.bed, service))) return undefined;
+    const change = await this.#changeOf(service, startUs);
+    if (change === undefined && !(await this.stall({ from: startUs, atOnce: REQUEST_TIMEOUT_MS / 2 })))
+      return undefined;
+    if (!(await isServiceHealthy(this.bed, service))) return undefined;
     return change === undefined ? stall : `${change}; ${stall}`;
   }
 
@@ -144,31 +151,34 @@ export class StepContext {
    * server stays out until the script runs again.
    */
   async #slowScript(service: Service): Promise<string | undefined> {
-    const { bed } = this;
+    const { bed: testbed } = this;
     if (service.health?.probe.kind !== 'misc' && service.health?.probe.kind !== 'custom') return undefined;
-    const passed = (bed.wire.newest - this.#began) / 1000;
-    const stall = await this.stall({ least: Math.max(STALL_MS, STARVED * passed) });
+    const elapsedMs = (testbed.wire.newest - this.#began) / 1000;
+    const stall = await this.stall({ least: Math.max(STALL_MS, STARVED_FRACTION * elapsedMs) });
     if (stall === undefined) return undefined;
-    for (const { name } of directors(bed.lab)) {
-      const words = slowScriptWords(await bed.linesSince(name, 0), service);
-      if (words !== undefined) return `${name}: ${words}; ${stall}`;
+    for (const { name } of getDirectors(testbed.lab)) {
+      const description = findScriptTimeoutMessage(await testbed.linesSince(name, 0), service);
+      if (description !== undefined) return `${name}: ${description}; ${stall}`;
     }
     return undefined;
   }
 
   /** Describes any election, real server removal or lost neighbour since `startUs`. */
-  async #changeOf(service: Service, since: number): Promise<string | undefined> {
-    const { lab, wire } = this.bed;
-    const packets = wire.since(since);
-    const rivals = instancesUnder(lab, service).map((vrrp) => senders(lab, vrrp, packets).map((s) => s.node.name));
-    const masters = rivals.find((names) => names.length > 1);
+  async #changeOf(service: Service, startUs: number): Promise<string | undefined> {
+    const { lab, wire: capture } = this.bed;
+    const packets = capture.since(startUs);
+    const mastersByInstance = getServiceVrrpInstances(lab, service).map((vrrp) =>
+      findAdvertSenders(lab, vrrp, packets).map((s) => s.node.name),
+    );
+    const masters = mastersByInstance.find((names) => names.length > 1);
     if (masters) return `${masters.join(' and ')} were master`;
-    const reals = service.health ? service.reals.map((r) => r.address) : [];
-    const domain = domainOf(lab, service.name);
-    for (const name of [...directors(lab).map((d) => d.name), ...(domain?.routers ?? [])]) {
-      const lines = await this.bed.linesSince(name, since);
-      const words = removalWords(lines, reals) ?? (domain && lostWords(lines));
-      if (words !== undefined) return `${name}: ${words}`;
+    const serverAddresses = service.health ? service.reals.map((r) => r.address) : [];
+    const domain = findRoutingDomain(lab, service.name);
+    for (const name of [...getDirectors(lab).map((d) => d.name), ...(domain?.routers ?? [])]) {
+      const lines = await this.bed.linesSince(name, startUs);
+      const description =
+        findServerRemovalMessage(lines, serverAddresses) ?? (domain && findNeighbourDownMessage(lines));
+      if (description !== undefined) return `${name}: ${description}`;
     }
     return undefined;
   }
@@ -177,8 +187,8 @@ export class StepContext {
   report(
     { id, subject, expected: promised }: CheckExpectation,
     verdict: Verdict,
-    seen: string,
-    more: Partial<Pick<CheckResult, 'evidence' | 'metrics' | 'ms' | 'stalled'>> = {},
+    actual: string,
+    details: Partial<Pick<CheckResult, 'evidence' | 'metrics' | 'ms' | 'stalled'>> = {},
   ): void {
     this.add({
       id,
@@ -186,11 +196,11 @@ export class StepContext {
       step: this.title,
       verdict,
       expected: promised,
-      actual: seen,
-      evidence: more.evidence ?? [],
-      ms: more.ms ?? 0,
-      ...(more.metrics ? { metrics: more.metrics } : {}),
-      ...(more.stalled ? { stalled: more.stalled } : {}),
+      actual,
+      evidence: details.evidence ?? [],
+      ms: details.ms ?? 0,
+      ...(details.metrics ? { metrics: details.metrics } : {}),
+      ...(details.stalled ? { stalled: details.stalled } : {}),
     });
   }
 
@@ -199,35 +209,35 @@ export class StepContext {
    * throws an ObservationError, the remaining checks are reported as inconclusive and the error is returned.
    * @throws Error if a result is undeclared or missing, which is a bug.
    */
-  async part(announced: readonly CheckExpectation[], work: () => Promise<void>): Promise<ObservationError | undefined> {
-    const from = this.results.length;
-    let trouble: ObservationError | undefined;
+  async part(declared: readonly CheckExpectation[], work: () => Promise<void>): Promise<ObservationError | undefined> {
+    const firstIndex = this.results.length;
+    let observationError: ObservationError | undefined;
     try {
       await work();
     } catch (error) {
       if (!(error instanceof ObservationError)) throw error;
-      trouble = error;
+      observationError = error;
     }
-    const open = [...announced];
-    for (const { id, subject } of this.results.slice(from)) {
-      const at = open.findIndex((p) => p.id === id && p.subject === subject);
-      if (at < 0) throw new Error(`step "${this.title}" reported undeclared check ${id} for ${subject}`);
-      open.splice(at, 1);
+    const pending = [...declared];
+    for (const { id, subject } of this.results.slice(firstIndex)) {
+      const index = pending.findIndex((p) => p.id === id && p.subject === subject);
+      if (index < 0) throw new Error(`step "${this.title}" reported undeclared check ${id} for ${subject}`);
+      pending.splice(index, 1);
     }
-    const [first] = open;
-    if (first && !trouble)
+    const [first] = pending;
+    if (first && !observationError)
       throw new Error(`step "${this.title}" declared check ${first.id} for ${first.subject} but reported no result`);
-    for (const promised of open)
+    for (const expectation of pending)
       this.report(
-        promised,
+        expectation,
         'inconclusive',
-        trouble?.message ?? '',
-        trouble instanceof MissedObservationError ? { stalled: true } : {},
+        observationError?.message ?? '',
+        observationError instanceof MissedObservationError ? { stalled: true } : {},
       );
-    return trouble;
+    return observationError;
   }
 }
 
-function inconclusive(known: CheckResult, stall: string): CheckResult {
-  return { ...known, verdict: 'inconclusive', actual: `${known.actual}; ${stall}`, stalled: true };
+function markInconclusive(initial: CheckResult, stall: string): CheckResult {
+  return { ...initial, verdict: 'inconclusive', actual: `${initial.actual}; ${stall}`, stalled: true };
 }

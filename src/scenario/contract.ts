@@ -1,82 +1,91 @@
-import { masterSettles } from '../checks/adverts.ts';
-import { promisedBy } from '../checks/check.ts';
-import { neighbourChecks, standingChecks, type TrafficSender, trafficChecks, trials } from '../checks/contract.ts';
-import { toEveryServer } from '../checks/reach.ts';
-import { routesSettle } from '../checks/routes.ts';
-import { drive } from '../checks/traffic.ts';
+import { waitForSoleMaster } from '../checks/adverts.ts';
+import { toCheckExpectation } from '../checks/check.ts';
+import {
+  buildIsolatedChecks,
+  buildNeighbourChecks,
+  buildStaticChecks,
+  buildTrafficChecks,
+  type TrafficSender,
+} from '../checks/contract.ts';
+import { sendToEveryServer } from '../checks/reach.ts';
+import { waitForRoutes } from '../checks/routes.ts';
+import { sendBatch } from '../checks/traffic.ts';
 import type { CheckExpectation } from '../model/check-summary.ts';
 import type { Lab } from '../model/lab.ts';
-import { domainOf, instancesUnder, serviceOf } from '../model/lookup.ts';
+import { findRoutingDomain, getService, getServiceVrrpInstances } from '../model/lookup.ts';
 import type { StepContext } from './context.ts';
-import { serversListen, serviceAnswers } from './ready.ts';
+import { waitForServersListening, waitForServiceResponse } from './ready.ts';
 import type { StepHandler, StepOf } from './step.ts';
 
 /** A placeholder traffic source for checks that are only listed, never run. */
-export const unasked = () => Promise.reject(new Error('cannot send traffic while listing checks'));
-const ANNOUNCED: TrafficSender = { toEvery: unasked, again: unasked, more: unasked, from: 0 };
+export const rejectTraffic = () => Promise.reject(new Error('cannot send traffic while listing checks'));
+const NO_TRAFFIC: TrafficSender = { toEvery: rejectTraffic, again: rejectTraffic, more: rejectTraffic, from: 0 };
 
-function contractPromises(lab: Lab, name: string): readonly CheckExpectation[] {
-  const service = serviceOf(lab, name);
+function declareContractChecks(lab: Lab, name: string): readonly CheckExpectation[] {
+  const service = getService(lab, name);
   return [
-    ...standingChecks(lab, service),
-    ...neighbourChecks(lab, service),
-    ...trials(lab, service),
-    ...trafficChecks(lab, service, ANNOUNCED),
-  ].map(promisedBy);
+    ...buildStaticChecks(lab, service),
+    ...buildNeighbourChecks(lab, service),
+    ...buildIsolatedChecks(lab, service),
+    ...buildTrafficChecks(lab, service, NO_TRAFFIC),
+  ].map(toCheckExpectation);
 }
 
 /** Verifies from captured traffic that a service behaves as its forwarding mode requires. */
-async function contractStep(context: StepContext, name: string): Promise<void> {
-  const { bed } = context;
-  const service = serviceOf(bed.lab, name);
+async function runContractStep(context: StepContext, name: string): Promise<void> {
+  const { bed: testbed } = context;
+  const service = getService(testbed.lab, name);
   // Concurrent checks share one stall lookup, triggered by the first failure.
-  const upset = () => {
-    const since = bed.wire.newest;
-    let known: Promise<string | undefined> | undefined;
+  const createStallFinder = () => {
+    const startUs = testbed.wire.newest;
+    let cached: Promise<string | undefined> | undefined;
     return () => {
-      known ??= context.upset(service, since);
-      return known;
+      cached ??= context.upset(service, startUs);
+      return cached;
     };
   };
   context.wait('a master to be elected and the tables to match the lab file');
-  const domain = domainOf(bed.lab, service.name);
+  const domain = findRoutingDomain(testbed.lab, service.name);
   const settled = Promise.all([
-    ...instancesUnder(bed.lab, service).map((vrrp) => masterSettles(bed, vrrp)),
+    ...getServiceVrrpInstances(testbed.lab, service).map((vrrp) => waitForSoleMaster(testbed, vrrp)),
     // In a newly started lab, routing daemons may still be discovering their neighbours.
-    ...(domain ? [routesSettle(bed, domain)] : []),
+    ...(domain ? [waitForRoutes(testbed, domain)] : []),
   ]);
   // A health check that runs before its server is listening removes the server, so wait before reading the tables. If
   // only the master runs health checks, wait for the election too.
-  const meaningful = Promise.all([serversListen(bed, service), service.suspends || domain ? settled : undefined]);
+  const tablesReady = Promise.all([
+    waitForServersListening(testbed, service),
+    service.suspends || domain ? settled : undefined,
+  ]);
   await Promise.all([
-    bed.stalls.watch(), // a stalled node makes others retransmit
-    meaningful.then(() => context.check(standingChecks(bed.lab, service), upset())),
+    testbed.stalls.watch(), // a stalled node makes others retransmit
+    tablesReady.then(() => context.check(buildStaticChecks(testbed.lab, service), createStallFinder())),
     settled,
   ]);
   context.wait('ARP and neighbour discovery replies');
-  await context.check(neighbourChecks(bed.lab, service));
+  await context.check(buildNeighbourChecks(testbed.lab, service));
   context.wait('traffic');
-  const from = bed.wire.newest;
+  const trafficStartUs = testbed.wire.newest;
   // These need unmodified tables, so they run first. Reaching every server may temporarily remove some.
-  const alone = trials(bed.lab, service);
-  if (alone.length > 0) await serviceAnswers(bed, service);
-  for (const trial of alone) await context.check([trial], upset());
-  const send: TrafficSender = {
+  const isolatedChecks = buildIsolatedChecks(testbed.lab, service);
+  if (isolatedChecks.length > 0) await waitForServiceResponse(testbed, service);
+  for (const check of isolatedChecks) await context.check([check], createStallFinder());
+  const sender: TrafficSender = {
     toEvery: async () => {
       // While a stalled director rejoins its routers, connections move between directors and are reset.
-      if (domain) await routesSettle(bed, domain);
-      return toEveryServer(bed, service, context.slug);
+      if (domain) await waitForRoutes(testbed, domain);
+      return sendToEveryServer(testbed, service, context.slug);
     },
-    again: () => drive(bed, service, `${context.slug}-again`),
-    more: (count) => drive(bed, service, `${context.slug}-more`, { count }),
-    from,
+    again: () => sendBatch(testbed, service, `${context.slug}-again`),
+    more: (count) => sendBatch(testbed, service, `${context.slug}-more`, { count }),
+    from: trafficStartUs,
   };
-  await context.check(trafficChecks(bed.lab, service, send), upset());
+  await context.check(buildTrafficChecks(testbed.lab, service, sender), createStallFinder());
 }
 
-export const contract: StepHandler<StepOf<'contract'>> = {
+export const contractStepHandler: StepHandler<StepOf<'contract'>> = {
   timed: false,
   title: (_lab, { service }) => `${service} forwards traffic correctly`,
-  promises: (lab, { service }) => contractPromises(lab, service),
-  run: (context, { service }) => contractStep(context, service),
+  promises: (lab, { service }) => declareContractChecks(lab, service),
+  run: (context, { service }) => runContractStep(context, service),
 };

@@ -1,103 +1,113 @@
 import type { Testbed } from '../checks/bed.ts';
-import { type CheckSpec, promisedBy } from '../checks/check.ts';
-import { tally } from '../checks/path.ts';
-import { ask } from '../checks/traffic.ts';
-import { driverOf } from '../drivers/index.ts';
-import { cutOf } from '../faults/link-effects.ts';
-import { movesOf, withdrawalsOf } from '../faults/moves.ts';
-import { heal, inject } from '../faults/standing.ts';
+import { type CheckSpec, toCheckExpectation } from '../checks/check.ts';
+import { formatTally } from '../checks/path.ts';
+import { sendRequests } from '../checks/traffic.ts';
+import { getDriver } from '../drivers/index.ts';
+import { createCutFault } from '../faults/link-effects.ts';
+import { predictFailovers, predictWithdrawals } from '../faults/moves.ts';
+import { healFault, injectFault } from '../faults/standing.ts';
 import type { CheckExpectation } from '../model/check-summary.ts';
 import type { Lab } from '../model/lab.ts';
-import { nodeOf, serviceOf } from '../model/lookup.ts';
+import { getNode, getService } from '../model/lookup.ts';
 import type { Device, LabNode } from '../model/node.ts';
 import type { Service } from '../model/service.ts';
 import type { Step } from '../model/step.ts';
 import { formatMs } from '../net/duration.ts';
-import { takeover, withdrawal } from './budget.ts';
+import { getTakeoverBudget, getWithdrawalBudget } from './budget.ts';
 import type { StepContext } from './context.ts';
 import type { StepHandler, StepOf } from './step.ts';
 
 /** A bond stops using a dead link after three missed LACP messages, sent once a second. */
-const LEAVE_MS = 3000;
+const BOND_FAILOVER_MS = 3000;
 
 /** Returns how long a service may take to fail over to another bond member, director or route. */
-function leaving(lab: Lab, { node, links }: CutStep): number {
-  const cuts = links.map((link) => cutOf(node, link));
-  const others = cuts.flatMap((c) => [...movesOf(lab, c).map(takeover), ...withdrawalsOf(lab, c).map(withdrawal)]);
-  return Math.max(LEAVE_MS, ...others.map((budget) => Math.ceil(budget.ms)));
+function maxRerouteMs(lab: Lab, { node, links }: CutStep): number {
+  const cuts = links.map((link) => createCutFault(node, link));
+  const budgets = cuts.flatMap((c) => [
+    ...predictFailovers(lab, c).map(getTakeoverBudget),
+    ...predictWithdrawals(lab, c).map(getWithdrawalBudget),
+  ]);
+  return Math.max(BOND_FAILOVER_MS, ...budgets.map((budget) => Math.ceil(budget.ms)));
 }
 
 /** Time allowed for a restored link to get carrier, negotiate with its peer and carry traffic. */
 const REJOIN_MS = 6000;
 const MARGIN_MS = 1000;
 /** The connections made in each poll. They must all succeed or all fail. */
-const ASKS = 10;
-const ASK_MS = 300;
+const REQUEST_COUNT = 10;
+const REQUEST_TIMEOUT_MS = 300;
 
 type CutStep = Step & { kind: 'cut' };
 type Bond = Extract<Device, { kind: 'bond' }>;
 
-function named({ links, node }: CutStep): string {
+function describeLinks({ links, node }: CutStep): string {
   return `${links.join(' and ')} on ${node}`;
 }
 
-function cutPromises(lab: Lab, step: CutStep): readonly CheckExpectation[] {
-  return [whileCut(lab, step), onceMended(lab, step)].map(promisedBy);
+function declareCutChecks(lab: Lab, step: CutStep): readonly CheckExpectation[] {
+  return [buildCheckWhileCut(lab, step), buildCheckAfterRestore(lab, step)].map(toCheckExpectation);
 }
 
-function whileCut(lab: Lab, step: CutStep): CheckSpec {
-  const service = serviceOf(lab, step.service);
-  const when = `with ${named(step)} cut`;
-  const leave = leaving(lab, step);
-  return step.answers ? answering(service, 'cut.responds', when, leave) : silent(service, when, leave);
+function buildCheckWhileCut(lab: Lab, step: CutStep): CheckSpec {
+  const service = getService(lab, step.service);
+  const condition = `with ${describeLinks(step)} cut`;
+  const rerouteMs = maxRerouteMs(lab, step);
+  return step.answers
+    ? buildAvailableCheck(service, 'cut.responds', condition, rerouteMs)
+    : buildUnavailableCheck(service, condition, rerouteMs);
 }
 
-function onceMended(lab: Lab, step: CutStep): CheckSpec {
-  return mended(serviceOf(lab, step.service), nodeOf(lab, step.node), step.links, `with ${named(step)} restored`);
+function buildCheckAfterRestore(lab: Lab, step: CutStep): CheckSpec {
+  return buildRecoveryCheck(
+    getService(lab, step.service),
+    getNode(lab, step.node),
+    step.links,
+    `with ${describeLinks(step)} restored`,
+  );
 }
 
 /**
  * Cuts links of a node, checks that the service stays up or goes down as expected, then restores them and checks that
  * it recovers.
  */
-async function cutStep(context: StepContext, step: CutStep): Promise<void> {
-  const { bed } = context;
-  const cuts = step.links.map((link) => cutOf(step.node, link));
-  let at = 0;
-  for (const cut of cuts) at = await inject(bed, cut);
-  context.fault(`${named(step)} cut`, at);
+async function runCutStep(context: StepContext, step: CutStep): Promise<void> {
+  const { bed: testbed } = context;
+  const cuts = step.links.map((link) => createCutFault(step.node, link));
+  let timeUs = 0;
+  for (const cut of cuts) timeUs = await injectFault(testbed, cut);
+  context.fault(`${describeLinks(step)} cut`, timeUs);
   context.wait(step.answers ? 'the bond to stop using the cut link' : 'the service to stop responding');
   try {
-    await context.check([whileCut(bed.lab, step)]);
+    await context.check([buildCheckWhileCut(testbed.lab, step)]);
   } finally {
-    for (const cut of cuts) at = await heal(bed, cut, context.bootDeadline);
-    context.faultOver(`${named(step)} restored`, at);
+    for (const cut of cuts) timeUs = await healFault(testbed, cut, context.bootDeadline);
+    context.faultOver(`${describeLinks(step)} restored`, timeUs);
   }
   context.wait('the service to respond');
-  await context.check([onceMended(bed.lab, step)]);
+  await context.check([buildCheckAfterRestore(testbed.lab, step)]);
 }
 
 /**
  * Checks that the service responds and that LACP bonds use the restored link, so that a later step can safely cut the
  * other one.
  */
-function mended(service: Service, node: LabNode, links: readonly string[], when: string): CheckSpec {
-  const cards = node.interfaces.filter((i) => links.includes(i.segment)).map((i) => i.name);
+function buildRecoveryCheck(service: Service, node: LabNode, links: readonly string[], condition: string): CheckSpec {
+  const interfaces = node.interfaces.filter((i) => links.includes(i.segment)).map((i) => i.name);
   const bonds = node.devices.filter(
-    (d): d is Bond => d.kind === 'bond' && d.mode === 4 && d.over.some((o) => cards.includes(o)),
+    (d): d is Bond => d.kind === 'bond' && d.mode === 4 && d.over.some((o) => interfaces.includes(o)),
   );
-  const plain = answering(service, 'cut.restored', when, REJOIN_MS);
+  const baseCheck = buildAvailableCheck(service, 'cut.restored', condition, REJOIN_MS);
   return {
-    ...plain,
-    promise: `${plain.promise}${bonds.length > 0 ? `, and all members of ${bonds.map((b) => b.name).join(', ')} are active` : ''}`,
-    look: async (bed) => {
-      const broken: string[] = [];
-      for (const bond of bonds) if (!(await isWhole(bed, node, bond))) broken.push(bond.name);
-      const seen = await plain.look(bed);
+    ...baseCheck,
+    promise: `${baseCheck.promise}${bonds.length > 0 ? `, and all members of ${bonds.map((b) => b.name).join(', ')} are active` : ''}`,
+    look: async (testbed) => {
+      const degraded: string[] = [];
+      for (const bond of bonds) if (!(await isBondComplete(testbed, node, bond))) degraded.push(bond.name);
+      const observation = await baseCheck.look(testbed);
       return {
-        ...seen,
-        ok: seen.ok && broken.length === 0,
-        seen: `${seen.seen}${broken.map((b) => `, ${b} still has inactive members`).join('')}`,
+        ...observation,
+        ok: observation.ok && degraded.length === 0,
+        seen: `${observation.seen}${degraded.map((b) => `, ${b} still has inactive members`).join('')}`,
       };
     },
   };
@@ -107,87 +117,87 @@ function mended(service: Service, node: LabNode, links: readonly string[], when:
  * Returns whether both ends of every member link are collecting and distributing (LACP port state 63). A DPDK bond is
  * inspected from its peer's kernel, and may be in state 61 because DPDK requests the slow LACP rate.
  */
-async function isWhole(bed: Testbed, node: LabNode, bond: Bond): Promise<boolean> {
-  const own = inKernel(bed.lab, node);
-  const seen = own ? { node, bond } : partnerOf(bed.lab, node, bond);
-  const text = await bed.run(seen.node.name, ['cat', `/proc/net/bonding/${seen.bond.name}`]);
-  const ends = (state: RegExp) => (text.match(state) ?? []).length;
-  const [fast, slow] = [ends(/port state: 63$/gm), own ? 0 : ends(/port state: 61$/gm)];
-  const slaves = bond.over.length;
-  return fast >= slaves && fast + slow === 2 * slaves;
+async function isBondComplete(testbed: Testbed, node: LabNode, bond: Bond): Promise<boolean> {
+  const isKernelBond = usesKernelDevices(testbed.lab, node);
+  const inspected = isKernelBond ? { node, bond } : findPeerBond(testbed.lab, node, bond);
+  const text = await testbed.run(inspected.node.name, ['cat', `/proc/net/bonding/${inspected.bond.name}`]);
+  const countPorts = (state: RegExp) => (text.match(state) ?? []).length;
+  const [fast, slow] = [countPorts(/port state: 63$/gm), isKernelBond ? 0 : countPorts(/port state: 61$/gm)];
+  const memberCount = bond.over.length;
+  return fast >= memberCount && fast + slow === 2 * memberCount;
 }
 
-function inKernel(lab: Lab, node: LabNode): boolean {
-  return node.driver === undefined || driverOf(node).stack(lab, node).devices;
+function usesKernelDevices(lab: Lab, node: LabNode): boolean {
+  return node.driver === undefined || getDriver(node).stack(lab, node).devices;
 }
 
 /** Returns the bond at the other end of the links, or the bond itself if there is none. */
-function partnerOf(lab: Lab, node: LabNode, bond: Bond): { readonly node: LabNode; readonly bond: Bond } {
-  const wires = (of: LabNode, { over }: Bond) =>
-    of.interfaces
-      .flatMap((card) => (over.includes(card.name) ? card.segment : []))
+function findPeerBond(lab: Lab, node: LabNode, bond: Bond): { readonly node: LabNode; readonly bond: Bond } {
+  const getSegmentKey = (owner: LabNode, { over }: Bond) =>
+    owner.interfaces
+      .flatMap((iface) => (over.includes(iface.name) ? iface.segment : []))
       .sort()
       .join();
   const others = lab.nodes.filter((other) => other !== node);
-  const ends = others.flatMap((other) =>
+  const peers = others.flatMap((other) =>
     other.devices.flatMap((d) =>
-      d.kind === 'bond' && wires(other, d) === wires(node, bond) ? { node: other, bond: d } : [],
+      d.kind === 'bond' && getSegmentKey(other, d) === getSegmentKey(node, bond) ? { node: other, bond: d } : [],
     ),
   );
-  return ends[0] ?? { node, bond };
+  return peers[0] ?? { node, bond };
 }
 
-function answering(service: Service, id: string, when: string, budget: number): CheckSpec {
+function buildAvailableCheck(service: Service, id: string, condition: string, budgetMs: number): CheckSpec {
   return {
     id,
     subject: service.name,
-    promise: `${when}, all ${ASKS} connections succeed within ${formatMs(budget)}, margin ${formatMs(MARGIN_MS)}`,
-    within: budget + MARGIN_MS,
+    promise: `${condition}, all ${REQUEST_COUNT} connections succeed within ${formatMs(budgetMs)}, margin ${formatMs(MARGIN_MS)}`,
+    within: budgetMs + MARGIN_MS,
     every: 50,
     lasting: true,
-    look: async (bed) => {
-      const { ok, words } = await look(bed, service);
-      return { ok: ok === ASKS, seen: words };
+    look: async (testbed) => {
+      const { ok: successCount, words: description } = await probeService(testbed, service);
+      return { ok: successCount === REQUEST_COUNT, seen: description };
     },
   };
 }
 
 /** Checks that the service is still down after it has had time to fail over to another path. */
-function silent(service: Service, when: string, leave: number): CheckSpec {
-  const began = performance.now();
+function buildUnavailableCheck(service: Service, condition: string, rerouteMs: number): CheckSpec {
+  const startMs = performance.now();
   return {
     id: 'cut.unreachable',
     subject: service.name,
-    promise: `${when}, all connections fail, even after ${formatMs(leave)}`,
-    within: leave + MARGIN_MS,
+    promise: `${condition}, all connections fail, even after ${formatMs(rerouteMs)}`,
+    within: rerouteMs + MARGIN_MS,
     every: 50,
     // A stall cannot explain a response over a cut link.
     excusable: { least: Number.POSITIVE_INFINITY },
-    look: async (bed) => {
-      const late = performance.now() - began >= leave;
-      const { ok, words } = await look(bed, service);
-      return { ok: late && ok === 0, final: late, seen: words };
+    look: async (testbed) => {
+      const waitedEnough = performance.now() - startMs >= rerouteMs;
+      const { ok: successCount, words: description } = await probeService(testbed, service);
+      return { ok: waitedEnough && successCount === 0, final: waitedEnough, seen: description };
     },
   };
 }
 
-async function look(bed: Testbed, service: Service): Promise<{ ok: number; words: string }> {
-  const requests = await ask(bed, service, { count: ASKS, timeout: ASK_MS });
-  const answered = requests.filter((r) => r.status === 200);
+async function probeService(testbed: Testbed, service: Service): Promise<{ ok: number; words: string }> {
+  const requests = await sendRequests(testbed, service, { count: REQUEST_COUNT, timeout: REQUEST_TIMEOUT_MS });
+  const successful = requests.filter((r) => r.status === 200);
   return {
-    ok: answered.length,
+    ok: successful.length,
     words:
-      answered.length > 0
-        ? `${answered.length} of ${requests.length} requests succeeded (${tally(answered.map((r) => r.server))})`
+      successful.length > 0
+        ? `${successful.length} of ${requests.length} requests succeeded (${formatTally(successful.map((r) => r.server))})`
         : `0 of ${requests.length} requests succeeded`,
   };
 }
 
 /** Temporarily cuts links of a node. */
-export const cut: StepHandler<StepOf<'cut'>> = {
+export const cutStepHandler: StepHandler<StepOf<'cut'>> = {
   timed: true,
   title: (_lab, step) =>
     `${step.service} ${step.answers ? 'stays available' : 'goes down'} when ${step.node} is disconnected from ${step.links.join(' and ')}`,
-  promises: (lab, step) => cutPromises(lab, step),
-  run: (context, step) => cutStep(context, step),
+  promises: (lab, step) => declareCutChecks(lab, step),
+  run: (context, step) => runCutStep(context, step),
 };

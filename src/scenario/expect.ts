@@ -1,56 +1,56 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { mastersCheck, namesIn, whyNotMaster } from '../checks/adverts.ts';
+import { createMastersObserver, diagnoseElection, getVrrpMemberNames } from '../checks/adverts.ts';
 import type { Testbed } from '../checks/bed.ts';
 import type { CheckSpec } from '../checks/check.ts';
-import { checkersOf } from '../checks/health.ts';
-import { withAddresses } from '../checks/many.ts';
+import { getHealthCheckingDirectors } from '../checks/health.ts';
+import { withExtraClientAddresses } from '../checks/many.ts';
 import type { Observation } from '../checks/observation.ts';
-import { tally } from '../checks/path.ts';
-import { differenceOf, printedLines } from '../checks/printed.ts';
+import { formatTally } from '../checks/path.ts';
+import { diffOutputLines, normalizeOutputLines } from '../checks/printed.ts';
 import type { RequestResult } from '../checks/requests.ts';
-import { weightsOf } from '../checks/table.ts';
-import { ask } from '../checks/traffic.ts';
-import { partsOf } from '../lab/real-key.ts';
-import { matches } from '../matches.ts';
+import { readServerWeights } from '../checks/table.ts';
+import { sendRequests } from '../checks/traffic.ts';
+import { parseRealServerKey } from '../lab/real-key.ts';
+import { matchWithTimeout } from '../matches.ts';
 import type { Lab } from '../model/lab.ts';
-import { realName, serviceOf } from '../model/lookup.ts';
+import { getRealServerName, getService } from '../model/lookup.ts';
 import type { DocumentedOutput, Expectation, RequestSources, RunCommand } from '../model/step.ts';
 import { formatMs } from '../net/duration.ts';
 import { ok, unreachable } from '../result.ts';
-import { asWritten } from '../shell.ts';
+import { userShellCommand } from '../shell.ts';
 
 /** Number of connections per poll. */
-const ASKS = 6;
-const ASK_MS = 800; // below TCP's 1 s initial retransmission, so a request either succeeds first time or is lost
-const SHOWN = 200;
+const REQUEST_COUNT = 6;
+const REQUEST_TIMEOUT_MS = 800; // below TCP's 1 s initial retransmission, so a request either succeeds first time or is lost
+const MAX_OUTPUT_CHARS = 200;
 
 /** Describes an expectation, without its timeout and duration. */
-export function expectationWords(lab: Lab, e: Expectation): string {
-  switch (e.kind) {
+export function describeExpectation(lab: Lab, expectation: Expectation): string {
+  switch (expectation.kind) {
     case 'master':
-      return `${e.nodes.join(' and ')} ${e.nodes.length > 1 ? 'are masters' : 'is master'} of ${instancesOf(lab, e).join(' and ')}`;
+      return `${expectation.nodes.join(' and ')} ${expectation.nodes.length > 1 ? 'are masters' : 'is master'} of ${getInstanceNames(lab, expectation).join(' and ')}`;
     case 'responds':
-      return `${e.service} responds${askersWords(lab, e)}${e.by.length > 0 ? `, served only by ${e.by.join(' and ')}` : ''}`;
+      return `${expectation.service} responds${describeRequestSources(lab, expectation)}${expectation.by.length > 0 ? `, served only by ${expectation.by.join(' and ')}` : ''}`;
     case 'unreachable':
-      return `${e.service} does not respond`;
+      return `${expectation.service} does not respond`;
     case 'weight':
-      return e.weight === 'none'
-        ? `${e.node} is not in the table of ${e.service}`
-        : `${e.node} has weight ${e.weight} in ${e.service}`;
+      return expectation.weight === 'none'
+        ? `${expectation.node} is not in the table of ${expectation.service}`
+        : `${expectation.node} has weight ${expectation.weight} in ${expectation.service}`;
     case 'run':
-      return e.run.title;
+      return expectation.run.title;
     case 'output':
-      return `the output of \`${e.shown.command}\` on ${e.shown.node} matches ${e.shown.file}`;
+      return `the output of \`${expectation.shown.command}\` on ${expectation.shown.node} matches ${expectation.shown.file}`;
     default:
-      return unreachable(e);
+      return unreachable(expectation);
   }
 }
 
 /** Describes the request sources, or returns an empty string for the default client. */
-function askersWords(lab: Lab, e: Expectation & { kind: 'responds' }): string {
-  if (e.from === undefined) return '';
-  if (e.from !== 'one-port') return ` to ${e.from} client addresses`;
-  return ` to datagrams from one port${askingOf(lab, e).one ? ' using a single real server' : ''}`;
+function describeRequestSources(lab: Lab, expectation: Expectation & { kind: 'responds' }): string {
+  if (expectation.from === undefined) return '';
+  if (expectation.from !== 'one-port') return ` to ${expectation.from} client addresses`;
+  return ` to datagrams from one port${getRequestPlan(lab, expectation).one ? ' using a single real server' : ''}`;
 }
 
 type ServiceExpectation = Expectation & { kind: 'responds' | 'unreachable' };
@@ -59,77 +59,88 @@ type ServiceExpectation = Expectation & { kind: 'responds' | 'unreachable' };
  * Returns the sources and number of requests per poll, and whether a single real server must handle them. IPVS treats
  * all datagrams from one port as one connection unless one-packet scheduling is on.
  */
-function askingOf(lab: Lab, e: ServiceExpectation): { from: RequestSources | undefined; count: number; one: boolean } {
-  const from = e.kind === 'responds' ? e.from : undefined;
+function getRequestPlan(
+  lab: Lab,
+  expectation: ServiceExpectation,
+): { from: RequestSources | undefined; count: number; one: boolean } {
+  const from = expectation.kind === 'responds' ? expectation.from : undefined;
   return {
     from,
-    count: typeof from === 'number' ? from : ASKS,
-    one: from === 'one-port' && !serviceOf(lab, e.service).ops,
+    count: typeof from === 'number' ? from : REQUEST_COUNT,
+    one: from === 'one-port' && !getService(lab, expectation.service).ops,
   };
 }
 
-async function askAs(bed: Testbed, e: ServiceExpectation): Promise<readonly RequestResult[]> {
-  const service = serviceOf(bed.lab, e.service);
-  const { from, count } = askingOf(bed.lab, e);
-  const asking = { count, timeout: ASK_MS, onePort: from === 'one-port' };
-  if (typeof from !== 'number') return ask(bed, service, asking);
-  return withAddresses(bed, service, count, (sources) => ask(bed, service, { ...asking, sources }));
+async function sendPlannedRequests(
+  testbed: Testbed,
+  expectation: ServiceExpectation,
+): Promise<readonly RequestResult[]> {
+  const service = getService(testbed.lab, expectation.service);
+  const { from, count } = getRequestPlan(testbed.lab, expectation);
+  const options = { count, timeout: REQUEST_TIMEOUT_MS, onePort: from === 'one-port' };
+  if (typeof from !== 'number') return sendRequests(testbed, service, options);
+  return withExtraClientAddresses(testbed, service, count, (sources) =>
+    sendRequests(testbed, service, { ...options, sources }),
+  );
 }
 
-function instancesOf(lab: Lab, e: Expectation & { kind: 'master' }): string[] {
-  return lab.vrrp.map((v) => v.name).filter((name) => e.instance === undefined || e.instance === name);
+function getInstanceNames(lab: Lab, expectation: Expectation & { kind: 'master' }): string[] {
+  return lab.vrrp
+    .map((v) => v.name)
+    .filter((name) => expectation.instance === undefined || expectation.instance === name);
 }
 
 /**
  * Builds a check that polls until the expectation is met, then verifies that it stays met for the required duration.
  */
-export function expectationCheck(lab: Lab, e: Expectation, slug: string): CheckSpec {
-  const { id, subject, promise, look, why } = observable(lab, e, slug);
-  const within = e.within > 0 ? ` within ${formatMs(e.within)}` : '';
-  const lasts = e.lasts > 0 ? `, for ${formatMs(e.lasts)}` : '';
+export function buildExpectationCheck(lab: Lab, expectation: Expectation, slug: string): CheckSpec {
+  const { id, subject, promise: expected, look, why: diagnose } = createObserver(lab, expectation, slug);
+  const timeoutText = expectation.within > 0 ? ` within ${formatMs(expectation.within)}` : '';
+  const durationText = expectation.lasts > 0 ? `, for ${formatMs(expectation.lasts)}` : '';
   return {
     id,
     subject,
-    promise: `${promise}${within}${lasts}`,
-    within: e.within,
-    every: e.every,
-    lasting: e.within > 0,
-    ...(why ? { why } : {}),
-    look: async (bed) => {
-      const began = performance.now();
-      let seen = await look(bed);
-      if (!seen.ok) return seen;
-      while (performance.now() - began < e.lasts) {
-        await delay(e.every, undefined, { signal: bed.signal });
-        seen = await look(bed);
-        if (!seen.ok) return { ...seen, final: true, seen: `${seen.seen} (the expectation was met at first)` };
+    promise: `${expected}${timeoutText}${durationText}`,
+    within: expectation.within,
+    every: expectation.every,
+    lasting: expectation.within > 0,
+    ...(diagnose ? { why: diagnose } : {}),
+    look: async (testbed) => {
+      const startMs = performance.now();
+      let observation = await look(testbed);
+      if (!observation.ok) return observation;
+      while (performance.now() - startMs < expectation.lasts) {
+        await delay(expectation.every, undefined, { signal: testbed.signal });
+        observation = await look(testbed);
+        if (!observation.ok)
+          return { ...observation, final: true, seen: `${observation.seen} (the expectation was met at first)` };
       }
-      return seen;
+      return observation;
     },
   };
 }
 
 interface ExpectationObserver extends Pick<CheckSpec, 'id' | 'subject' | 'promise' | 'why'> {
-  readonly look: (bed: Testbed) => Promise<Observation>;
+  readonly look: (testbed: Testbed) => Promise<Observation>;
 }
 
-function observable(lab: Lab, e: Expectation, slug: string): ExpectationObserver {
-  const promise = expectationWords(lab, e);
-  switch (e.kind) {
+function createObserver(lab: Lab, expectation: Expectation, slug: string): ExpectationObserver {
+  const expected = describeExpectation(lab, expectation);
+  switch (expectation.kind) {
     case 'master': {
-      const instances = lab.vrrp.filter((v) => e.instance === undefined || v.name === e.instance);
-      const looks = instances.map((v) => mastersCheck(v, e.nodes));
+      const instances = lab.vrrp.filter((v) => expectation.instance === undefined || v.name === expectation.instance);
+      const observers = instances.map((v) => createMastersObserver(v, expectation.nodes));
       return {
         id: 'expect.master',
         subject: instances.map((v) => v.name).join(', '),
-        promise,
-        why: (bed) => whyNotMaster(bed, [...new Set(instances.flatMap(namesIn))]),
-        look: async (bed) => {
-          const seen = await Promise.all(looks.map((look) => look(bed)));
+        promise: expected,
+        why: (testbed) => diagnoseElection(testbed, [...new Set(instances.flatMap(getVrrpMemberNames))]),
+        look: async (testbed) => {
+          const observations = await Promise.all(observers.map((observe) => observe(testbed)));
           return {
-            ok: seen.every((s) => s.ok),
-            seen: seen.map((s) => s.seen).join('; '),
-            evidence: seen.flatMap((s) => s.evidence ?? []),
+            ok: observations.every((s) => s.ok),
+            seen: observations.map((s) => s.seen).join('; '),
+            evidence: observations.flatMap((s) => s.evidence ?? []),
           };
         },
       };
@@ -137,69 +148,79 @@ function observable(lab: Lab, e: Expectation, slug: string): ExpectationObserver
     case 'responds':
     case 'unreachable':
       return {
-        id: `expect.${e.kind}`,
-        subject: e.service,
-        promise,
-        look: async (bed) => {
-          const requests = await askAs(bed, e);
-          const by = requests.filter((r) => r.status === 200).map((r) => r.server);
-          const strangers =
-            e.kind === 'responds' &&
-            e.by.length > 0 &&
-            by.some((s) => !e.by.includes(s) && !e.by.includes(partsOf(s).node));
-          const { count, one } = askingOf(lab, e);
-          const missed = requests.filter((r) => r.status !== 200).map(missWords);
-          const who = by.length > 0 ? ` (${tally(by)})` : '';
-          const holds =
-            e.kind === 'unreachable'
-              ? by.length === 0
-              : by.length === count && !strangers && !(one && new Set(by).size > 1);
-          const seen = `${by.length} of ${requests.length} requests succeeded${who}${missed.length > 0 ? `, ${tally(missed)}` : ''}`;
-          return { ok: holds, seen: holds ? seen : [seen, ...idleWords(lab, e)].join('; ') };
+        id: `expect.${expectation.kind}`,
+        subject: expectation.service,
+        promise: expected,
+        look: async (testbed) => {
+          const requests = await sendPlannedRequests(testbed, expectation);
+          const responders = requests.filter((r) => r.status === 200).map((r) => r.server);
+          const hasUnexpectedServer =
+            expectation.kind === 'responds' &&
+            expectation.by.length > 0 &&
+            responders.some((s) => !expectation.by.includes(s) && !expectation.by.includes(parseRealServerKey(s).node));
+          const { count, one: singleServer } = getRequestPlan(lab, expectation);
+          const failures = requests.filter((r) => r.status !== 200).map(describeFailedRequest);
+          const serverTally = responders.length > 0 ? ` (${formatTally(responders)})` : '';
+          const isMet =
+            expectation.kind === 'unreachable'
+              ? responders.length === 0
+              : responders.length === count && !hasUnexpectedServer && !(singleServer && new Set(responders).size > 1);
+          const summary = `${responders.length} of ${requests.length} requests succeeded${serverTally}${failures.length > 0 ? `, ${formatTally(failures)}` : ''}`;
+          return {
+            ok: isMet,
+            seen: isMet ? summary : [summary, ...describeZeroWeightServers(lab, expectation)].join('; '),
+          };
         },
       };
     case 'weight': {
-      const service = serviceOf(lab, e.service);
+      const service = getService(lab, expectation.service);
       return {
         id: 'expect.weight',
-        subject: e.service,
-        promise,
-        look: async (bed) => {
-          const weights = await weightsOf(bed, service, e.node, checkersOf(bed, service));
+        subject: expectation.service,
+        promise: expected,
+        look: async (testbed) => {
+          const weights = await readServerWeights(
+            testbed,
+            service,
+            expectation.node,
+            getHealthCheckingDirectors(testbed, service),
+          );
           return {
-            ok: weights.length > 0 && weights.every((w) => w.weight === e.weight),
+            ok: weights.length > 0 && weights.every((w) => w.weight === expectation.weight),
             seen: weights.map((w) => `${w.director}: weight ${w.weight}`).join(', '),
           };
         },
       };
     }
     case 'run':
-      return runObservable(e.run, slug);
+      return createCommandObserver(expectation.run, slug);
     case 'output':
-      return shownObservable(e.shown, promise, slug);
+      return createOutputObserver(expectation.shown, expected, slug);
     default:
-      return unreachable(e);
+      return unreachable(expectation);
   }
 }
 
 /** Points out real servers that are expected to respond but have weight 0. */
-function idleWords(lab: Lab, e: ServiceExpectation): readonly string[] {
-  if (e.kind === 'unreachable') return [];
-  return serviceOf(lab, e.service)
-    .reals.filter((r) => r.weight === 0 && (e.by.includes(r.node) || e.by.includes(realName(r))))
+function describeZeroWeightServers(lab: Lab, expectation: ServiceExpectation): readonly string[] {
+  if (expectation.kind === 'unreachable') return [];
+  return getService(lab, expectation.service)
+    .reals.filter(
+      (r) => r.weight === 0 && (expectation.by.includes(r.node) || expectation.by.includes(getRealServerName(r))),
+    )
     .map(
       (r) =>
-        `${realName(r)} has weight 0 in the lab file, so it gets no new connections even if it is the only server left`,
+        `${getRealServerName(r)} has weight 0 in the lab file, so it gets no new connections even if it is the only server left`,
     );
 }
 
-function missWords({ status, ms }: RequestResult): string {
+function describeFailedRequest({ status, ms }: RequestResult): string {
   if (status > 0) return `status ${status}`;
-  return ms < ASK_MS ? 'refused or reset' : `no response within ${formatMs(ASK_MS)}`;
+  return ms < REQUEST_TIMEOUT_MS ? 'refused or reset' : `no response within ${formatMs(REQUEST_TIMEOUT_MS)}`;
 }
 
 /** Checks that a command's exit code and output are as expected. */
-function runObservable(run: RunCommand, slug: string): ExpectationObserver {
+function createCommandObserver(run: RunCommand, slug: string): ExpectationObserver {
   const expected = [
     `exit code ${run.exits}`,
     ...(run.prints === undefined ? [] : [`output that matches /${run.prints}/`]),
@@ -208,17 +229,17 @@ function runObservable(run: RunCommand, slug: string): ExpectationObserver {
     id: 'run',
     subject: run.node,
     promise: `\`${run.command}\` on ${run.node} returns ${expected.join(' and ')}`,
-    look: async (bed) => {
-      const { code, stdout, stderr } = await bed.tryRun(run.node, asWritten(run.command));
+    look: async (testbed) => {
+      const { code, stdout, stderr } = await testbed.tryRun(run.node, userShellCommand(run.command));
       const output = `${stdout}${stderr}`;
-      const file = bed.evidence.write(`${slug}.txt`, output);
+      const file = testbed.evidence.write(`${slug}.txt`, output);
       // Redact before shortening, which could cut a secret in two.
-      const words = bed.evidence.redactor.redact(output).trim().replaceAll('\n', ' / ');
-      const printed = run.prints === undefined ? ok(true) : matches(run.prints, output);
-      if (!printed.ok) return { ok: false, final: true, seen: printed.error, evidence: [file] };
+      const oneLine = testbed.evidence.redactor.redact(output).trim().replaceAll('\n', ' / ');
+      const outputMatch = run.prints === undefined ? ok(true) : matchWithTimeout(run.prints, output);
+      if (!outputMatch.ok) return { ok: false, final: true, seen: outputMatch.error, evidence: [file] };
       return {
-        ok: code === run.exits && printed.value,
-        seen: `exit code ${code}${words === '' ? '' : `: ${words.length > SHOWN ? `${words.slice(0, SHOWN)}...` : words}`}`,
+        ok: code === run.exits && outputMatch.value,
+        seen: `exit code ${code}${oneLine === '' ? '' : `: ${oneLine.length > MAX_OUTPUT_CHARS ? `${oneLine.slice(0, MAX_OUTPUT_CHARS)}...` : oneLine}`}`,
         evidence: [file],
       };
     },
@@ -226,23 +247,23 @@ function runObservable(run: RunCommand, slug: string): ExpectationObserver {
 }
 
 /** Checks that a command's output matches a document. Saves the output and the diff as evidence. */
-function shownObservable(
+function createOutputObserver(
   { node, command, lines }: DocumentedOutput,
-  promise: string,
+  expected: string,
   slug: string,
 ): ExpectationObserver {
   return {
     id: 'expect.output',
     subject: node,
-    promise,
-    look: async (bed) => {
-      const { code, stdout, stderr } = await bed.tryRun(node, asWritten(command));
-      const { same, words, diff } = differenceOf(lines, printedLines(stdout));
+    promise: expected,
+    look: async (testbed) => {
+      const { code, stdout, stderr } = await testbed.tryRun(node, userShellCommand(command));
+      const { same: matches, words: summary, diff } = diffOutputLines(lines, normalizeOutputLines(stdout));
       const evidence = [
-        bed.evidence.write(`${slug}.txt`, `${stdout}${stderr}`),
-        bed.evidence.write(`${slug}.diff`, diff),
+        testbed.evidence.write(`${slug}.txt`, `${stdout}${stderr}`),
+        testbed.evidence.write(`${slug}.diff`, diff),
       ];
-      return { ok: code === 0 && same, seen: code === 0 ? words : `exit code ${code}; ${words}`, evidence };
+      return { ok: code === 0 && matches, seen: code === 0 ? summary : `exit code ${code}; ${summary}`, evidence };
     },
   };
 }

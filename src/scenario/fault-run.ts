@@ -1,25 +1,25 @@
 import { SCHEDULING_MARGIN_MS } from '../checks/adverts.ts';
-import { reunionBudget, warmingUp } from '../checks/health.ts';
-import { movesOf, type VrrpFailover } from '../faults/moves.ts';
+import { extraWarmupMs, maxRecoveryAfterPartitionMs } from '../checks/health.ts';
+import { predictFailovers, type VrrpFailover } from '../faults/moves.ts';
 import type { Budget } from '../model/check-summary.ts';
 import type { Lab } from '../model/lab.ts';
-import { serviceOf } from '../model/lookup.ts';
+import { getService } from '../model/lookup.ts';
 import type { Service } from '../model/service.ts';
 import type { FaultStep } from '../model/step.ts';
-import { outageBudget } from './budget.ts';
+import { getOutageBudget } from './budget.ts';
 import type { StepContext } from './context.ts';
 
 /** How long to keep observing past a budget, in order to report the size of the overrun. */
 export const OVERTIME_MS = 5000;
 
 /** Returns how long to observe an outage before concluding that the service will not recover. */
-export function longest(budget: Budget): number {
+export function maxOutageObservationMs(budget: Budget): number {
   return budget.ms + SCHEDULING_MARGIN_MS + OVERTIME_MS;
 }
 
 /** Returns how long real servers may take to reappear in the directors' tables. */
-export function reunionWithin({ health }: Service): number {
-  return SCHEDULING_MARGIN_MS + (health ? warmingUp(health) + reunionBudget(health) : 1000);
+export function tableRecoveryTimeoutMs({ health }: Service): number {
+  return SCHEDULING_MARGIN_MS + (health ? extraWarmupMs(health) + maxRecoveryAfterPartitionMs(health) : 1000);
 }
 
 /** A fault step and its predicted effects, assuming the highest-priority director of each instance starts as master. */
@@ -36,30 +36,30 @@ export interface FaultRun extends FaultCase {
   readonly slug: string;
 }
 
-export function caseOf(lab: Lab, step: FaultStep): FaultCase {
-  return { lab, step, service: step.held ?? serviceOf(lab, step.service), moves: movesOf(lab, step.fault) };
+export function createFaultCase(lab: Lab, step: FaultStep): FaultCase {
+  return { lab, step, service: step.held ?? getService(lab, step.service), moves: predictFailovers(lab, step.fault) };
 }
 
 /**
  * Returns the allowed outage: the limit in the lab file, or one derived from its timers. Undefined if there is no
  * limit.
  */
-export function budgetOf({ lab, step, service, moves }: FaultCase): Budget | undefined {
+export function getFaultBudget({ lab, step, service, moves }: FaultCase): Budget | undefined {
   if (typeof step.outage === 'number') return { ms: step.outage, words: 'set in the lab file' };
-  return outageBudget(lab, service, step.fault, moves);
+  return getOutageBudget(lab, service, step.fault, moves);
 }
 
-export function isBounded(of: FaultCase): boolean {
-  return of.step.outage !== 'lasts' && budgetOf(of) !== undefined;
+export function hasOutageLimit(faultCase: FaultCase): boolean {
+  return faultCase.step.outage !== 'lasts' && getFaultBudget(faultCase) !== undefined;
 }
 
 /** The check ID depends on whether the fault causes a failover. */
-export function idOf({ moves }: FaultCase, half: 'fault' | 'heal'): string {
-  if (moves.length > 0) return half === 'fault' ? 'failover.outage' : 'return.outage';
-  return `${half}.outage`;
+export function getOutageCheckId({ moves }: FaultCase, phase: 'fault' | 'heal'): string {
+  if (moves.length > 0) return phase === 'fault' ? 'failover.outage' : 'return.outage';
+  return `${phase}.outage`;
 }
 
 /** Returns the subject of a result: the service, and the client if there are several. */
-export function subjectOf({ step, service }: FaultCase, client: string): string {
+export function getOutageSubject({ step, service }: FaultCase, client: string): string {
   return step.clients.length > 1 ? `${service.name}, ${client}` : service.name;
 }

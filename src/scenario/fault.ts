@@ -1,88 +1,119 @@
-import { appOf } from '../apps/index.ts';
-import { masterSettles, SCHEDULING_MARGIN_MS } from '../checks/adverts.ts';
+import { getServiceApp } from '../apps/index.ts';
+import { SCHEDULING_MARGIN_MS, waitForSoleMaster } from '../checks/adverts.ts';
 import type { Testbed } from '../checks/bed.ts';
-import { type CheckSpec, promisedBy } from '../checks/check.ts';
-import { answeredWords } from '../checks/clients.ts';
-import { askFrom, clientsOf, eachOf } from '../checks/many.ts';
-import { clientDecides, clients } from '../checks/reach.ts';
-import { nextHopsCheck } from '../checks/routes.ts';
-import { isAdvertOf, sends } from '../checks/sender.ts';
-import { keepalivedStarts } from '../checks/starting.ts';
-import { tableChecks } from '../checks/table.ts';
-import { type AnnouncementWindow, announceCheck, crossed, keepsCheck, takeoverCheck } from '../checks/takeover.ts';
-import { servers } from '../checks/traffic.ts';
+import { type CheckSpec, toCheckExpectation } from '../checks/check.ts';
+import { describeResponses } from '../checks/clients.ts';
+import { countAvailableClients, describeEachClient, sendFromClients } from '../checks/many.ts';
+import { clientsToReachAllServers, schedulesBySource } from '../checks/reach.ts';
+import { buildNextHopsCheck } from '../checks/routes.ts';
+import { isAdvertForInstance, isAdvertSentBy } from '../checks/sender.ts';
+import { waitForKeepalivedStartup } from '../checks/starting.ts';
+import { buildTableChecks } from '../checks/table.ts';
+import {
+  type AnnouncementWindow,
+  buildAnnouncementCheck,
+  buildNoPreemptionCheck,
+  buildTakeoverCheck,
+  hasAnnouncementRace,
+} from '../checks/takeover.ts';
+import { getRespondingServers } from '../checks/traffic.ts';
 import type { ChangeWindow } from '../faults/fault.ts';
-import { faults } from '../faults/index.ts';
-import { movesOf, splitBy, successorsOf, type VrrpFailover, type Withdrawal, withdrawalsOf } from '../faults/moves.ts';
-import { heal, inject, spanOf, standing } from '../faults/standing.ts';
+import { faultDefinitions } from '../faults/index.ts';
+import {
+  findSplitBrainInstances,
+  getPossibleSuccessors,
+  predictFailovers,
+  predictWithdrawals,
+  type VrrpFailover,
+  type Withdrawal,
+} from '../faults/moves.ts';
+import { healFault, injectFault, listActiveFaults, measureChangeWindow } from '../faults/standing.ts';
 import type { Budget, CheckExpectation } from '../model/check-summary.ts';
 import type { Lab } from '../model/lab.ts';
-import { familyOf, instancesUnder, memberOf } from '../model/lookup.ts';
+import { getAddressFamily, getServiceVrrpInstances, getVrrpMember } from '../model/lookup.ts';
 import type { FaultStep } from '../model/step.ts';
-import { OWNER, type VrrpInstance } from '../model/vrrp.ts';
+import { VRRP_OWNER_PRIORITY, type VrrpInstance } from '../model/vrrp.ts';
 import { formatMs } from '../net/duration.ts';
 import type { Packet } from '../net/packet.ts';
 import {
-  after,
-  crossing,
-  firstCheck,
-  handover,
-  preemption,
-  regaining,
-  rejoining,
-  removing,
-  sparing,
-  splitting,
-  takeover,
-  withdrawal,
+  addBudgets,
+  extendForAnnouncementRace,
+  getFirstHealthCheckBudget,
+  getHandoverBudget,
+  getLosslessBudget,
+  getPreemptionBudget,
+  getRouteRecoveryBudget,
+  getServerRemovalBudget,
+  getServiceRecoveryBudget,
+  getSplitBrainBudget,
+  getTakeoverBudget,
+  getWithdrawalBudget,
 } from './budget.ts';
 import type { StepContext } from './context.ts';
-import { expectationCheck } from './expect.ts';
-import { budgetOf, caseOf, type FaultCase, type FaultRun, isBounded, reunionWithin } from './fault-run.ts';
-import { judgeKept, keptPromise, TableWatch, watchesTable } from './flapping.ts';
-import { noticed } from './noticed.ts';
-import { repliesPass } from './passing.ts';
-import { prepare } from './prepare.ts';
+import { buildExpectationCheck } from './expect.ts';
+import {
+  createFaultCase,
+  type FaultCase,
+  type FaultRun,
+  getFaultBudget,
+  hasOutageLimit,
+  tableRecoveryTimeoutMs,
+} from './fault-run.ts';
+import { declareTableStabilityCheck, evaluateTableStability, shouldWatchTable, TableWatch } from './flapping.ts';
+import { observeOutage } from './noticed.ts';
+import { buildFailoverReplyChecks } from './passing.ts';
+import { prepareForFault } from './prepare.ts';
 import { type Probe, ProbeGroup } from './probe.ts';
-import { serverIsOut } from './ready.ts';
+import { waitForServerRemoval } from './ready.ts';
 import type { StepHandler, StepOf } from './step.ts';
-import { clientsKnown, judgeSticking, sticksPromise } from './sticking.ts';
-import { connectionsSynced } from './synced.ts';
-import { judgeOutage, lost, outagePromise, standingPromise, tell } from './verdict.ts';
+import { declareAffinityCheck, evaluateAffinity, recordClientAssignments } from './sticking.ts';
+import { waitForConnectionSync } from './synced.ts';
+import {
+  declareFaultImpactCheck,
+  declareOutageCheck,
+  evaluateOutage,
+  reportFaultImpact,
+  verifyServiceDown,
+} from './verdict.ts';
 
 /** Time allowed for a new lab to respond steadily. Covers elections, program startup and the first health checks. */
-const STEADY_AT_FIRST_MS = 30_000;
+const INITIAL_STEADY_TIMEOUT_MS = 30_000;
 
 /** Time allowed for a recovered service to respond steadily. */
-const STEADY_AGAIN_MS = 5000;
+const RECOVERED_STEADY_TIMEOUT_MS = 5000;
 
 /** How long to observe a service during a fault that should not affect clients. */
 const WATCH_MS = 3000;
 
 /** Used to build checks that are only listed, never run. */
-const NEVER: ChangeWindow = { at: 0, done: 0 };
+const PLACEHOLDER_SPAN: ChangeWindow = { at: 0, done: 0 };
 
 /** Lists the checks that a step reports, once per repetition. */
-function faultPromises(lab: Lab, step: FaultStep): readonly CheckExpectation[] {
-  const of = caseOf(lab, step);
-  return Array.from({ length: step.repeat }, () => [...strikePromises(of), ...regainPromises(of)]).flat();
+function declareFaultChecks(lab: Lab, step: FaultStep): readonly CheckExpectation[] {
+  const faultCase = createFaultCase(lab, step);
+  return Array.from({ length: step.repeat }, () => [
+    ...declareInjectionChecks(faultCase),
+    ...declareRecoveryChecks(faultCase),
+  ]).flat();
 }
 
-function strikePromises(of: FaultCase): readonly CheckExpectation[] {
+function declareInjectionChecks(faultCase: FaultCase): readonly CheckExpectation[] {
   return [
-    ...strikeChecks(of, '', NEVER).flat().map(promisedBy),
-    ...of.step.clients.map((client) => standingPromise(of, client)),
-    ...[...repliesPass(of), ...successorReaches(of)].map(promisedBy),
-    ...(watchesTable(of) ? [keptPromise(of, 'fault')] : []),
-    ...(of.step.sticks ? [sticksPromise(of)] : []),
+    ...buildInjectionChecks(faultCase, '', PLACEHOLDER_SPAN).flat().map(toCheckExpectation),
+    ...faultCase.step.clients.map((client) => declareFaultImpactCheck(faultCase, client)),
+    ...[...buildFailoverReplyChecks(faultCase), ...buildFailoverClientsChecks(faultCase)].map(toCheckExpectation),
+    ...(shouldWatchTable(faultCase) ? [declareTableStabilityCheck(faultCase, 'fault')] : []),
+    ...(faultCase.step.sticks ? [declareAffinityCheck(faultCase)] : []),
   ];
 }
 
-function regainPromises(of: FaultCase): readonly CheckExpectation[] {
+function declareRecoveryChecks(faultCase: FaultCase): readonly CheckExpectation[] {
   return [
-    ...regainChecks(of, '', NEVER).flat().map(promisedBy),
-    ...of.step.clients.map((client) => outagePromise(of, 'heal', returnBudget(of), client)),
-    ...(watchesTable(of) ? [keptPromise(of, 'heal')] : []),
+    ...buildRecoveryChecks(faultCase, '', PLACEHOLDER_SPAN).flat().map(toCheckExpectation),
+    ...faultCase.step.clients.map((client) =>
+      declareOutageCheck(faultCase, 'heal', getRecoveryBudget(faultCase), client),
+    ),
+    ...(shouldWatchTable(faultCase) ? [declareTableStabilityCheck(faultCase, 'heal')] : []),
   ];
 }
 
@@ -90,54 +121,62 @@ function regainPromises(of: FaultCase): readonly CheckExpectation[] {
  * Checks that the new master reaches every real server when clients are pinned to one, since the probing client would
  * only test its own. Skipped if the faulty node is also a real server.
  */
-function successorReaches({ lab, service, step, moves }: FaultCase): readonly CheckSpec[] {
+function buildFailoverClientsChecks({ lab, service, step, moves }: FaultCase): readonly CheckSpec[] {
   const { node } = step.fault;
-  if (step.outage === 'lasts' || moves.length === 0 || !clientDecides(service) || appOf(service).oneWay) return [];
+  if (step.outage === 'lasts' || moves.length === 0 || !schedulesBySource(service) || getServiceApp(service).oneWay)
+    return [];
   if (service.reals.some((r) => r.node === node)) return [];
   // With a persistence mask, all client addresses count as one client.
-  if (service.persistence && service.persistence.mask < (familyOf(service.vip) === 4 ? 32 : 128)) return [];
-  const count = clientsOf(lab, service, clients(service));
+  if (service.persistence && service.persistence.mask < (getAddressFamily(service.vip) === 4 ? 32 : 128)) return [];
+  const count = countAvailableClients(lab, service, clientsToReachAllServers(service));
   return [
     {
       id: 'failover.clients',
       subject: service.name,
-      promise: `${eachOf(count)} gets a response through ${successorWords(moves)}`,
+      promise: `${describeEachClient(count)} gets a response through ${describeSuccessors(moves)}`,
       within: 0,
       every: 0,
-      look: async (bed) => {
-        const asked = await askFrom(bed, service, count, 1);
-        return { ok: servers(asked).length === count, seen: answeredWords(asked, 'requests') };
+      look: async (testbed) => {
+        const requests = await sendFromClients(testbed, service, count, 1);
+        return { ok: getRespondingServers(requests).length === count, seen: describeResponses(requests, 'requests') };
       },
     },
   ];
 }
 
 /** Injects a fault, observes its effect on the service, heals it, and observes the recovery. */
-async function faultStep(context: StepContext, step: FaultStep): Promise<void> {
-  const of = caseOf(context.bed.lab, step);
+async function runFaultStep(context: StepContext, step: FaultStep): Promise<void> {
+  const faultCase = createFaultCase(context.bed.lab, step);
   for (let n = 1; n <= step.repeat; n++) {
     const slug = step.repeat > 1 ? `${context.slug}-${n}` : context.slug;
-    await context.part([...strikePromises(of), ...regainPromises(of)], () => once({ ...of, context, slug }));
+    await context.part([...declareInjectionChecks(faultCase), ...declareRecoveryChecks(faultCase)], () =>
+      runOnce({ ...faultCase, context, slug }),
+    );
   }
 }
 
-async function once(run: FaultRun): Promise<void> {
+async function runOnce(run: FaultRun): Promise<void> {
   const { context, step } = run;
   context.again();
-  await prepare(run);
+  await prepareForFault(run);
   // Each phase gets new probes, because connections held through the recovery must be opened before it.
-  const trouble = await context.part(strikePromises(run), async () => {
-    const known = step.sticks ? await clientsKnown(run) : undefined;
-    await watched(run, 'fault', () => probed(run, 'loss', STEADY_AT_FIRST_MS, (probes) => strike(run, probes)));
-    if (known) await judgeSticking(run, known);
+  const observationError = await context.part(declareInjectionChecks(run), async () => {
+    const assignments = step.sticks ? await recordClientAssignments(run) : undefined;
+    await withTableWatch(run, 'fault', () =>
+      withProbes(run, 'loss', INITIAL_STEADY_TIMEOUT_MS, (probes) => injectAndVerify(run, probes)),
+    );
+    if (assignments) await evaluateAffinity(run, assignments);
   });
-  const isActive = trouble === undefined || (await standing(context.bed)).some((f) => f.text === step.fault.text);
-  await context.part(regainPromises(run), () => {
+  const isActive =
+    observationError === undefined || (await listActiveFaults(context.bed)).some((f) => f.text === step.fault.text);
+  await context.part(declareRecoveryChecks(run), () => {
     // There is nothing to heal.
-    if (trouble && !isActive) throw trouble;
+    if (observationError && !isActive) throw observationError;
     // Without an outage limit the service may still be down, so do not wait for it.
-    return watched(run, 'heal', () =>
-      probed(run, 'return', isBounded(run) ? STEADY_AGAIN_MS : 0, (probes) => regain(run, probes)),
+    return withTableWatch(run, 'heal', () =>
+      withProbes(run, 'return', hasOutageLimit(run) ? RECOVERED_STEADY_TIMEOUT_MS : 0, (probes) =>
+        healAndVerify(run, probes),
+      ),
     );
   });
   // Restore the lab for the next repetition, even after an observation error.
@@ -145,24 +184,24 @@ async function once(run: FaultRun): Promise<void> {
 }
 
 /** Runs `work` while watching the affected director's table, if the fault must not disturb it. */
-async function watched(run: FaultRun, half: 'fault' | 'heal', work: () => Promise<void>): Promise<void> {
-  if (!watchesTable(run)) return work();
+async function withTableWatch(run: FaultRun, phase: 'fault' | 'heal', work: () => Promise<void>): Promise<void> {
+  if (!shouldWatchTable(run)) return work();
   const watch = await TableWatch.start(run.context.bed, run.step.fault.node);
   try {
     await work();
-    await judgeKept(run, half, watch);
+    await evaluateTableStability(run, phase, watch);
   } finally {
     watch.stop();
   }
 }
 
-async function probed(
+async function withProbes(
   { context, step, service, slug }: FaultRun,
-  half: string,
-  steadyWithin: number,
+  phase: string,
+  steadyTimeoutMs: number,
   work: (probes: readonly Probe[]) => Promise<void>,
 ): Promise<void> {
-  const probes = await ProbeGroup.start(context.bed, service, step, `${slug}-${half}`, steadyWithin);
+  const probes = await ProbeGroup.start(context.bed, service, step, `${slug}-${phase}`, steadyTimeoutMs);
   try {
     await work(probes.each);
   } finally {
@@ -173,71 +212,85 @@ async function probed(
 /**
  * Builds the checks to run while the fault is active. Groups run in sequence; checks within a group run concurrently.
  */
-function strikeChecks(
+function buildInjectionChecks(
   { lab, step, moves }: FaultCase,
   slug: string,
-  struck: ChangeWindow,
+  injection: ChangeWindow,
 ): readonly (readonly CheckSpec[])[] {
   const { fault } = step;
   return [
     moves.flatMap((move) => [
-      takeoverCheck('failover.master', move, struck, takeover(move), { silences: true }),
-      announceCheck('failover.garp', move.vrrp, successorsOf(move), { since: struck.at }, takeover(move)),
+      buildTakeoverCheck('failover.master', move, injection, getTakeoverBudget(move), { silences: true }),
+      buildAnnouncementCheck(
+        'failover.garp',
+        move.vrrp,
+        getPossibleSuccessors(move),
+        { since: injection.at },
+        getTakeoverBudget(move),
+      ),
     ]),
-    withdrawalsOf(lab, fault).map((w) => nextHopsCheck('failover.nexthops', lab, w.domain, rest(w), withdrawal(w))),
-    ...splitBy(lab, fault).map((vrrp) => [mastersExpected(lab, vrrp, [fault.node, fault.other ?? ''], slug)]),
-    ...step.during.map((e, i) => [expectationCheck(lab, e, `${slug}-during-${i + 1}`)]),
+    predictWithdrawals(lab, fault).map((w) =>
+      buildNextHopsCheck('failover.nexthops', lab, w.domain, getRemainingDirectors(w), getWithdrawalBudget(w)),
+    ),
+    ...findSplitBrainInstances(lab, fault).map((vrrp) => [
+      buildMastersCheck(lab, vrrp, [fault.node, fault.other ?? ''], slug),
+    ]),
+    ...step.during.map((e, i) => [buildExpectationCheck(lab, e, `${slug}-during-${i + 1}`)]),
   ];
 }
 
-async function strike(run: FaultRun, probes: readonly Probe[]): Promise<void> {
+async function injectAndVerify(run: FaultRun, probes: readonly Probe[]): Promise<void> {
   const { context, step, moves, slug } = run;
-  const { bed } = context;
+  const { bed: testbed } = context;
   const { fault } = step;
-  if (step.flow === 'survives') await connectionsSynced(run);
+  if (step.flow === 'survives') await waitForConnectionSync(run);
   // A stall since the preparation may have changed the master, which would make the fault harmless.
-  await Promise.all(moves.map(({ vrrp, from }) => masterSettles(bed, vrrp, from.name)));
-  if (faults[fault.kind].node(fault) !== 'runs') bed.stalls.leave(fault.node);
-  const struck = await spanOf(bed, inject(bed, fault));
-  const { at } = struck;
-  context.fault(faults[fault.kind].words(fault)[0], at);
-  const budget = budgetOf(run);
-  if (moves[0]) context.wait(`${successorWords([moves[0]])} to take over (up to ${formatMs(takeover(moves[0]).ms)})`);
-  for (const checks of strikeChecks(run, slug, struck)) await context.check(checks);
+  await Promise.all(moves.map(({ vrrp, from }) => waitForSoleMaster(testbed, vrrp, from.name)));
+  if (faultDefinitions[fault.kind].node(fault) !== 'runs') testbed.stalls.leave(fault.node);
+  const injection = await measureChangeWindow(testbed, injectFault(testbed, fault));
+  const { at: startUs } = injection;
+  context.fault(faultDefinitions[fault.kind].words(fault)[0], startUs);
+  const budget = getFaultBudget(run);
+  if (moves[0])
+    context.wait(`${describeSuccessors([moves[0]])} to take over (up to ${formatMs(getTakeoverBudget(moves[0]).ms)})`);
+  for (const checks of buildInjectionChecks(run, slug, injection)) await context.check(checks);
   if (step.outage === 'lasts') {
-    await Promise.all(probes.map((probe) => lost(run, probe, at)));
+    await Promise.all(probes.map((probe) => verifyServiceDown(run, probe, startUs)));
     return;
   }
-  const removal = removing(run.lab, run.service, fault);
-  if (removal) await serverIsOut(bed, run.service, fault.node, removal.ms + SCHEDULING_MARGIN_MS);
+  const removal = getServerRemovalBudget(run.lab, run.service, fault);
+  if (removal) await waitForServerRemoval(testbed, run.service, fault.node, removal.ms + SCHEDULING_MARGIN_MS);
   // Requests sent before the change is complete prove nothing.
-  const settled = Math.max(at, bed.wire.newest);
-  const watch = async (probe: Probe) => {
+  const settledUs = Math.max(startUs, testbed.wire.newest);
+  const observeProbe = async (probe: Probe) => {
     // If there may be no outage to wait for, observe for a fixed time.
-    if (budget === undefined || budget.ms === 0) await probe.watched(at + WATCH_MS * 1000, bed.signal);
-    const held = step.flow !== undefined || step.flows > 1;
-    return { probe, outage: await noticed(context, probe, { since: at, settled, budget, held }) };
+    if (budget === undefined || budget.ms === 0) await probe.watched(startUs + WATCH_MS * 1000, testbed.signal);
+    const waitForHeld = step.flow !== undefined || step.flows > 1;
+    return {
+      probe,
+      outage: await observeOutage(context, probe, { since: startUs, settled: settledUs, budget, held: waitForHeld }),
+    };
   };
   if (budget && budget.ms > 0) context.wait(`the service to recover (up to ${formatMs(budget.ms)})`);
-  for (const { probe, outage } of await Promise.all(probes.map(watch))) {
-    if (budget) await judgeOutage(run, { half: 'fault', outage, budget, probe, since: at });
-    else await tell(run, outage, probe);
+  for (const { probe, outage } of await Promise.all(probes.map(observeProbe))) {
+    if (budget) await evaluateOutage(run, { half: 'fault', outage, budget, probe, since: startUs });
+    else await reportFaultImpact(run, outage, probe);
   }
-  await context.check(repliesPass(run, at));
-  await context.check(successorReaches(run));
+  await context.check(buildFailoverReplyChecks(run, startUs));
+  await context.check(buildFailoverClientsChecks(run));
 }
 
 /** Reverses a failover: the original master takes over from its successor. */
-function reversed({ vrrp, from, to, or }: VrrpFailover): Parameters<typeof takeoverCheck>[1] {
-  return { vrrp, to: from, from: to, also: or };
+function toFailback({ vrrp, from, to, or: alternatives }: VrrpFailover): Parameters<typeof buildTakeoverCheck>[1] {
+  return { vrrp, to: from, from: to, also: alternatives };
 }
 
 /** Describes which director takes over. */
-function successorWords(moves: readonly VrrpFailover[]): string {
+function describeSuccessors(moves: readonly VrrpFailover[]): string {
   return [
     ...new Set(
       moves.map((m) =>
-        successorsOf(m)
+        getPossibleSuccessors(m)
           .map((n) => n.name)
           .join(' or '),
       ),
@@ -250,144 +303,178 @@ function successorWords(moves: readonly VrrpFailover[]): string {
  * detected late. There is no minimum if keepalived kept running (its delay may have started earlier), for the address
  * owner, or in a sync group.
  */
-function heldBack({ vrrp, from, starts }: VrrpFailover): number {
-  const waits = starts && vrrp.sync === undefined && memberOf(vrrp, from.name).priority !== OWNER;
+function minPreemptDelayMs({ vrrp, from, starts: restarts }: VrrpFailover): number {
+  const waits = restarts && vrrp.sync === undefined && getVrrpMember(vrrp, from.name).priority !== VRRP_OWNER_PRIORITY;
   return waits ? Math.max(vrrp.preemptDelay - SCHEDULING_MARGIN_MS, 0) : 0;
 }
 
 /** Returns the failovers that are reversed when the fault is healed. */
-function returning({ moves }: FaultCase): readonly VrrpFailover[] {
+function getFailbacks({ moves }: FaultCase): readonly VrrpFailover[] {
   return moves.filter((m) => m.returns);
 }
 
 /**
  * Builds the checks to run after the fault is healed. Groups run in sequence; checks within a group run concurrently.
  */
-export function regainChecks(
-  of: FaultCase,
+export function buildRecoveryChecks(
+  faultCase: FaultCase,
   slug: string,
-  back: ChangeWindow,
-  heard = back.at,
+  recovery: ChangeWindow,
+  announcedSinceUs = recovery.at,
 ): readonly (readonly CheckSpec[])[] {
-  const { lab, step, service, moves } = of;
-  const tables = moves.length > 0 ? tableChecks(lab, service, reunionWithin(service)) : [];
+  const { lab, step, service, moves } = faultCase;
+  const tables = moves.length > 0 ? buildTableChecks(lab, service, tableRecoveryTimeoutMs(service)) : [];
   return [
     [
-      ...returning(of).flatMap((move) => [
-        takeoverCheck('return.master', reversed(move), back, preemption(move), { notBefore: heldBack(move) }),
-        ...announced(lab, step, move, { since: heard, from: back.at }),
+      ...getFailbacks(faultCase).flatMap((move) => [
+        buildTakeoverCheck('return.master', toFailback(move), recovery, getPreemptionBudget(move), {
+          notBefore: minPreemptDelayMs(move),
+        }),
+        ...buildFailbackAnnouncementChecks(lab, step, move, { since: announcedSinceUs, from: recovery.at }),
       ]),
-      ...moves.filter((m) => !m.returns).map((move) => keepsCheck('return.nopreempt', move, back)),
+      ...moves.filter((m) => !m.returns).map((move) => buildNoPreemptionCheck('return.nopreempt', move, recovery)),
       // Once a partition heals, only the higher-priority director remains master.
-      ...splitBy(lab, step.fault).map((vrrp) => mastersExpected(lab, vrrp, [vrrp.members[0]?.node ?? ''], slug)),
-      ...withdrawalsOf(lab, step.fault).map((w) =>
-        nextHopsCheck('return.nexthops', lab, w.domain, w.domain.members, rejoining(w)),
+      ...findSplitBrainInstances(lab, step.fault).map((vrrp) =>
+        buildMastersCheck(lab, vrrp, [vrrp.members[0]?.node ?? ''], slug),
+      ),
+      ...predictWithdrawals(lab, step.fault).map((w) =>
+        buildNextHopsCheck('return.nexthops', lab, w.domain, w.domain.members, getRouteRecoveryBudget(w)),
       ),
       ...(service.suspends ? [] : tables),
     ],
     // Only the master's table is checked here, so this must run after the failback.
     ...(service.suspends && tables.length > 0 ? [tables] : []),
-    ...step.healed.map((e, i) => [expectationCheck(lab, e, `${slug}-healed-${i + 1}`)]),
+    ...step.healed.map((e, i) => [buildExpectationCheck(lab, e, `${slug}-healed-${i + 1}`)]),
   ];
 }
 
 /** Returns the allowed outage after the fault is healed. */
-function returnBudget(of: FaultCase): Budget {
-  const spared = sparing(of.step.fault);
-  if (spared && of.step.outage === 'budget') return spared;
-  const own = instancesUnder(of.lab, of.service);
-  const { node, kind } = of.step.fault;
+function getRecoveryBudget(faultCase: FaultCase): Budget {
+  const lossless = getLosslessBudget(faultCase.step.fault);
+  if (lossless && faultCase.step.outage === 'budget') return lossless;
+  const serviceInstances = getServiceVrrpInstances(faultCase.lab, faultCase.service);
+  const { node, kind } = faultCase.step.fault;
   // A director that received no adverts may have become a second master, and now yields.
-  const torn = isBounded(of) || !faults[kind].returnsUnaware(of.step.fault, of.lab) ? [] : own;
-  const back = [
-    ...returning(of).map((m) => m.vrrp),
-    ...splitBy(of.lab, of.step.fault),
-    ...torn.filter((v) => v.members.some((m) => m.node === node)),
-  ].filter((v) => own.includes(v));
-  const handed = handover(of.lab, of.step.fault, back);
-  const regained = isBounded(of) ? undefined : regaining(of.lab, of.service, of.step.fault);
-  const moved = regained && handed.ms === 0 ? regained : after(regained, handed);
-  const first = back.length > 0 ? firstCheck(of.service) : undefined;
-  return first ? after(moved, first) : moved;
+  const possiblySplit =
+    hasOutageLimit(faultCase) || !faultDefinitions[kind].returnsUnaware(faultCase.step.fault, faultCase.lab)
+      ? []
+      : serviceInstances;
+  const changingInstances = [
+    ...getFailbacks(faultCase).map((m) => m.vrrp),
+    ...findSplitBrainInstances(faultCase.lab, faultCase.step.fault),
+    ...possiblySplit.filter((v) => v.members.some((m) => m.node === node)),
+  ].filter((v) => serviceInstances.includes(v));
+  const handoverBudget = getHandoverBudget(faultCase.lab, faultCase.step.fault, changingInstances);
+  const serviceRecovery = hasOutageLimit(faultCase)
+    ? undefined
+    : getServiceRecoveryBudget(faultCase.lab, faultCase.service, faultCase.step.fault);
+  const combined =
+    serviceRecovery && handoverBudget.ms === 0 ? serviceRecovery : addBudgets(serviceRecovery, handoverBudget);
+  const initialCheck = changingInstances.length > 0 ? getFirstHealthCheckBudget(faultCase.service) : undefined;
+  return initialCheck ? addBudgets(combined, initialCheck) : combined;
 }
 
-async function regain(run: FaultRun, probes: readonly Probe[]): Promise<void> {
+async function healAndVerify(run: FaultRun, probes: readonly Probe[]): Promise<void> {
   const { context, step, slug } = run;
-  const { bed } = context;
-  const from = bed.wire.newest;
-  context.wait(`recovery: ${faults[step.fault.kind].words(step.fault)[1]}`);
-  const back = returning(run);
-  const undone = await spanOf(bed, heal(bed, step.fault, context.bootDeadline));
-  const part = (await keepalivedStarts(bed, [...new Set(back.map((move) => move.from.name))])) ?? 0;
-  const healed = { at: Math.max(undone.at, part), done: Math.max(undone.done, part) };
-  const ready = healed.at;
-  await bed.stalls.watch();
-  context.faultOver(faults[step.fault.kind].words(step.fault)[1], ready);
-  if (back.length > 0) context.wait(`${back[0]?.from.name} to preempt`);
+  const { bed: testbed } = context;
+  const healStartUs = testbed.wire.newest;
+  context.wait(`recovery: ${faultDefinitions[step.fault.kind].words(step.fault)[1]}`);
+  const failbacks = getFailbacks(run);
+  const healSpan = await measureChangeWindow(testbed, healFault(testbed, step.fault, context.bootDeadline));
+  const vrrpReadyUs =
+    (await waitForKeepalivedStartup(testbed, [...new Set(failbacks.map((move) => move.from.name))])) ?? 0;
+  const healed = { at: Math.max(healSpan.at, vrrpReadyUs), done: Math.max(healSpan.done, vrrpReadyUs) };
+  const readyUs = healed.at;
+  await testbed.stalls.watch();
+  context.faultOver(faultDefinitions[step.fault.kind].words(step.fault)[1], readyUs);
+  if (failbacks.length > 0) context.wait(`${failbacks[0]?.from.name} to preempt`);
   // A restarted node may become master and announce its addresses before it is reported ready.
-  const heard = faults[step.fault.kind].node(step.fault) === 'ends' ? from : ready;
-  for (const checks of regainChecks(run, slug, healed, heard)) await context.check(checks);
-  const taken = Math.max(ready, ...back.map((move) => firstAdvert(bed, move, ready)));
+  const announcedSinceUs = faultDefinitions[step.fault.kind].node(step.fault) === 'ends' ? healStartUs : readyUs;
+  for (const checks of buildRecoveryChecks(run, slug, healed, announcedSinceUs)) await context.check(checks);
+  const takeoverUs = Math.max(readyUs, ...failbacks.map((move) => firstAdvertTimeUs(testbed, move, readyUs)));
   // If the outage has no limit, losses up to the end of healing are attributed to the fault.
-  const since = isBounded(run) ? from : Math.max(taken, healed.done);
-  const settled = Math.max(taken, bed.wire.newest);
-  const plain = returnBudget(run);
-  const watch = async (probe: Probe) => ({
+  const sinceUs = hasOutageLimit(run) ? healStartUs : Math.max(takeoverUs, healed.done);
+  const settledUs = Math.max(takeoverUs, testbed.wire.newest);
+  const baseBudget = getRecoveryBudget(run);
+  const observeProbe = async (probe: Probe) => ({
     probe,
-    outage: await noticed(context, probe, { since, settled, budget: plain, held: step.flows > 1 }),
+    outage: await observeOutage(context, probe, {
+      since: sinceUs,
+      settled: settledUs,
+      budget: baseBudget,
+      held: step.flows > 1,
+    }),
   });
-  const all = await Promise.all(probes.map(watch));
-  const budget = widened(run, plain, await bed.packetsSince(heard));
-  for (const { probe, outage } of all) await judgeOutage(run, { half: 'heal', outage, budget, probe, since });
+  const outages = await Promise.all(probes.map(observeProbe));
+  const budget = adjustRecoveryBudget(run, baseBudget, await testbed.packetsSince(announcedSinceUs));
+  for (const { probe, outage } of outages)
+    await evaluateOutage(run, { half: 'heal', outage, budget, probe, since: sinceUs });
 }
 
 /** Extends the recovery budget if the capture shows an announcement race, which is only known afterwards. */
-function widened(run: FaultRun, plain: Budget, packets: readonly Packet[]): Budget {
-  const own = instancesUnder(run.lab, run.service);
-  const late = returning(run).find(({ vrrp, from, to }) => own.includes(vrrp) && crossed(vrrp, to, from, packets));
-  return late ? crossing(plain, late.to.name) : plain;
+function adjustRecoveryBudget(run: FaultRun, baseBudget: Budget, packets: readonly Packet[]): Budget {
+  const serviceInstances = getServiceVrrpInstances(run.lab, run.service);
+  const racingMove = getFailbacks(run).find(
+    ({ vrrp, from, to }) => serviceInstances.includes(vrrp) && hasAnnouncementRace(vrrp, to, from, packets),
+  );
+  return racingMove ? extendForAnnouncementRace(baseBudget, racingMove.to.name) : baseBudget;
 }
 
 /** Checks that the recovered master announces its addresses, if it is expected to. */
-function announced(lab: Lab, step: FaultStep, move: VrrpFailover, when: AnnouncementWindow): readonly CheckSpec[] {
-  const { ms, words } = preemption(move);
-  const { refresh } = move.vrrp;
-  if (!faults[step.fault.kind].returnsUnaware(step.fault, lab))
-    return [announceCheck('return.garp', move.vrrp, [move.from], when, { ms, words })];
-  return refresh > 0
-    ? [announceCheck('return.garp', move.vrrp, [move.from], when, { ms: ms + refresh, words: `${words} + refresh` })]
+function buildFailbackAnnouncementChecks(
+  lab: Lab,
+  step: FaultStep,
+  move: VrrpFailover,
+  timeWindow: AnnouncementWindow,
+): readonly CheckSpec[] {
+  const { ms, words: description } = getPreemptionBudget(move);
+  const { refresh: garpRefreshMs } = move.vrrp;
+  if (!faultDefinitions[step.fault.kind].returnsUnaware(step.fault, lab))
+    return [buildAnnouncementCheck('return.garp', move.vrrp, [move.from], timeWindow, { ms, words: description })];
+  return garpRefreshMs > 0
+    ? [
+        buildAnnouncementCheck('return.garp', move.vrrp, [move.from], timeWindow, {
+          ms: ms + garpRefreshMs,
+          words: `${description} + refresh`,
+        }),
+      ]
     : [];
 }
 
 /** Returns the directors that continue to announce. */
-function rest({ domain, from }: Withdrawal): readonly string[] {
+function getRemainingDirectors({ domain, from }: Withdrawal): readonly string[] {
   return domain.members.filter((m) => m !== from);
 }
 
-function firstAdvert(bed: Testbed, { vrrp, from }: VrrpFailover, since: number): number {
-  const sent = bed.wire.since(since).find((p) => isAdvertOf(vrrp, p) && sends(vrrp, from, p));
-  return sent?.at ?? since;
+function firstAdvertTimeUs(testbed: Testbed, { vrrp, from }: VrrpFailover, sinceUs: number): number {
+  const advert = testbed.wire.since(sinceUs).find((p) => isAdvertForInstance(vrrp, p) && isAdvertSentBy(vrrp, from, p));
+  return advert?.at ?? sinceUs;
 }
 
 /** Checks which directors are masters after a partition begins or ends. */
-function mastersExpected(lab: Lab, vrrp: VrrpInstance, nodes: readonly string[], slug: string): CheckSpec {
-  const within = splitting(vrrp).ms + SCHEDULING_MARGIN_MS;
-  return expectationCheck(lab, { kind: 'master', nodes, instance: vrrp.name, within, every: 20, lasts: 0 }, slug);
+function buildMastersCheck(lab: Lab, vrrp: VrrpInstance, nodes: readonly string[], slug: string): CheckSpec {
+  const timeoutMs = getSplitBrainBudget(vrrp).ms + SCHEDULING_MARGIN_MS;
+  return buildExpectationCheck(
+    lab,
+    { kind: 'master', nodes, instance: vrrp.name, within: timeoutMs, every: 20, lasts: 0 },
+    slug,
+  );
 }
 
-function faultTitle(step: FaultStep, moves: readonly VrrpFailover[]): string {
-  const [made] = faults[step.fault.kind].words(step.fault);
-  const times = step.repeat > 1 ? ` (${step.repeat} runs)` : '';
-  if (step.outage === 'lasts') return `${step.service} goes down when ${made}, then recovers${times}`;
+function describeFaultStep(step: FaultStep, moves: readonly VrrpFailover[]): string {
+  const [faultDescription] = faultDefinitions[step.fault.kind].words(step.fault);
+  const repeatSuffix = step.repeat > 1 ? ` (${step.repeat} runs)` : '';
+  if (step.outage === 'lasts')
+    return `${step.service} goes down when ${faultDescription}, then recovers${repeatSuffix}`;
   return moves.length > 0
-    ? `${step.service} stays available when ${made}: ${successorWords(moves)} takes over${times}`
-    : `${step.service} stays available when ${made}${times}`;
+    ? `${step.service} stays available when ${faultDescription}: ${describeSuccessors(moves)} takes over${repeatSuffix}`
+    : `${step.service} stays available when ${faultDescription}${repeatSuffix}`;
 }
 
 /** Injects a fault and checks its impact on clients. */
-export const fault: StepHandler<StepOf<'fault'>> = {
+export const faultStepHandler: StepHandler<StepOf<'fault'>> = {
   timed: true,
-  title: (lab, step) => faultTitle(step, movesOf(lab, step.fault)),
-  promises: (lab, step) => faultPromises(lab, step),
-  run: (context, step) => faultStep(context, step),
+  title: (lab, step) => describeFaultStep(step, predictFailovers(lab, step.fault)),
+  promises: (lab, step) => declareFaultChecks(lab, step),
+  run: (context, step) => runFaultStep(context, step),
 };

@@ -1,7 +1,7 @@
 import { getOldNames } from '../deprecations.ts';
 import type { Lab } from '../model/lab.ts';
-import { promisesOf } from './run.ts';
-import { storyOf } from './steps.ts';
+import { declareStepChecks } from './run.ts';
+import { getStepHandler } from './steps.ts';
 
 /**
  * Returns the lab with only the steps that match a pattern, or undefined if none do. The pattern is tested against `LAB
@@ -9,8 +9,8 @@ import { storyOf } from './steps.ts';
  */
 export function grepLab(lab: Lab, pattern: RegExp): Lab | undefined {
   const scenario = lab.scenario.filter((step) => {
-    const title = `${lab.name} ${storyOf(step).title(lab, step)}`;
-    const checks = promisesOf(lab, step).flatMap(({ id, subject }) =>
+    const title = `${lab.name} ${getStepHandler(step).title(lab, step)}`;
+    const checks = declareStepChecks(lab, step).flatMap(({ id, subject }) =>
       [id, ...getOldNames('checkId', id)].map((name) => `${title} ${name} ${subject}`),
     );
     return [title, ...checks].some((text) => pattern.test(text));

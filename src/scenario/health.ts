@@ -1,15 +1,15 @@
-import { appOf } from '../apps/index.ts';
+import { getServiceApp } from '../apps/index.ts';
 import { SCHEDULING_MARGIN_MS } from '../checks/adverts.ts';
-import { type CheckSpec, promisedBy, runCheck } from '../checks/check.ts';
-import { checkersOf, returning } from '../checks/health.ts';
-import { weightsOf } from '../checks/table.ts';
-import { counted } from '../counted.ts';
-import { removalBudget } from '../faults/health-budget.ts';
-import { stopOf } from '../faults/program-effects.ts';
-import { heal, inject } from '../faults/standing.ts';
+import { type CheckSpec, runCheck, toCheckExpectation } from '../checks/check.ts';
+import { getHealthCheckingDirectors, getServerRecoveryBudget } from '../checks/health.ts';
+import { readServerWeights } from '../checks/table.ts';
+import { pluralize } from '../counted.ts';
+import { maxServerRemovalMs } from '../faults/health-budget.ts';
+import { createStopFault } from '../faults/program-effects.ts';
+import { healFault, injectFault } from '../faults/standing.ts';
 import type { CheckExpectation } from '../model/check-summary.ts';
 import type { Lab } from '../model/lab.ts';
-import { found, serviceOf } from '../model/lookup.ts';
+import { getService, requireDefined } from '../model/lookup.ts';
 import type { RealServer, Service } from '../model/service.ts';
 import type { Step } from '../model/step.ts';
 import { formatMs } from '../net/duration.ts';
@@ -21,64 +21,64 @@ type HealthStep = Step & { kind: 'health' };
 type Weight = number | 'none';
 
 /** Builds three checks: the server is in service, is removed when stopped, and is restored when restarted. */
-function healthChecks(lab: Lab, step: HealthStep, slug: string) {
-  const service = serviceOf(lab, step.service);
-  const health = found(service.health, `health check of ${service.name}`);
-  const real = found(
+function buildHealthChecks(lab: Lab, step: HealthStep, slug: string) {
+  const service = getService(lab, step.service);
+  const health = requireDefined(service.health, `health check of ${service.name}`);
+  const realServer = requireDefined(
     service.reals.find((r) => r.node === step.stop),
     `real server ${step.stop}`,
   );
-  const { every, retry, pause, inhibit } = health;
-  const [removal, back] = [removalBudget(health), returning(health)];
+  const { every: intervalMs, retry, pause: retryDelayMs, inhibit } = health;
+  const [removalMs, recovery] = [maxServerRemovalMs(health), getServerRecoveryBudget(health)];
   const margin = `margin ${formatMs(SCHEDULING_MARGIN_MS)}`;
-  const isBack = (weight: Weight) => weight === real.weight;
+  const isRestored = (weight: Weight) => weight === realServer.weight;
   return {
-    ready: weightCheck(service, real, slug, {
+    ready: buildWeightCheck(service, realServer, slug, {
       id: 'health.removed',
-      promise: `${real.node} has weight ${real.weight} before it is stopped`,
-      budget: removal + back.ms,
-      holds: isBack,
+      promise: `${realServer.node} has weight ${realServer.weight} before it is stopped`,
+      budget: removalMs + recovery.ms,
+      holds: isRestored,
     }),
-    removed: weightCheck(service, real, slug, {
+    removed: buildWeightCheck(service, realServer, slug, {
       id: 'health.removed',
-      promise: `${real.node} ${inhibit ? 'has weight 0 (inhibit)' : 'is removed from the table'} within ${formatMs(removal)} (interval ${formatMs(every)} + ${counted(retry, 'retry')} × ${formatMs(pause)}), ${margin}`,
-      budget: removal,
+      promise: `${realServer.node} ${inhibit ? 'has weight 0 (inhibit)' : 'is removed from the table'} within ${formatMs(removalMs)} (interval ${formatMs(intervalMs)} + ${pluralize(retry, 'retry')} × ${formatMs(retryDelayMs)}), ${margin}`,
+      budget: removalMs,
       holds: (weight) => weight === (inhibit ? 0 : 'none'),
     }),
-    returned: weightCheck(service, real, slug, {
+    returned: buildWeightCheck(service, realServer, slug, {
       id: 'health.restored',
-      promise: `${real.node} has weight ${real.weight} again within ${formatMs(back.ms)} (${back.words}), ${margin}`,
-      budget: back.ms,
-      holds: isBack,
+      promise: `${realServer.node} has weight ${realServer.weight} again within ${formatMs(recovery.ms)} (${recovery.words}), ${margin}`,
+      budget: recovery.ms,
+      holds: isRestored,
     }),
   };
 }
 
-function healthPromises(lab: Lab, step: HealthStep): readonly CheckExpectation[] {
-  const { removed, returned } = healthChecks(lab, step, '');
-  return [removed, returned].map(promisedBy);
+function declareHealthChecks(lab: Lab, step: HealthStep): readonly CheckExpectation[] {
+  const { removed, returned } = buildHealthChecks(lab, step, '');
+  return [removed, returned].map(toCheckExpectation);
 }
 
 /** Checks that a stopped real server leaves the service within the health check's budget, and comes back. */
-async function healthStep(context: StepContext, step: HealthStep): Promise<void> {
-  const { bed } = context;
-  const server = appOf(serviceOf(bed.lab, step.service)).program;
-  if (server === undefined)
+async function runHealthStep(context: StepContext, step: HealthStep): Promise<void> {
+  const { bed: testbed } = context;
+  const program = getServiceApp(getService(testbed.lab, step.service)).program;
+  if (program === undefined)
     throw new ObservationError(`cannot stop the server of ${step.service}: it is run by a custom script`);
-  const { ready, removed, returned } = healthChecks(bed.lab, step, context.slug);
+  const { ready, removed, returned } = buildHealthChecks(testbed.lab, step, context.slug);
   context.wait(`${step.stop} to be in the table`);
-  const before = await runCheck(ready, bed, context.title);
-  if (before.verdict !== 'passed') {
-    context.add(before);
+  const precondition = await runCheck(ready, testbed, context.title);
+  if (precondition.verdict !== 'passed') {
+    context.add(precondition);
     throw new ObservationError(`${step.stop} was not stopped: it was not in the table`);
   }
-  const stop = stopOf(step.stop, server);
-  const at = await inject(bed, stop);
-  context.fault(`${server} stopped on ${step.stop}`, at);
+  const stop = createStopFault(step.stop, program);
+  const stoppedUs = await injectFault(testbed, stop);
+  context.fault(`${program} stopped on ${step.stop}`, stoppedUs);
   context.wait(`the health check to remove ${step.stop}`);
   await context.check([removed]);
-  const back = await heal(bed, stop, context.bootDeadline);
-  context.faultOver(`${server} started on ${step.stop}`, back);
+  const restartedUs = await healFault(testbed, stop, context.bootDeadline);
+  context.faultOver(`${program} started on ${step.stop}`, restartedUs);
   context.wait(`the health check to restore ${step.stop}`);
   await context.check([returned]);
 }
@@ -94,43 +94,53 @@ interface WeightExpectation {
  * Checks that a real server reaches the expected weight on every director that monitors it. The timeout starts at the
  * first poll.
  */
-export function weightCheck(service: Service, real: RealServer, slug: string, rule: WeightExpectation): CheckSpec {
-  const since = new Map<string, number>();
-  const within = rule.budget + SCHEDULING_MARGIN_MS;
-  let began: number | undefined;
+export function buildWeightCheck(
+  service: Service,
+  realServer: RealServer,
+  slug: string,
+  rule: WeightExpectation,
+): CheckSpec {
+  const matchedAfterMs = new Map<string, number>();
+  const timeoutMs = rule.budget + SCHEDULING_MARGIN_MS;
+  let startMs: number | undefined;
   return {
     id: rule.id,
     subject: service.name,
     promise: rule.promise,
-    within,
+    within: timeoutMs,
     every: 100,
     lasting: true,
-    look: async (bed) => {
-      began ??= performance.now();
-      const weights = await weightsOf(bed, service, real.node, checkersOf(bed, service));
-      const now = performance.now() - began;
+    look: async (testbed) => {
+      startMs ??= performance.now();
+      const weights = await readServerWeights(
+        testbed,
+        service,
+        realServer.node,
+        getHealthCheckingDirectors(testbed, service),
+      );
+      const elapsedMs = performance.now() - startMs;
       for (const { director, weight } of weights)
-        if (rule.holds(weight) && !since.has(director)) since.set(director, now);
-      const seen = weights.map(({ director, weight }) => {
-        const after = since.get(director);
-        return `${director}: weight ${weight}${after === undefined ? '' : ` after ${formatMs(after)}`}`;
+        if (rule.holds(weight) && !matchedAfterMs.has(director)) matchedAfterMs.set(director, elapsedMs);
+      const descriptions = weights.map(({ director, weight }) => {
+        const afterMs = matchedAfterMs.get(director);
+        return `${director}: weight ${weight}${afterMs === undefined ? '' : ` after ${formatMs(afterMs)}`}`;
       });
-      const evidence = [bed.evidence.write(`${rule.id}-${slug}.txt`, `${seen.join('\n')}\n`)];
+      const evidence = [testbed.evidence.write(`${rule.id}-${slug}.txt`, `${descriptions.join('\n')}\n`)];
       const ok = weights.length > 0 && weights.every((w) => rule.holds(w.weight));
       // A change first observed after the deadline may still have happened in time, between two polls.
-      if (ok && [...since.values()].some((ms) => ms > within))
+      if (ok && [...matchedAfterMs.values()].some((ms) => ms > timeoutMs))
         throw new MissedObservationError(
-          `${seen.join(', ')}; polling was too slow to confirm the ${formatMs(within)} limit`,
+          `${descriptions.join(', ')}; polling was too slow to confirm the ${formatMs(timeoutMs)} limit`,
         );
-      return { ok, seen: seen.join(', '), evidence, figures: Object.fromEntries(since) };
+      return { ok, seen: descriptions.join(', '), evidence, figures: Object.fromEntries(matchedAfterMs) };
     },
   };
 }
 
 /** Stops and restarts a real server's program. */
-export const health: StepHandler<StepOf<'health'>> = {
+export const healthStepHandler: StepHandler<StepOf<'health'>> = {
   timed: true,
   title: (_lab, { service, stop }) => `${service} removes ${stop} when it goes down and restores it when it recovers`,
-  promises: (lab, step) => healthPromises(lab, step),
-  run: (context, step) => healthStep(context, step),
+  promises: (lab, step) => declareHealthChecks(lab, step),
+  run: (context, step) => runHealthStep(context, step),
 };

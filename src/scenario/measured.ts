@@ -1,5 +1,5 @@
 import type { CheckResult } from '../events.ts';
-import { type Distribution, distribution } from '../report/distribution.ts';
+import { computeDistribution, type Distribution } from '../report/distribution.ts';
 import { Probe } from './probe.ts';
 
 interface MetricDefinition {
@@ -11,7 +11,7 @@ interface MetricDefinition {
 }
 
 /** The metrics collected from each run, and the checks that report them. */
-const MEASURED: readonly MetricDefinition[] = [
+const METRICS: readonly MetricDefinition[] = [
   { ids: ['failover.master'], figure: 'firstAdvertMs', name: 'first advert' },
   { ids: ['failover.outage', 'fault.outage', 'fault.impact'], figure: 'firstLossMs', name: 'first loss' },
   { ids: ['failover.outage', 'fault.outage', 'fault.impact'], figure: 'outageMs', name: 'outage' },
@@ -43,25 +43,25 @@ export interface OutageStatistics {
 }
 
 /** Computes the distribution of each metric from the results of repeated runs. */
-export function outagesIn(results: readonly CheckResult[]): OutageStatistics {
-  const measured = MEASURED.flatMap(({ ids, figure, of, name }): MetricDistribution[] => {
-    const values = figures(results, ids, figure);
-    const wholes = of === undefined ? undefined : figures(results, ids, of);
-    const known = distribution(wholes ? values.map((v, i) => (100 * v) / (wholes[i] ?? 1)) : values);
-    return known ? [{ name, unit: of === undefined ? 'ms' : '%', distribution: known }] : [];
+export function summarizeOutages(results: readonly CheckResult[]): OutageStatistics {
+  const measured = METRICS.flatMap(({ ids, figure, of: denominator, name }): MetricDistribution[] => {
+    const values = collectMetric(results, ids, figure);
+    const totals = denominator === undefined ? undefined : collectMetric(results, ids, denominator);
+    const summary = computeDistribution(totals ? values.map((v, i) => (100 * v) / (totals[i] ?? 1)) : values);
+    return summary ? [{ name, unit: denominator === undefined ? 'ms' : '%', distribution: summary }] : [];
   });
-  const lags = figures(
+  const lagsMs = collectMetric(
     results,
-    MEASURED.flatMap((m) => m.ids),
+    METRICS.flatMap((m) => m.ids),
     'maxLagMs',
   );
   return {
     measured,
-    budgetMs: figures(results, ['failover.outage', 'fault.outage'], 'budgetMs')[0],
-    uncertaintyMs: Probe.everyMs + Math.max(0, ...lags),
+    budgetMs: collectMetric(results, ['failover.outage', 'fault.outage'], 'budgetMs')[0],
+    uncertaintyMs: Probe.everyMs + Math.max(0, ...lagsMs),
   };
 }
 
-function figures(results: readonly CheckResult[], ids: readonly string[], figure: string): number[] {
+function collectMetric(results: readonly CheckResult[], ids: readonly string[], figure: string): number[] {
   return results.filter((r) => ids.includes(r.id)).flatMap((r) => r.metrics?.[figure] ?? []);
 }

@@ -1,12 +1,12 @@
 import type { Testbed } from '../checks/bed.ts';
 import type { Budget } from '../model/check-summary.ts';
 import type { StepContext } from './context.ts';
-import { longest } from './fault-run.ts';
-import { flowsOf, measure, type Outage } from './outage.ts';
+import { maxOutageObservationMs } from './fault-run.ts';
+import { measureHeldConnections, measureOutage, type Outage } from './outage.ts';
 import type { Probe } from './probe.ts';
 
 /** How long an open connection may stay silent after recovery, due to retransmission backoff. */
-const FLOW_MS = 6000;
+const HELD_CONNECTION_TIMEOUT_MS = 6000;
 
 interface OutageWaitOptions {
   /** When the fault was injected or healed. */
@@ -24,20 +24,20 @@ interface OutageWaitOptions {
  * because an unrelated later loss would look like a failure to recover. A held connection survived if it got a response
  * after both the recovery and `settledUs`.
  */
-export async function noticed(
+export async function observeOutage(
   context: Pick<StepContext, 'stall'> & { readonly bed: Pick<Testbed, 'signal'> },
   probe: Pick<Probe, 'samples' | 'steady' | 'heldReported'>,
-  { since, settled, budget, held }: OutageWaitOptions,
+  { since: sinceUs, settled: settledUs, budget, held: waitForHeld }: OutageWaitOptions,
 ): Promise<Outage> {
   const { signal } = context.bed;
   if (budget) {
-    const steady = () => probe.steady(settled, longest(budget), signal);
+    const waitForRecovery = () => probe.steady(settledUs, maxOutageObservationMs(budget), signal);
     // A stall can restart the recovery, so allow the full time once more.
-    if (!(await steady()) && (await context.stall()) !== undefined) await steady();
+    if (!(await waitForRecovery()) && (await context.stall()) !== undefined) await waitForRecovery();
   }
-  const outage = measure(probe.samples, since, settled);
-  if (!held) return outage;
-  const back = Math.max(outage.recoveredAt ?? since, settled);
-  await probe.heldReported(back, FLOW_MS, signal);
-  return { ...outage, flows: flowsOf(probe.samples, since, back) };
+  const outage = measureOutage(probe.samples, sinceUs, settledUs);
+  if (!waitForHeld) return outage;
+  const recoveredUs = Math.max(outage.recoveredAt ?? sinceUs, settledUs);
+  await probe.heldReported(recoveredUs, HELD_CONNECTION_TIMEOUT_MS, signal);
+  return { ...outage, flows: measureHeldConnections(probe.samples, sinceUs, recoveredUs) };
 }

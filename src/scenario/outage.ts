@@ -1,5 +1,5 @@
 import * as z from 'zod';
-import { readSaid } from '../said.ts';
+import { parseJsonWithSchema } from '../said.ts';
 
 /** One attempt of the probe (images/node/src/probe/probe.c); times in microseconds of the engine's wall clock. */
 export interface ProbeSample {
@@ -49,18 +49,22 @@ export interface Outage {
  * Consecutive successes needed to call a service steady. One is not enough, since it may be losing every other
  * connection.
  */
-export const STEADY = 10;
+export const STEADY_SAMPLE_COUNT = 10;
 
 /**
  * Returns whether the latest `STEADY_SAMPLE_COUNT` consecutive connections after `afterUs`, and any later ones, match a
  * predicate. Losses are only reported after their timeout, so the consecutive run ends at the first gap in the sequence
  * numbers.
  */
-export function endsIn(samples: readonly ProbeSample[], after: number, fits: (s: ProbeSample) => boolean): boolean {
-  const all = samples.filter((s) => s.kind === 'new' && s.at > after).sort((a, b) => a.n - b.n);
-  const missing = all.findIndex((s, i) => s.n !== (all[0]?.n ?? 0) + i);
-  const reported = missing < 0 ? all.length : missing;
-  return reported >= STEADY && all.slice(reported - STEADY).every(fits);
+export function latestSamplesMatch(
+  samples: readonly ProbeSample[],
+  afterUs: number,
+  predicate: (s: ProbeSample) => boolean,
+): boolean {
+  const ordered = samples.filter((s) => s.kind === 'new' && s.at > afterUs).sort((a, b) => a.n - b.n);
+  const firstGap = ordered.findIndex((s, i) => s.n !== (ordered[0]?.n ?? 0) + i);
+  const reported = firstGap < 0 ? ordered.length : firstGap;
+  return reported >= STEADY_SAMPLE_COUNT && ordered.slice(reported - STEADY_SAMPLE_COUNT).every(predicate);
 }
 
 export interface HeldConnectionStats {
@@ -85,7 +89,7 @@ export interface DatagramStreamStats {
   readonly gap: number;
 }
 
-const SAMPLE = z.strictObject({
+const SAMPLE_SCHEMA = z.strictObject({
   kind: z.enum(['new', 'held', 'stream', 'again']),
   n: z.int().nonnegative(),
   at: z.int().nonnegative(),
@@ -97,80 +101,85 @@ const SAMPLE = z.strictObject({
 });
 
 /** Parses one line of probe output. Returns undefined for a truncated line or another program's output. */
-export function parseSample(line: string): ProbeSample | undefined {
-  return readSaid(SAMPLE, line) as ProbeSample | undefined;
+export function parseProbeSample(line: string): ProbeSample | undefined {
+  return parseJsonWithSchema(SAMPLE_SCHEMA, line) as ProbeSample | undefined;
 }
 
 /**
  * Given the samples after the last known loss, returns the last unbroken run of at least `STEADY_SAMPLE_COUNT`, or else
  * the first run. A gap in the sequence numbers is a loss that has not timed out yet.
  */
-function back(samples: readonly ProbeSample[]): readonly ProbeSample[] {
+function findRecoverySamples(samples: readonly ProbeSample[]): readonly ProbeSample[] {
   const runs: ProbeSample[][] = [];
   for (const [i, s] of samples.entries()) {
     if (i > 0 && s.n === (samples[i - 1]?.n ?? 0) + 1) runs.at(-1)?.push(s);
     else runs.push([s]);
   }
-  return runs.findLast((run) => run.length >= STEADY) ?? runs[0] ?? [];
+  return runs.findLast((run) => run.length >= STEADY_SAMPLE_COUNT) ?? runs[0] ?? [];
 }
 
 /**
  * Measures the outage from the attempts that started at or after `faultUs`. A held connection only survives if it gets
  * a response after `settledUs`, when the fault has taken full effect.
  */
-export function measure(samples: readonly ProbeSample[], fault: number, settled = fault): Outage {
-  const fresh = samples.filter((s) => s.kind === 'new' && s.at >= fault).sort((a, b) => a.at - b.at);
-  const lost = fresh.filter((s) => !s.ok);
-  const [first, last] = [lost[0], lost.at(-1)];
-  const since = last ? back(fresh.filter((s) => s.at > last.at)) : [];
-  const [recovery] = since;
-  const after = (at: number) => (at - fault) / 1000;
+export function measureOutage(samples: readonly ProbeSample[], faultUs: number, settledUs = faultUs): Outage {
+  const attempts = samples.filter((s) => s.kind === 'new' && s.at >= faultUs).sort((a, b) => a.at - b.at);
+  const lost = attempts.filter((s) => !s.ok);
+  const [firstLost, lastLost] = [lost[0], lost.at(-1)];
+  const recoverySamples = lastLost ? findRecoverySamples(attempts.filter((s) => s.at > lastLost.at)) : [];
+  const [recovery] = recoverySamples;
+  const msSinceFault = (timeUs: number) => (timeUs - faultUs) / 1000;
   let flaps = 0;
-  for (const [i, s] of fresh.entries()) if (!s.ok && fresh[i - 1]?.ok && s !== first) flaps++;
+  for (const [i, s] of attempts.entries()) if (!s.ok && attempts[i - 1]?.ok && s !== firstLost) flaps++;
   return {
-    attempts: fresh.length,
+    attempts: attempts.length,
     lost: lost.length,
-    outage: first && recovery ? (recovery.at - first.at) / 1000 : 0,
-    firstLossAfter: first && after(first.at),
-    recoveryAfter: recovery && after(recovery.at),
+    outage: firstLost && recovery ? (recovery.at - firstLost.at) / 1000 : 0,
+    firstLossAfter: firstLost && msSinceFault(firstLost.at),
+    recoveryAfter: recovery && msSinceFault(recovery.at),
     recoveredAt: recovery?.at,
     flaps,
-    over: !last || since.length >= STEADY,
-    worstLag: Math.max(0, ...fresh.map((s) => s.lag)) / 1000,
-    flows: flowsOf(samples, fault, Math.max(recovery?.at ?? fault, settled)),
-    stream: streamOf(samples, fault),
+    over: !lastLost || recoverySamples.length >= STEADY_SAMPLE_COUNT,
+    worstLag: Math.max(0, ...attempts.map((s) => s.lag)) / 1000,
+    flows: measureHeldConnections(samples, faultUs, Math.max(recovery?.at ?? faultUs, settledUs)),
+    stream: measureStream(samples, faultUs),
   };
 }
 
 /** Counts the held connections that broke after `faultUs`, and those that got a response after `recoveredUs`. */
-export function flowsOf(samples: readonly ProbeSample[], fault: number, recovered: number): HeldConnectionStats {
+export function measureHeldConnections(
+  samples: readonly ProbeSample[],
+  faultUs: number,
+  recoveredUs: number,
+): HeldConnectionStats {
   const held = samples.filter((s) => s.kind === 'held');
-  const gone = new Set(held.filter((s) => !s.ok && s.end < fault).map((s) => s.n));
-  const open = new Set(held.map((s) => s.n).filter((n) => !gone.has(n)));
-  const breaks = held.filter((s) => !s.ok && s.end >= fault).sort((a, b) => a.end - b.end);
+  const brokenEarlier = new Set(held.filter((s) => !s.ok && s.end < faultUs).map((s) => s.n));
+  const open = new Set(held.map((s) => s.n).filter((n) => !brokenEarlier.has(n)));
+  const breaks = held.filter((s) => !s.ok && s.end >= faultUs).sort((a, b) => a.end - b.end);
   const broken = new Set(breaks.map((s) => s.n));
-  const answered = new Set(held.filter((s) => s.ok && s.end > recovered).map((s) => s.n));
-  const [first] = breaks;
+  const responsive = new Set(held.filter((s) => s.ok && s.end > recoveredUs).map((s) => s.n));
+  const [firstBreak] = breaks;
   return {
     open: open.size,
-    survived: [...open].filter((n) => answered.has(n) && !broken.has(n)).length,
+    survived: [...open].filter((n) => responsive.has(n) && !broken.has(n)).length,
     broken: broken.size,
-    first: first && { after: (first.end - fault) / 1000, why: first.why ?? 'broken' },
+    first: firstBreak && { after: (firstBreak.end - faultUs) / 1000, why: firstBreak.why ?? 'broken' },
   };
 }
 
-function streamOf(samples: readonly ProbeSample[], fault: number): DatagramStreamStats | undefined {
-  const sent = samples.filter((s) => s.kind === 'stream' && s.at >= fault);
+function measureStream(samples: readonly ProbeSample[], faultUs: number): DatagramStreamStats | undefined {
+  const sent = samples.filter((s) => s.kind === 'stream' && s.at >= faultUs);
   if (sent.length === 0) return undefined;
-  const [first, last] = [Math.min(...sent.map((s) => s.at)), Math.max(...sent.map((s) => s.at))];
-  const answered = sent
+  const [firstUs, lastUs] = [Math.min(...sent.map((s) => s.at)), Math.max(...sent.map((s) => s.at))];
+  const successTimesUs = sent
     .filter((s) => s.ok)
     .map((s) => s.at)
     .sort((a, b) => a - b);
   return {
     sent: sent.length,
-    lost: sent.length - answered.length,
-    again: samples.filter((s) => s.kind === 'again' && s.at >= fault).length,
-    gap: Math.max(...[...answered, last].map((at, i) => at - (answered[i - 1] ?? first))) / 1000,
+    lost: sent.length - successTimesUs.length,
+    again: samples.filter((s) => s.kind === 'again' && s.at >= faultUs).length,
+    gap:
+      Math.max(...[...successTimesUs, lastUs].map((timeUs, i) => timeUs - (successTimesUs[i - 1] ?? firstUs))) / 1000,
   };
 }

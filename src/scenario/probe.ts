@@ -1,18 +1,18 @@
-import { appOf } from '../apps/index.ts';
+import { getServiceApp } from '../apps/index.ts';
 import type { Testbed } from '../checks/bed.ts';
 import type { ExecStream } from '../engine/engine.ts';
-import { eachLine } from '../engine/line-reader.ts';
-import { eventually } from '../eventually.ts';
+import { forEachLine } from '../engine/line-reader.ts';
+import { pollUntil } from '../eventually.ts';
 import type { Service } from '../model/service.ts';
 import { ObservationError } from '../plan/hand.ts';
 import type { Evidence } from '../report/evidence.ts';
-import { endsIn, type ProbeSample, parseSample } from './outage.ts';
+import { latestSamplesMatch, type ProbeSample, parseProbeSample } from './outage.ts';
 import { ReceiptTracker } from './receipts.ts';
 
 /** How often to scan the capture for one-way datagrams. */
-const RECEIPTS_MS = 50;
+const RECEIPT_POLL_INTERVAL_MS = 50;
 
-const WATCH_DEADLINE_MS = 30_000;
+const SAMPLE_TIMEOUT_MS = 30_000;
 
 /** A client that sends requests to a service continuously; see images/node/src/probe/probe.c. */
 export class Probe {
@@ -28,23 +28,29 @@ export class Probe {
   readonly #runs: readonly ExecStream[];
   #receipts: NodeJS.Timeout | undefined;
 
-  private constructor(client: string, runs: readonly ExecStream[], file: string, evidence: Evidence, pace: number) {
+  private constructor(
+    client: string,
+    streams: readonly ExecStream[],
+    file: string,
+    evidence: Evidence,
+    intervalMs: number,
+  ) {
     this.client = client;
-    this.pace = pace;
-    this.#runs = runs;
+    this.pace = intervalMs;
+    this.#runs = streams;
     this.file = file;
     evidence.write(file, ''); // overwrite any file from an earlier run
-    for (const run of runs) this.#read(run, evidence);
+    for (const stream of streams) this.#read(stream, evidence);
   }
 
-  #read(run: ExecStream, evidence: Evidence): void {
-    run.stdout.on('data', (chunk: Buffer) => evidence.append(this.file, chunk));
-    eachLine(run.stdout, (line) => {
-      const sample = parseSample(line);
+  #read(stream: ExecStream, evidence: Evidence): void {
+    stream.stdout.on('data', (chunk: Buffer) => evidence.append(this.file, chunk));
+    forEachLine(stream.stdout, (line) => {
+      const sample = parseProbeSample(line);
       // A longer interval reduces precision just as a late start does, so count it as lag.
       if (sample) this.samples.push({ ...sample, lag: sample.lag + 1000 * (this.pace - Probe.everyMs) });
     });
-    run.stderr.resume();
+    stream.stderr.resume();
   }
 
   /** Polls the capture for delivered datagrams. */
@@ -53,7 +59,7 @@ export class Probe {
       const samples = receipts.next();
       this.samples.push(...samples);
       evidence.append(this.file, samples.map((s) => `${JSON.stringify(s)}\n`).join(''));
-    }, RECEIPTS_MS);
+    }, RECEIPT_POLL_INTERVAL_MS);
   }
 
   /**
@@ -62,23 +68,32 @@ export class Probe {
    * @throws ObservationError on timeout.
    */
   static async start(
-    bed: Testbed,
+    testbed: Testbed,
     service: Service,
     client: string,
-    { flows, name, steadyWithin }: { readonly flows: number; readonly name: string; readonly steadyWithin: number },
+    {
+      flows,
+      name,
+      steadyWithin: steadyTimeoutMs,
+    }: { readonly flows: number; readonly name: string; readonly steadyWithin: number },
   ): Promise<Probe> {
     const file = `probe-${name}.ndjson`;
-    if (appOf(service).oneWay && service.foreign)
+    if (getServiceApp(service).oneWay && service.foreign)
       throw new ObservationError(
         `cannot measure ${service.name}: custom containers do not report which datagrams they receive`,
       );
-    const receipts = appOf(service).oneWay ? new ReceiptTracker(bed, service, client, Probe.timeoutMs) : undefined;
-    const runs = await Promise.all(commandsFor(service, flows).map((command) => bed.spawn(client, command)));
-    const probe = new Probe(client, runs, file, bed.evidence, paceOf(service));
-    if (receipts) probe.#watch(receipts, bed.evidence);
-    if (steadyWithin === 0) return probe;
-    const steady = await probe.steady(0, steadyWithin, bed.signal);
-    if (steady && (await probe.#held(appOf(service).held(flows), steadyWithin, bed.signal))) return probe;
+    const receipts = getServiceApp(service).oneWay
+      ? new ReceiptTracker(testbed, service, client, Probe.timeoutMs)
+      : undefined;
+    const streams = await Promise.all(
+      buildProbeCommands(service, flows).map((command) => testbed.spawn(client, command)),
+    );
+    const probe = new Probe(client, streams, file, testbed.evidence, probeIntervalMs(service));
+    if (receipts) probe.#watch(receipts, testbed.evidence);
+    if (steadyTimeoutMs === 0) return probe;
+    const steady = await probe.steady(0, steadyTimeoutMs, testbed.signal);
+    if (steady && (await probe.#held(getServiceApp(service).held(flows), steadyTimeoutMs, testbed.signal)))
+      return probe;
     probe.stop();
     throw new ObservationError(
       steady
@@ -88,53 +103,53 @@ export class Probe {
   }
 
   /** Waits until `flows` held connections have each had a response. */
-  async #held(flows: number, within: number, signal: AbortSignal): Promise<boolean> {
-    const look = () => {
+  async #held(flows: number, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
+    const poll = () => {
       const open = new Set(this.samples.filter((s) => s.kind === 'held' && s.ok).map((s) => s.n));
       return open.size >= flows ? true : undefined;
     };
-    return (await eventually(look, { within, every: 10, signal })) ?? false;
+    return (await pollUntil(poll, { within: timeoutMs, every: 10, signal })) ?? false;
   }
 
   /** Waits for a sample that started after `timeUs`. Returns silently after 30 s. */
-  async watched(until: number, signal: AbortSignal): Promise<void> {
-    const look = () => (this.samples.some((s) => s.kind === 'new' && s.at > until) ? true : undefined);
-    await eventually(look, { within: WATCH_DEADLINE_MS, every: 10, signal });
+  async watched(timeUs: number, signal: AbortSignal): Promise<void> {
+    const poll = () => (this.samples.some((s) => s.kind === 'new' && s.at > timeUs) ? true : undefined);
+    await pollUntil(poll, { within: SAMPLE_TIMEOUT_MS, every: 10, signal });
   }
 
   /** Waits until each held connection has broken or had a response after `afterUs`. Returns false on timeout. */
-  async heldReported(after: number, within: number, signal: AbortSignal): Promise<boolean> {
-    const look = () => {
+  async heldReported(afterUs: number, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
+    const poll = () => {
       const held = this.samples.filter((s) => s.kind === 'held');
-      const reported = new Set(held.filter((s) => s.end > after || !s.ok).map((s) => s.n));
+      const reported = new Set(held.filter((s) => s.end > afterUs || !s.ok).map((s) => s.n));
       return held.every((s) => reported.has(s.n)) ? true : undefined;
     };
-    return (await eventually(look, { within, every: 10, signal })) ?? false;
+    return (await pollUntil(poll, { within: timeoutMs, every: 10, signal })) ?? false;
   }
 
   /** Waits until several consecutive connections started after `afterUs` succeed. Returns false on timeout. */
-  async steady(after: number, within: number, signal: AbortSignal): Promise<boolean> {
-    return this.#newest(after, (s) => s.ok, within, signal);
+  async steady(afterUs: number, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
+    return this.#newest(afterUs, (s) => s.ok, timeoutMs, signal);
   }
 
   /** Like `waitUntilSteady`, but waits for consecutive failures. */
-  async gone(after: number, within: number, signal: AbortSignal): Promise<boolean> {
-    return this.#newest(after, (s) => !s.ok, within, signal);
+  async gone(afterUs: number, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
+    return this.#newest(afterUs, (s) => !s.ok, timeoutMs, signal);
   }
 
   async #newest(
-    after: number,
-    fits: (s: ProbeSample) => boolean,
-    within: number,
+    afterUs: number,
+    predicate: (s: ProbeSample) => boolean,
+    timeoutMs: number,
     signal: AbortSignal,
   ): Promise<boolean> {
-    const look = () => (endsIn(this.samples, after, fits) ? true : undefined);
-    return (await eventually(look, { within: within + Probe.timeoutMs, every: 10, signal })) ?? false;
+    const poll = () => (latestSamplesMatch(this.samples, afterUs, predicate) ? true : undefined);
+    return (await pollUntil(poll, { within: timeoutMs + Probe.timeoutMs, every: 10, signal })) ?? false;
   }
 
   stop(): void {
     clearInterval(this.#receipts);
-    for (const run of this.#runs) run.stdin.end();
+    for (const stream of this.#runs) stream.stdin.end();
   }
 }
 
@@ -142,28 +157,28 @@ export class Probe {
 export class ProbeGroup {
   readonly each: readonly Probe[];
 
-  private constructor(each: readonly Probe[]) {
-    this.each = each;
+  private constructor(probes: readonly Probe[]) {
+    this.each = probes;
   }
 
   /** Starts a probe on each client. If any fails to start, stops the rest. */
   static async start(
-    bed: Testbed,
+    testbed: Testbed,
     service: Service,
     { clients, flows }: { readonly clients: readonly string[]; readonly flows: number },
     name: string,
-    steadyWithin: number,
+    steadyTimeoutMs: number,
   ): Promise<ProbeGroup> {
     const started = await Promise.allSettled(
       clients.map((client) => {
-        const own = clients.length > 1 ? `${name}-${client}` : name;
-        return Probe.start(bed, service, client, { flows, name: own, steadyWithin });
+        const probeName = clients.length > 1 ? `${name}-${client}` : name;
+        return Probe.start(testbed, service, client, { flows, name: probeName, steadyWithin: steadyTimeoutMs });
       }),
     );
-    const probes = new ProbeGroup(started.flatMap((s) => (s.status === 'fulfilled' ? [s.value] : [])));
+    const group = new ProbeGroup(started.flatMap((s) => (s.status === 'fulfilled' ? [s.value] : [])));
     const failed = started.find((s) => s.status === 'rejected');
-    if (!failed) return probes;
-    probes.stop();
+    if (!failed) return group;
+    group.stop();
     throw failed.reason;
   }
 
@@ -172,20 +187,20 @@ export class ProbeGroup {
   }
 }
 
-function paceOf(service: Service): number {
-  return appOf(service).pace ?? Probe.everyMs;
+function probeIntervalMs(service: Service): number {
+  return getServiceApp(service).pace ?? Probe.everyMs;
 }
 
 /** Builds the probe command, plus a separate command for held connections if the app has one. */
-export function commandsFor(
+export function buildProbeCommands(
   service: Service,
   flows: number,
-  everyMs: number = paceOf(service),
+  intervalMs: number = probeIntervalMs(service),
 ): readonly (readonly string[])[] {
   const { vip, port } = service;
-  const app = appOf(service);
-  const times = [String(everyMs), String(Probe.timeoutMs)];
-  const fresh = ['probe', app.asked.probe, vip, String(port), ...times, String(flows)];
-  const hold = app.hold?.(service);
-  return hold ? [fresh, hold] : [fresh];
+  const app = getServiceApp(service);
+  const timingArgs = [String(intervalMs), String(Probe.timeoutMs)];
+  const probeCommand = ['probe', app.asked.probe, vip, String(port), ...timingArgs, String(flows)];
+  const holdCommand = app.hold?.(service);
+  return holdCommand ? [probeCommand, holdCommand] : [probeCommand];
 }

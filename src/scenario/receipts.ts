@@ -1,15 +1,15 @@
 import type { Testbed } from '../checks/bed.ts';
-import { asks, received, type TransportPacket } from '../checks/traffic.ts';
-import { macsOf, nodeOf } from '../model/lookup.ts';
+import { findReceivedDatagrams, isServiceRequest, type TransportPacket } from '../checks/traffic.ts';
+import { getNode, getNodeMacs } from '../model/lookup.ts';
 import type { LabNode } from '../model/node.ts';
 import type { Service } from '../model/service.ts';
 import type { ProbeSample } from './outage.ts';
 
 /** A line of the probe that nobody answers: it says its kind and its number (images/node/src/probe/probe.c). */
-const LINE = /lvslab \d+ - - (new|stream) (\d+)$/;
+const PAYLOAD_PATTERN = /lvslab \d+ - - (new|stream) (\d+)$/;
 
 /** How far one segment's capture can lag behind another's, so that datagrams and receipts appear out of order. */
-const BEHIND = 500_000;
+const CAPTURE_SKEW_US = 500_000;
 
 /** Uses the capture to determine whether each of a client's one-way datagrams arrived in time. */
 export class ReceiptTracker {
@@ -22,38 +22,40 @@ export class ReceiptTracker {
   #from: number;
 
   /** @param timeoutMs Time allowed for a datagram to arrive. */
-  constructor(bed: Pick<Testbed, 'lab' | 'wire'>, service: Service, client: string, timeout: number) {
-    this.#bed = bed;
+  constructor(testbed: Pick<Testbed, 'lab' | 'wire'>, service: Service, client: string, timeoutMs: number) {
+    this.#bed = testbed;
     this.#service = service;
-    this.#client = nodeOf(bed.lab, client);
-    this.#timeout = timeout * 1000;
-    this.#from = bed.wire.newest;
+    this.#client = getNode(testbed.lab, client);
+    this.#timeout = timeoutMs * 1000;
+    this.#from = testbed.wire.newest;
   }
 
   /** Returns the samples resolved since the last call. */
   next(): readonly ProbeSample[] {
-    const { lab, wire } = this.#bed;
-    const packets = wire.since(this.#from);
-    const own = macsOf(this.#client);
-    const sent = packets.filter((p): p is TransportPacket => asks(this.#service, p) && own.includes(p.srcMac));
-    const got = received(lab, this.#service, packets);
+    const { lab, wire: capture } = this.#bed;
+    const packets = capture.since(this.#from);
+    const clientMacs = getNodeMacs(this.#client);
+    const sent = packets.filter(
+      (p): p is TransportPacket => isServiceRequest(this.#service, p) && clientMacs.includes(p.srcMac),
+    );
+    const receipts = findReceivedDatagrams(lab, this.#service, packets);
     const samples: ProbeSample[] = [];
-    const latest = this.#timeout + BEHIND;
-    for (const { at, payload } of sent) {
+    const maxWaitUs = this.#timeout + CAPTURE_SKEW_US;
+    for (const { at: timeUs, payload } of sent) {
       const line = payload.toString();
-      const [, kind, n] = LINE.exec(line) ?? [];
+      const [, kind, n] = PAYLOAD_PATTERN.exec(line) ?? [];
       if (kind === undefined || this.#reported.has(line)) continue;
-      const there = got.get(payload.toString('base64'));
-      const known = { kind: kind as 'new' | 'stream', n: Number(n), at, lag: 0 };
-      if (there && there.at - at <= this.#timeout) samples.push({ ...known, end: there.at, ok: true });
-      else if (there || wire.newest - at > latest)
-        samples.push({ ...known, end: at + this.#timeout, ok: false, why: 'timeout' });
+      const receipt = receipts.get(payload.toString('base64'));
+      const base = { kind: kind as 'new' | 'stream', n: Number(n), at: timeUs, lag: 0 };
+      if (receipt && receipt.at - timeUs <= this.#timeout) samples.push({ ...base, end: receipt.at, ok: true });
+      else if (receipt || capture.newest - timeUs > maxWaitUs)
+        samples.push({ ...base, end: timeUs + this.#timeout, ok: false, why: 'timeout' });
       else continue;
-      this.#reported.set(line, at);
+      this.#reported.set(line, timeUs);
     }
     // All earlier datagrams have been resolved.
-    this.#from = Math.max(this.#from, wire.newest - latest - BEHIND);
-    for (const [line, at] of this.#reported) if (at < this.#from) this.#reported.delete(line);
+    this.#from = Math.max(this.#from, capture.newest - maxWaitUs - CAPTURE_SKEW_US);
+    for (const [line, sentUs] of this.#reported) if (sentUs < this.#from) this.#reported.delete(line);
     return samples;
   }
 }

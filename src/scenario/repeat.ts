@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import type { Engine } from '../engine/engine.ts';
 import type { EventSink } from '../events.ts';
 import { Failure } from '../failure.ts';
-import { ownPath } from '../own-file.ts';
-import { runVerdict } from '../report/history.ts';
+import { prepareOutputPath } from '../own-file.ts';
+import { getRunVerdict } from '../report/history.ts';
 import type { Report } from '../report/report-types.ts';
-import { type TestOutcome, type TestRun, testUntilJudged } from './test-lab.ts';
+import { type TestOutcome, type TestRun, testUntilConclusive } from './test-lab.ts';
 
 export interface RepeatOptions {
   /** Number of runs; Infinity for no limit. */
@@ -20,18 +20,18 @@ export interface RepeatOptions {
 
 /** Decides when to stop testing early, across all labs. */
 export interface StopCondition {
-  ended(tested: TestOutcome): void;
+  ended(outcome: TestOutcome): void;
   /** Returns true if no more runs should start. */
   enough(): boolean;
 }
 
 /** Returns whether labs are tested several times, so that each run has a folder of its own. */
-export function repeats({ times, untilFailure }: RepeatOptions): boolean {
+export function isRepeated({ times, untilFailure }: RepeatOptions): boolean {
   return times > 1 || untilFailure;
 }
 
 /** Returns whether a check or the lab itself failed. An unsupported machine does not count as a failure. */
-export function hasFailed({ report, failure }: TestOutcome): boolean {
+export function hasRunFailed({ report, failure }: TestOutcome): boolean {
   return report.counts.failed > 0 || (failure instanceof Failure && failure.kind === 'failed');
 }
 
@@ -42,34 +42,40 @@ export function hasFailed({ report, failure }: TestOutcome): boolean {
 export async function testRepeatedly(
   engine: Engine,
   run: TestRun,
-  wanted: RepeatOptions,
+  options: RepeatOptions,
   emit: EventSink,
-  { signal, ended, enough }: StopCondition & { readonly signal: AbortSignal },
+  { signal, ended: onRunEnd, enough: shouldStop }: StopCondition & { readonly signal: AbortSignal },
 ): Promise<readonly TestOutcome[]> {
-  if (!repeats(wanted) && !enough()) {
-    const tested = await testUntilJudged(engine, run, wanted.again, emit, signal);
-    ended(tested);
-    return [tested];
+  if (!isRepeated(options) && !shouldStop()) {
+    const outcome = await testUntilConclusive(engine, run, options.again, emit, signal);
+    onRunEnd(outcome);
+    return [outcome];
   }
   const folder = run.report ?? mkdtempSync(join(tmpdir(), 'lvslab-'));
-  const all: TestOutcome[] = [];
-  while (all.length < wanted.times && !signal.aborted && !enough()) {
-    const number = all.length + 1;
+  const outcomes: TestOutcome[] = [];
+  while (outcomes.length < options.times && !signal.aborted && !shouldStop()) {
+    const runNumber = outcomes.length + 1;
     emit({
       type: 'run',
       lab: run.lab.name,
-      run: number,
-      ...(wanted.times === Infinity ? {} : { total: wanted.times }),
+      run: runNumber,
+      ...(options.times === Infinity ? {} : { total: options.times }),
     });
-    const report = ownPath(join(folder, `run-${number}`));
-    const before: readonly Report[] = all.map((t) => t.report);
-    const tested = await testUntilJudged(engine, { ...run, report, before }, wanted.again, emit, signal);
-    all.push(tested);
-    ended(tested);
-    if (run.report === undefined && runVerdict(tested.report) === 'passed')
+    const report = prepareOutputPath(join(folder, `run-${runNumber}`));
+    const previousReports: readonly Report[] = outcomes.map((t) => t.report);
+    const outcome = await testUntilConclusive(
+      engine,
+      { ...run, report, before: previousReports },
+      options.again,
+      emit,
+      signal,
+    );
+    outcomes.push(outcome);
+    onRunEnd(outcome);
+    if (run.report === undefined && getRunVerdict(outcome.report) === 'passed')
       rmSync(report, { recursive: true, force: true });
-    if (tested.failure !== undefined && !hasFailed(tested)) break;
-    if (wanted.untilFailure && hasFailed(tested)) break;
+    if (outcome.failure !== undefined && !hasRunFailed(outcome)) break;
+    if (options.untilFailure && hasRunFailed(outcome)) break;
   }
-  return all;
+  return outcomes;
 }

@@ -1,15 +1,15 @@
-import { masterSettles } from '../checks/adverts.ts';
+import { waitForSoleMaster } from '../checks/adverts.ts';
 import type { Testbed } from '../checks/bed.ts';
 import type { CheckResult, EventSink } from '../events.ts';
 import type { CheckExpectation } from '../model/check-summary.ts';
 import type { Lab } from '../model/lab.ts';
 import type { Step } from '../model/step.ts';
 import { StepContext } from './context.ts';
-import { storyOf } from './steps.ts';
+import { getStepHandler } from './steps.ts';
 
 /** Lists the checks that a step reports. The list and its order are the same in every run. */
-export function promisesOf(lab: Lab, step: Step): readonly CheckExpectation[] {
-  return storyOf(step).promises(lab, step);
+export function declareStepChecks(lab: Lab, step: Step): readonly CheckExpectation[] {
+  return getStepHandler(step).promises(lab, step);
 }
 
 /**
@@ -17,31 +17,32 @@ export function promisesOf(lab: Lab, step: Step): readonly CheckExpectation[] {
  * after the first step that has a failure.
  */
 export async function runScenario(
-  bed: Testbed,
+  testbed: Testbed,
   scenario: readonly Step[],
   emit: EventSink,
-  { bootDeadline, bail }: { readonly bootDeadline: number; readonly bail: boolean },
+  { bootDeadline: bootTimeoutMs, bail }: { readonly bootDeadline: number; readonly bail: boolean },
   results: CheckResult[],
 ): Promise<void> {
   // A contract waits for the election itself, but an expectation would run in the middle of it.
-  if (scenario[0]?.kind === 'check') await Promise.all(bed.lab.vrrp.map((vrrp) => masterSettles(bed, vrrp)));
+  if (scenario[0]?.kind === 'check')
+    await Promise.all(testbed.lab.vrrp.map((vrrp) => waitForSoleMaster(testbed, vrrp)));
   for (const [i, step] of scenario.entries()) {
-    const story = storyOf(step);
-    const title = story.title(bed.lab, step);
-    emit({ type: 'step', lab: bed.running.name, title });
+    const handler = getStepHandler(step);
+    const title = handler.title(testbed.lab, step);
+    emit({ type: 'step', lab: testbed.running.name, title });
     const context = new StepContext(
-      bed,
+      testbed,
       emit,
-      { title, slug: `${i + 1}-${step.kind}`, bootDeadline, timed: story.timed },
+      { title, slug: `${i + 1}-${step.kind}`, bootDeadline: bootTimeoutMs, timed: handler.timed },
       results,
     );
-    bed.begins(step.kind === 'contract');
-    await context.part(story.promises(bed.lab, step), async () => {
-      if (story.timed) await bed.stalls.watch();
-      await story.run(context, step);
+    testbed.begins(step.kind === 'contract');
+    await context.part(handler.promises(testbed.lab, step), async () => {
+      if (handler.timed) await testbed.stalls.watch();
+      await handler.run(context, step);
     });
     // Undo changes even if the step ended early. A failed undo is retried once at the end of the test, then reported.
-    await bed.changes.undoAll();
+    await testbed.changes.undoAll();
     if (bail && results.some((r) => r.verdict === 'failed')) return;
   }
 }
@@ -51,13 +52,20 @@ export function skipScenario(
   lab: Lab,
   scenario: readonly Step[],
   emit: EventSink,
-  why: string,
+  reason: string,
 ): readonly CheckResult[] {
   return scenario.flatMap((step) => {
-    const title = storyOf(step).title(lab, step);
+    const title = getStepHandler(step).title(lab, step);
     emit({ type: 'step', lab: lab.name, title });
-    return promisesOf(lab, step).map((promised): CheckResult => {
-      const result: CheckResult = { ...promised, step: title, verdict: 'skipped', actual: why, evidence: [], ms: 0 };
+    return declareStepChecks(lab, step).map((expectation): CheckResult => {
+      const result: CheckResult = {
+        ...expectation,
+        step: title,
+        verdict: 'skipped',
+        actual: reason,
+        evidence: [],
+        ms: 0,
+      };
       emit({ type: 'check', lab: lab.name, result });
       return result;
     });

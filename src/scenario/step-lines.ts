@@ -1,17 +1,17 @@
 import { readFileSync } from 'node:fs';
-import { type LabSource, readSource } from '../lab/source.ts';
+import { type LabSource, parseLabSource } from '../lab/source.ts';
 import type { Lab } from '../model/lab.ts';
-import { storyOf } from './steps.ts';
+import { getStepHandler } from './steps.ts';
 
 /** Maps step titles to line numbers in the lab file. Empty if the file cannot be read. */
-export function stepLines(file: string, lab: Lab): ReadonlyMap<string, number> {
+export function findStepLines(file: string, lab: Lab): ReadonlyMap<string, number> {
   const lines = new Map<string, number>();
-  const source = read(file);
+  const source = tryReadSource(file);
   if (!source) return lines;
-  const written = Array.isArray((source.value as { scenario?: unknown } | null)?.scenario);
+  const hasScenario = Array.isArray((source.value as { scenario?: unknown } | null)?.scenario);
   for (const [i, step] of lab.scenario.entries()) {
-    const title = storyOf(step).title(lab, step);
-    const path = written ? ['scenario', i] : unwritten(step);
+    const title = getStepHandler(step).title(lab, step);
+    const path = hasScenario ? ['scenario', i] : getImplicitStepPath(step);
     const line = source.at(path, '').place?.line;
     if (line !== undefined && !lines.has(title)) lines.set(title, line);
   }
@@ -19,14 +19,14 @@ export function stepLines(file: string, lab: Lab): ReadonlyMap<string, number> {
 }
 
 /** Returns the path of the service or SNAT rule that a default step was generated from. */
-function unwritten(step: Lab['scenario'][number]): readonly string[] {
+function getImplicitStepPath(step: Lab['scenario'][number]): readonly string[] {
   if (step.kind === 'contract') return ['services', step.service];
   return step.kind === 'snat' ? ['snat', step.rule] : [];
 }
 
-function read(file: string): LabSource | undefined {
+function tryReadSource(file: string): LabSource | undefined {
   try {
-    const source = readSource(file, readFileSync(file));
+    const source = parseLabSource(file, readFileSync(file));
     return source.ok ? source.value : undefined;
   } catch {
     return undefined;

@@ -1,25 +1,25 @@
 import type { Step } from '../model/step.ts';
-import { arp } from './arp.ts';
-import { check } from './check-step.ts';
-import { contract } from './contract.ts';
-import { cut } from './cut.ts';
-import { fault } from './fault.ts';
-import { health } from './health.ts';
-import { persistence } from './persistence.ts';
-import { snat } from './snat.ts';
+import { arpStepHandler } from './arp.ts';
+import { checkStepHandler } from './check-step.ts';
+import { contractStepHandler } from './contract.ts';
+import { cutStepHandler } from './cut.ts';
+import { faultStepHandler } from './fault.ts';
+import { healthStepHandler } from './health.ts';
+import { persistenceStepHandler } from './persistence.ts';
+import { snatStepHandler } from './snat.ts';
 import type { StepHandler, StepOf } from './step.ts';
 
-const steps: { readonly [K in Step['kind']]: StepHandler<StepOf<K>> } = {
-  contract,
-  snat,
-  health,
-  fault,
-  check,
-  persistence,
-  arp,
-  cut,
+const STEP_HANDLERS: { readonly [K in Step['kind']]: StepHandler<StepOf<K>> } = {
+  contract: contractStepHandler,
+  snat: snatStepHandler,
+  health: healthStepHandler,
+  fault: faultStepHandler,
+  check: checkStepHandler,
+  persistence: persistenceStepHandler,
+  arp: arpStepHandler,
+  cut: cutStepHandler,
 };
 
-export function storyOf(step: Step): StepHandler {
-  return steps[step.kind];
+export function getStepHandler(step: Step): StepHandler {
+  return STEP_HANDLERS[step.kind];
 }

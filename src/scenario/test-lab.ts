@@ -3,41 +3,41 @@ import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Testbed } from '../checks/bed.ts';
-import { driverOf, drivers, STANDARD_DRIVER } from '../drivers/index.ts';
+import { DEFAULT_DRIVER, drivers, getDriver } from '../drivers/index.ts';
 import type { Engine } from '../engine/engine.ts';
-import { withOwn } from '../engine/own-build.ts';
+import { applyCustomVersions } from '../engine/own-build.ts';
 import { EngineError } from '../engine/refusal.ts';
-import { logText } from '../engine/streams.ts';
-import { whenBack } from '../engine/when-back.ts';
+import { readContainerLog } from '../engine/streams.ts';
+import { retryWhileEngineDown } from '../engine/when-back.ts';
 import { type CheckResult, countResults, type EventSink } from '../events.ts';
-import { eventually } from '../eventually.ts';
-import { openWire } from '../fabric/capture.ts';
+import { pollUntil } from '../eventually.ts';
+import { startPacketCapture } from '../fabric/capture.ts';
 import { Failure } from '../failure.ts';
 import { kernels as kinds } from '../kernels/index.ts';
 import { probeKernel } from '../kernels/probe.ts';
 import { LABEL } from '../model/docker-labels.ts';
 import type { Lab } from '../model/lab.ts';
 import { collectLabSecrets } from '../model/lab-secrets.ts';
-import { directors } from '../model/lookup.ts';
+import { getDirectors } from '../model/lookup.ts';
 import type { KernelName } from '../model/words.ts';
 import { formatMs } from '../net/duration.ts';
 import { createRedactingSink } from '../net/pcap.ts';
-import { notPutBack, SETTLE_MS, UNDO_MS } from '../plan/changes.ts';
+import { ABORT_GRACE_MS, createUndoFailure, UNDO_TIMEOUT_MS } from '../plan/changes.ts';
 import { UnsupportedLabError } from '../plan/choose-kernels.ts';
 import { LabExecutor } from '../plan/hand.ts';
-import { noted, wordsOf } from '../plan/journal.ts';
+import { describeJournalEntry, readJournal } from '../plan/journal.ts';
 import type { RunningLab } from '../plan/lab-state.ts';
-import { bringUp, takeDown, takenDown } from '../plan/lifecycle.ts';
-import { mustRun, observe } from '../plan/observe.ts';
-import { runningKernels } from '../plan/reconcile.ts';
-import { becomeTester } from '../plan/tester.ts';
-import { Evidence, getReportModes, pcapName } from '../report/evidence.ts';
-import { historyOf } from '../report/history.ts';
-import { keptLab, LAB_FILE } from '../report/kept-lab.ts';
+import { bringUp, createTakenDownFailure, takeDown } from '../plan/lifecycle.ts';
+import { inspectDeployment, requireRunningLab } from '../plan/observe.ts';
+import { getRunningKernels } from '../plan/reconcile.ts';
+import { acquireTestLock } from '../plan/tester.ts';
+import { Evidence, getPcapFileName, getReportModes } from '../report/evidence.ts';
+import { buildRunHistory } from '../report/history.ts';
+import { redactLab, SAVED_LAB_FILE } from '../report/kept-lab.ts';
 import { redactEvent, redactResult } from '../report/redact.ts';
-import { junit } from '../report/report.ts';
+import { formatJunit } from '../report/report.ts';
 import type { Report } from '../report/report-types.ts';
-import { visibleJson } from '../visible.ts';
+import { toPrintableJson } from '../visible.ts';
 import { runScenario, skipScenario } from './run.ts';
 
 /** A lab to be tested. */
@@ -74,28 +74,29 @@ export interface TestOutcome {
  * Tests a lab, retrying up to `maxRetries` times if nothing failed but a stall made a check inconclusive. Retries run
  * alone, since other labs may have caused the stall. Returns the last outcome.
  */
-export async function testUntilJudged(
+export async function testUntilConclusive(
   engine: Engine,
   run: TestRun,
-  again: number,
+  maxRetries: number,
   emit: EventSink,
   signal: AbortSignal,
 ): Promise<TestOutcome> {
-  const earlier: string[] = [];
+  const earlierAttempts: string[] = [];
   for (;;) {
-    const tested = await testLab(engine, run, emit, signal, earlier);
-    const { counts, results } = tested.report;
+    const outcome = await testLab(engine, run, emit, signal, earlierAttempts);
+    const { counts, results } = outcome.report;
     const stalled = results.filter((r) => r.stalled);
-    if (stalled.length === 0 || counts.failed > 0 || tested.failure || earlier.length >= again) return tested;
-    earlier.push(stalled.map((r) => `${r.id} ${r.subject}: ${r.actual}`).join('; '));
+    if (stalled.length === 0 || counts.failed > 0 || outcome.failure || earlierAttempts.length >= maxRetries)
+      return outcome;
+    earlierAttempts.push(stalled.map((r) => `${r.id} ${r.subject}: ${r.actual}`).join('; '));
     emit({ type: 'retry', lab: run.lab.name });
     await run.alone?.();
   }
 }
 
 /** Maximum time between the removal of a lab's first node and the removal of its fabric. */
-const GOING_MS = 2000;
-const ABOUT_MS = 3000;
+const TEARDOWN_TIMEOUT_MS = 2000;
+const DRIVER_INFO_TIMEOUT_MS = 3000;
 
 /** Starts a lab if needed, runs its scenario and writes the report. Cleans up what it started even on failure. */
 export async function testLab(
@@ -103,9 +104,9 @@ export async function testLab(
   run: TestRun,
   emit: EventSink,
   signal: AbortSignal,
-  earlier: readonly string[] = [],
+  earlierAttempts: readonly string[] = [],
 ): Promise<TestOutcome> {
-  const { lab, runs } = run;
+  const { lab, runs: alreadyRunning } = run;
   const redactor = collectLabSecrets(lab);
   const evidence = new Evidence(run.report ?? mkdtempSync(join(tmpdir(), 'lvslab-')), redactor, getReportModes(lab));
   let failure: unknown;
@@ -122,21 +123,21 @@ export async function testLab(
     evidence.event(redacted);
     emit(redacted);
   };
-  evidence.write(LAB_FILE, visibleJson(keptLab(lab)));
-  const began = performance.now();
+  evidence.write(SAVED_LAB_FILE, toPrintableJson(redactLab(lab)));
+  const startMs = performance.now();
   const started = new Date().toISOString();
   const results: CheckResult[] = [];
-  const left: string[] = [];
+  const leftoverChanges: string[] = [];
   let running: RunningLab | undefined;
   /** Set if this call created the lab. */
-  let mine: string | undefined;
-  let release: (() => void) | undefined;
-  const watch = new AbortController();
-  const taken = new AbortController();
+  let createdFabricId: string | undefined;
+  let releaseLock: (() => void) | undefined;
+  const fabricWatch = new AbortController();
+  const labRemoved = new AbortController();
   await attempt(async () => {
     if (run.cannot) throw run.cannot;
-    while (!release || !running) {
-      if (runs && !running) running = await mustRun(engine, lab.name);
+    while (!releaseLock || !running) {
+      if (alreadyRunning && !running) running = await requireRunningLab(engine, lab.name);
       else {
         const up = await bringUp(engine, lab, {
           emit: record,
@@ -145,18 +146,24 @@ export async function testLab(
           bootDeadline: run.bootDeadline,
         });
         running = up.running;
-        if (up.outcome === 'created') mine = running.fabric.id;
+        if (up.outcome === 'created') createdFabricId = running.fabric.id;
       }
-      release = await becomeTester(engine, running, record, signal);
+      releaseLock = await acquireTestLock(engine, running, record, signal);
     }
-    if (runs) collectLabSecrets(running.lab, redactor);
-    engine.ended(running.fabric.id, watch.signal).then(
-      () => taken.abort(takenDown(lab.name, 'tested')),
+    if (alreadyRunning) collectLabSecrets(running.lab, redactor);
+    engine.ended(running.fabric.id, fabricWatch.signal).then(
+      () => labRemoved.abort(createTakenDownFailure(lab.name, 'tested')),
       () => undefined,
     );
-    const stays = mine === undefined || run.keep;
-    const signals = { signal, taken: taken.signal };
-    await runTest(engine, running, { evidence, emit: record, ...signals }, { ...run, stays }, { results, left });
+    const keepsRunning = createdFabricId === undefined || run.keep;
+    const signals = { signal, taken: labRemoved.signal };
+    await runTest(
+      engine,
+      running,
+      { evidence, emit: record, ...signals },
+      { ...run, stays: keepsRunning },
+      { results, left: leftoverChanges },
+    );
   });
   if (failure instanceof UnsupportedLabError || (failure !== undefined && failure === run.cannot))
     results.push(...skipScenario(lab, lab.scenario, record, (failure as Failure).message));
@@ -173,41 +180,42 @@ export async function testLab(
     software: [],
     counts: countResults(results),
     results: results.map((result) => redactResult(result, redactor)),
-    retryReasons: [...earlier],
-    cleanupFailures: left,
+    retryReasons: [...earlierAttempts],
+    cleanupFailures: leftoverChanges,
   };
   await attempt(async () => {
-    const seen = running ?? (await observe(engine, lab.name));
-    await attempt(() => keepLogs(engine, evidence, seen.nodes));
+    const observed = running ?? (await inspectDeployment(engine, lab.name));
+    await attempt(() => saveLogs(engine, evidence, observed.nodes));
     // If the lab is being taken down, its nodes disappear before the fabric and cause misleading engine errors.
     if (running && failure instanceof EngineError)
-      await eventually(() => (taken.signal.aborted ? true : undefined), { within: GOING_MS, every: 20 });
-    const alive = taken.signal.aborted ? undefined : running;
-    report = { ...report, ...(await describe(engine, lab, runningKernels(seen), alive)) };
+      await pollUntil(() => (labRemoved.signal.aborted ? true : undefined), { within: TEARDOWN_TIMEOUT_MS, every: 20 });
+    const alive = labRemoved.signal.aborted ? undefined : running;
+    report = { ...report, ...(await describeEnvironment(engine, lab, getRunningKernels(observed), alive)) };
   });
-  watch.abort();
-  if (taken.signal.aborted) failure = taken.signal.reason;
+  fabricWatch.abort();
+  if (labRemoved.signal.aborted) failure = labRemoved.signal.reason;
   await attempt(async () => {
-    if (mine !== undefined && !run.keep) await whenBack(() => takeDown(engine, lab.name, record, mine));
+    if (createdFabricId !== undefined && !run.keep)
+      await retryWhileEngineDown(() => takeDown(engine, lab.name, record, createdFabricId));
   });
-  release?.(); // after teardown, so that the next test does not get a lab that is being removed
+  releaseLock?.(); // after teardown, so that the next test does not get a lab that is being removed
   failure ??= evidence.trouble;
-  if (left.length > 0) {
-    record({ type: 'cleanup-failed', lab: lab.name, changes: left });
-    failure = notPutBack(lab.name, left, failure);
+  if (leftoverChanges.length > 0) {
+    record({ type: 'cleanup-failed', lab: lab.name, changes: leftoverChanges });
+    failure = createUndoFailure(lab.name, leftoverChanges, failure);
   }
   report = {
     ...report,
-    ms: performance.now() - began,
-    ...(failure && !interrupted ? early(failure) : {}),
+    ms: performance.now() - startMs,
+    ...(failure && !interrupted ? describeEarlyExit(failure) : {}),
   };
   if (report.error !== undefined) report = { ...report, error: redactor.redact(report.error) };
   if (run.cell !== undefined) report = { ...report, cell: run.cell };
   if (run.before !== undefined)
-    report = { ...report, run: run.before.length + 1, history: historyOf([...run.before, report]) };
+    report = { ...report, run: run.before.length + 1, history: buildRunHistory([...run.before, report]) };
   record({ type: 'summary', lab: lab.name, counts: report.counts, ms: report.ms, interrupted });
-  evidence.write('results.json', visibleJson(report, 2));
-  evidence.write('junit.xml', junit([report]));
+  evidence.write('results.json', toPrintableJson(report, 2));
+  evidence.write('junit.xml', formatJunit([report]));
   record({ type: 'note', text: `report: ${evidence.folder}` });
   evidence.close();
   failure ??= evidence.trouble;
@@ -215,7 +223,7 @@ export async function testLab(
 }
 
 /** Returns why a run ended early, for its report. */
-function early(failure: unknown): Pick<Report, 'error' | 'errorKind'> {
+function describeEarlyExit(failure: unknown): Pick<Report, 'error' | 'errorKind'> {
   return {
     error: failure instanceof Error ? failure.message : String(failure),
     errorKind: failure instanceof Failure ? failure.kind : 'environment',
@@ -235,46 +243,58 @@ interface TestSession {
 async function runTest(
   engine: Engine,
   running: RunningLab,
-  { evidence, emit, signal, taken }: TestSession,
-  { lab, bootDeadline, bail, stays, runs }: TestRun & { readonly stays: boolean },
-  { results, left }: { readonly results: CheckResult[]; readonly left: string[] },
+  { evidence, emit, signal, taken: labRemoved }: TestSession,
+  {
+    lab,
+    bootDeadline: bootTimeoutMs,
+    bail,
+    stays: keepsRunning,
+    runs: alreadyRunning,
+  }: TestRun & { readonly stays: boolean },
+  { results, left: leftoverChanges }: { readonly results: CheckResult[]; readonly left: string[] },
 ): Promise<void> {
-  const until = AbortSignal.any([signal, taken]);
-  setMaxListeners(0, until); // every concurrent operation adds a listener
+  const combinedSignal = AbortSignal.any([signal, labRemoved]);
+  setMaxListeners(0, combinedSignal); // every concurrent operation adds a listener
   const segments = running.lab.segments.map((s) => s.name);
-  for (const segment of segments) evidence.write(pcapName(segment), ''); // overwrite any file from an earlier run
+  for (const segment of segments) evidence.write(getPcapFileName(segment), ''); // overwrite any file from an earlier run
   const savePackets = createRedactingSink(evidence.keepPacket, evidence.redactor);
-  const wire = await openWire(engine, running.fabric.id, segments, savePackets, { signal: until, gone: taken });
-  const undoWithin = Math.max(UNDO_MS, bootDeadline);
-  const bed = new Testbed(engine, running, { wire, evidence }, until, { gone: taken, undoWithin });
+  const capture = await startPacketCapture(engine, running.fabric.id, segments, savePackets, {
+    signal: combinedSignal,
+    gone: labRemoved,
+  });
+  const undoTimeoutMs = Math.max(UNDO_TIMEOUT_MS, bootTimeoutMs);
+  const testbed = new Testbed(engine, running, { wire: capture, evidence }, combinedSignal, {
+    gone: labRemoved,
+    undoWithin: undoTimeoutMs,
+  });
   try {
-    const before = runs ? await noted(bed) : [];
-    if (before.length > 0)
+    const activeChanges = alreadyRunning ? await readJournal(testbed) : [];
+    if (activeChanges.length > 0)
       emit({
         type: 'note',
-        text: `testing ${running.name} with active faults or changes (${before.map(wordsOf).join(', ')}); run \`lab heal ${running.name}\` to undo them`,
+        text: `testing ${running.name} with active faults or changes (${activeChanges.map(describeJournalEntry).join(', ')}); run \`lab heal ${running.name}\` to undo them`,
       });
-    await runScenario(bed, lab.scenario, emit, { bootDeadline, bail }, results);
+    await runScenario(testbed, lab.scenario, emit, { bootDeadline: bootTimeoutMs, bail }, results);
   } finally {
-    bed.stalls.close();
-    const { standing } = bed.changes;
-    if (stays && standing.length > 0) {
-      const text = `changes to be undone: ${standing.join(', ')} (up to ${formatMs(SETTLE_MS + undoWithin)})`;
+    testbed.stalls.close();
+    const { standing: activeDescriptions } = testbed.changes;
+    if (keepsRunning && activeDescriptions.length > 0) {
+      const text = `changes to be undone: ${activeDescriptions.join(', ')} (up to ${formatMs(ABORT_GRACE_MS + undoTimeoutMs)})`;
       emit({ type: 'wait', lab: running.name, text });
-      left.push(...(await bed.changes.undoAll()));
+      leftoverChanges.push(...(await testbed.changes.undoAll()));
     }
-    await bed.release();
-    const lost = await wire.close(taken);
-    if (lost > 0)
+    await testbed.release();
+    const droppedPackets = await capture.close(labRemoved);
+    if (droppedPackets > 0)
       emit({
         type: 'note',
-        text: `${lost} packets are missing from the captures of ${running.name}: the machine was too busy`,
+        text: `${droppedPackets} packets are missing from the captures of ${running.name}: the machine was too busy`,
       });
   }
 }
 
 /** Describes the test environment: the engine, each node's kernel, and the software in the images. */
-async function describe(
+async function describeEnvironment(
   engine: Engine,
   lab: Lab,
   kernels: ReadonlyMap<string, KernelName>,
@@ -283,12 +303,12 @@ async function describe(
   const info = await engine.info();
   const versions = new Map<KernelName, string>();
   for (const name of new Set(kernels.values())) {
-    const tried = async () =>
-      (await probeKernel(engine, name, drivers[STANDARD_DRIVER], { builds: lab.builds })).version;
-    versions.set(name, await kinds[name].version(info.kernel, tried));
+    const probeVersion = async () =>
+      (await probeKernel(engine, name, drivers[DEFAULT_DRIVER], { builds: lab.builds })).version;
+    versions.set(name, await kinds[name].version(info.kernel, probeVersion));
   }
   const software = (running?.containers ?? []).flatMap((c) => c.labels[LABEL.software]?.split('\n') ?? []);
-  const about = running ? await driversIn(engine, running) : new Map<string, string>();
+  const driverInfo = running ? await describeDrivers(engine, running) : new Map<string, string>();
   return {
     engine: { version: info.version, apiVersion: info.apiVersion, kernel: info.kernel, address: info.address },
     nodes: lab.nodes.map((n) => {
@@ -298,21 +318,21 @@ async function describe(
         kind: n.kind,
         kernel: kernel ?? 'none',
         kernelVersion: (kernel && versions.get(kernel)) ?? '',
-        ...(about.has(n.name) ? { driver: about.get(n.name) ?? '' } : {}),
+        ...(driverInfo.has(n.name) ? { driver: driverInfo.get(n.name) ?? '' } : {}),
       };
     }),
-    software: withOwn([...new Set(software)], lab.builds),
+    software: applyCustomVersions([...new Set(software)], lab.builds),
   };
 }
 
 /** Describes the load balancer on each director that responds. */
-async function driversIn(engine: Engine, running: RunningLab): Promise<ReadonlyMap<string, string>> {
-  const hand = new LabExecutor(engine, running, AbortSignal.timeout(ABOUT_MS));
+async function describeDrivers(engine: Engine, running: RunningLab): Promise<ReadonlyMap<string, string>> {
+  const executor = new LabExecutor(engine, running, AbortSignal.timeout(DRIVER_INFO_TIMEOUT_MS));
   const described = await Promise.all(
-    directors(running.lab).map(async (d): Promise<readonly [string, string][]> => {
-      const control = driverOf(d).control((command) => hand.run(d.name, command), d);
-      return control.about().then(
-        (words) => [[d.name, words]],
+    getDirectors(running.lab).map(async (d): Promise<readonly [string, string][]> => {
+      const admin = getDriver(d).control((command) => executor.run(d.name, command), d);
+      return admin.about().then(
+        (description) => [[d.name, description]],
         () => [], // it exited or hung, which the check results already show
       );
     }),
@@ -320,10 +340,10 @@ async function driversIn(engine: Engine, running: RunningLab): Promise<ReadonlyM
   return new Map(described.flat());
 }
 
-async function keepLogs(engine: Engine, evidence: Evidence, nodes: RunningLab['nodes']): Promise<void> {
+async function saveLogs(engine: Engine, evidence: Evidence, nodes: RunningLab['nodes']): Promise<void> {
   await Promise.all(
     [...nodes].map(async ([name, container]) => {
-      const text = await logText(engine, container.id, { timestamps: true });
+      const text = await readContainerLog(engine, container.id, { timestamps: true });
       evidence.write(`log-${name}.txt`, text.replaceAll('\r\n', '\n'));
     }),
   );

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { lab } from '../warm-lab.ts';
+import { runLab } from '../warm-lab.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-advice-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -26,18 +26,18 @@ vrrp:
     addresses: [web]
 `,
 );
-const FOUND = 'lab.yaml:14:24 advice equal-priorities: lb2 and lb1 have priority 90 in V: the first master';
+const EXPECTED_WARNING = 'lab.yaml:14:24 advice equal-priorities: lb2 and lb1 have priority 90 in V: the first master';
 
 describe('lint warnings', () => {
   it('are shown by validate with their location and how to suppress them, without failing', async () => {
-    const { code, stdout } = await lab(['validate', './lab.yaml'], NO_ENGINE);
+    const { code, stdout } = await runLab(['validate', './lab.yaml'], NO_ENGINE);
     expect(code).toBe(0);
-    expect(stdout).toContain(`${FOUND} stays it\n        priorities: { lb1: 90, lb2: 90 }\n`);
+    expect(stdout).toContain(`${EXPECTED_WARNING} stays it\n        priorities: { lb1: 90, lb2: 90 }\n`);
     expect(stdout).toContain('`lint_ignore: { equal-priorities: "the reason" }` in the lab file turns it off');
   });
 
   it('are included in validate --json', async () => {
-    const { stdout } = await lab(['validate', './lab.yaml', '--json'], NO_ENGINE);
+    const { stdout } = await runLab(['validate', './lab.yaml', '--json'], NO_ENGINE);
     expect(JSON.parse(stdout)).toMatchObject([
       {
         ok: true,
@@ -56,7 +56,7 @@ describe('lint warnings', () => {
   });
 
   it('are shown by up in two lines on stderr', async () => {
-    const { stderr } = await lab(['up', './lab.yaml', '--name', 'advised'], NO_ENGINE);
+    const { stderr } = await runLab(['up', './lab.yaml', '--name', 'advised'], NO_ENGINE);
     expect(stderr.split('\n').slice(0, 2)).toEqual([
       expect.stringMatching(/^advice equal-priorities: lab\.yaml:14:24 lb2 and lb1 have priority 90 in V/),
       '  (`lab validate ./lab.yaml` shows it in full, and how to turn it off)',
@@ -64,10 +64,10 @@ describe('lint warnings', () => {
   });
 
   it('are shown by import with their location in the configuration', async () => {
-    const conf = (more: string) => `vrrp_instance V {
+    const conf = (extraConfig: string) => `vrrp_instance V {
   interface eth0
   virtual_router_id 1
-  ${more}
+  ${extraConfig}
   virtual_ipaddress { 10.0.0.100/24 }
 }
 virtual_server 10.0.0.100 80 {
@@ -77,7 +77,7 @@ virtual_server 10.0.0.100 80 {
 `;
     writeFileSync(join(folder, 'a.conf'), conf('priority 100'));
     writeFileSync(join(folder, 'b.conf'), conf('priority 90\n  advert_int 3'));
-    const { code, stdout } = await lab(['import', 'a.conf', 'b.conf', '--dir', 'made'], NO_ENGINE);
+    const { code, stdout } = await runLab(['import', 'a.conf', 'b.conf', '--dir', 'made'], NO_ENGINE);
     expect(code).toBe(0);
     expect(stdout).toContain(
       'made/lb2/keepalived.conf:5:3 advice advert-interval-mismatch: lb2 sends adverts of V every 3.00 s',

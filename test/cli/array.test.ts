@@ -6,47 +6,61 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { imageTag, LAB } from '../../src/engine/images.ts';
+import { CLI_IMAGE, getImageTag } from '../../src/engine/images.ts';
 import type { FleetJob } from '../../src/fleet/job.ts';
-import { lineWriter, type TaskMessage } from '../../src/fleet/lines.ts';
-import { unreported } from '../../src/report/merge.ts';
-import { lab, labOk } from '../warm-lab.ts';
+import { createTaskMessageWriter, type TaskMessage } from '../../src/fleet/lines.ts';
+import { createPlaceholderReport } from '../../src/report/merge.ts';
+import { runLab, runLabOk } from '../warm-lab.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-array-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-async function jobOf(...args: string[]): Promise<FleetJob> {
-  return JSON.parse((await labOk(['test', ...args, '--on', 'array'])).stdout) as FleetJob;
+async function generateJob(...args: string[]): Promise<FleetJob> {
+  return JSON.parse((await runLabOk(['test', ...args, '--on', 'array'])).stdout) as FleetJob;
 }
 
-function output(file: string, task: number, names: readonly string[], last: TaskMessage, job = 'abc23'): string {
+function writeTaskOutput(
+  file: string,
+  task: number,
+  names: readonly string[],
+  last: TaskMessage,
+  job = 'abc23',
+): string {
   let text = 'a line of something else\n';
-  const say = lineWriter({ job, task, try: file }, (line) => {
+  const send = createTaskMessageWriter({ job, task, try: file }, (line) => {
     text += `${line}\n`;
   });
-  say({ type: 'begin', machine: 'm', names });
-  say(last);
+  send({ type: 'begin', machine: 'm', names });
+  send(last);
   const path = join(folder, file);
   writeFileSync(path, text);
   return path;
 }
 
-const ended = (name: string): TaskMessage => ({
+const endMessage = (name: string): TaskMessage => ({
   type: 'end',
-  report: { ...unreported(name, 'x'), error: undefined } as never,
+  report: { ...createPlaceholderReport(name, 'x'), error: undefined } as never,
 });
 
 describe('lab test --on array', () => {
   it('prints a job with a task for each lab, the longest first', async () => {
     const durations = join(folder, 'durations.json');
     writeFileSync(durations, JSON.stringify({ 'dr-one-arm': 5, 'tun-one-arm': 50, 'nat-one-arm': 20 }));
-    const job = await jobOf('dr-one-arm', 'nat-one-arm', 'tun-one-arm', '--durations', durations, '--retries', '2');
+    const job = await generateJob(
+      'dr-one-arm',
+      'nat-one-arm',
+      'tun-one-arm',
+      '--durations',
+      durations,
+      '--retries',
+      '2',
+    );
     expect(job.tasks.map((t) => t.name)).toEqual(['tun-one-arm', 'nat-one-arm', 'dr-one-arm']);
     expect(job.how).toEqual({ timeout: 60_000, retries: 2 });
   });
 
   it('creates a task for each lab and matrix combination', async () => {
-    const { tasks } = await jobOf('dr-one-arm', 'nat-one-arm', '--matrix', 'qemu=6.1,6.12');
+    const { tasks } = await generateJob('dr-one-arm', 'nat-one-arm', '--matrix', 'qemu=6.1,6.12');
     expect(tasks).toHaveLength(4);
     expect(tasks).toContainEqual({
       ...{ argument: 'dr-one-arm', name: 'dr-one-arm-2', cell: 'qemu=6.12', kernel: 'qemu', qemu: '6.12' },
@@ -54,7 +68,7 @@ describe('lab test --on array', () => {
   });
 
   it('accepts Debian package versions, which every machine can install', async () => {
-    const { tasks } = await jobOf('dr-one-arm', '--frr', '8.4.4', '--matrix', 'keepalived=image,2.2.7');
+    const { tasks } = await generateJob('dr-one-arm', '--frr', '8.4.4', '--matrix', 'keepalived=image,2.2.7');
     expect(tasks).toMatchObject([
       { name: 'dr-one-arm-1', keepalived: '', frr: '8.4.4' },
       { name: 'dr-one-arm-2', keepalived: '2.2.7', frr: '8.4.4' },
@@ -69,9 +83,9 @@ describe('lab test --on array', () => {
     [['dr-one-arm', '--keepalived', './mine'], '--keepalived FILE cannot be given'],
     [['dr-one-arm', '--qemu', './linux'], '--qemu FILE cannot be given'],
     [['dr-one-arm', '--attach', 'abc23'], '--attach takes up a job as it is'],
-  ])('rejects arguments that cannot work on other machines: %j', async (args, why) => {
-    const { code, stderr } = await lab(['test', ...args, '--on', 'array']);
-    expect([code, stderr]).toEqual([2, expect.stringContaining(why)]);
+  ])('rejects arguments that cannot work on other machines: %j', async (args, expectedMessage) => {
+    const { code, stderr } = await runLab(['test', ...args, '--on', 'array']);
+    expect([code, stderr]).toEqual([2, expect.stringContaining(expectedMessage)]);
   });
 });
 
@@ -84,9 +98,9 @@ describe('flags that do not apply to the chosen backend', () => {
     [['--on', 'array', '--captures', 'x'], '--captures has no effect with --on array'],
     [['--on', 'swarm', '--dry-run'], '--dry-run has no effect with --on swarm'],
     [['--attach', 'abcde', '--engine', 'socket'], '--engine has no effect with --attach'],
-  ])('are rejected: %j', async (args, why) => {
-    const { code, stderr } = await lab(['test', ...(args[0] === '--attach' ? [] : ['dr-one-arm']), ...args]);
-    expect([code, stderr]).toEqual([2, expect.stringContaining(why)]);
+  ])('are rejected: %j', async (args, expectedMessage) => {
+    const { code, stderr } = await runLab(['test', ...(args[0] === '--attach' ? [] : ['dr-one-arm']), ...args]);
+    expect([code, stderr]).toEqual([2, expect.stringContaining(expectedMessage)]);
   });
 });
 
@@ -98,33 +112,35 @@ describe('lab task', () => {
     [{ LAB_JOB: '/none' }, 'LAB_JOB is no job: ENOENT'],
     [{ LAB_JOB: job }, 'nothing says which task'],
     [{ LAB_JOB: job, SLURM_ARRAY_TASK_ID: '1' }, 'SLURM_ARRAY_TASK_ID=1 names no task'],
-  ])('reports missing or invalid scheduler variables: %j', async (env, why) => {
-    const { code, stderr } = await lab(['task'], { env });
-    expect([code, stderr]).toEqual([2, expect.stringContaining(why)]);
+  ])('reports missing or invalid scheduler variables: %j', async (env, expectedMessage) => {
+    const { code, stderr } = await runLab(['task'], { env });
+    expect([code, stderr]).toEqual([2, expect.stringContaining(expectedMessage)]);
   });
 
   it.each([
     ['s3://', 'address of the store for captures is malformed'],
     ['s3://captures', 'needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY'],
-  ])('starts nothing, alone or on a swarm, if captures cannot be stored at %s', async (captures, why) => {
-    const nobody = { AWS_ACCESS_KEY_ID: '', AWS_SECRET_ACCESS_KEY: '' };
-    const task = await lab(['task'], { env: { ...nobody, LAB_JOB: job, LAB_TASK: '0', LAB_CAPTURES: captures } });
-    expect(task).toMatchObject({ code: 2, stdout: '', stderr: expect.stringContaining(why) });
-    const swarm = await lab(['test', 'dr-one-arm', '--on', 'swarm', '--captures', captures], { env: nobody });
-    expect(swarm).toMatchObject({ code: 2, stdout: '', stderr: expect.stringContaining(why) });
+  ])('starts nothing, alone or on a swarm, if captures cannot be stored at %s', async (captures, expectedMessage) => {
+    const noCredentials = { AWS_ACCESS_KEY_ID: '', AWS_SECRET_ACCESS_KEY: '' };
+    const task = await runLab(['task'], {
+      env: { ...noCredentials, LAB_JOB: job, LAB_TASK: '0', LAB_CAPTURES: captures },
+    });
+    expect(task).toMatchObject({ code: 2, stdout: '', stderr: expect.stringContaining(expectedMessage) });
+    const swarm = await runLab(['test', 'dr-one-arm', '--on', 'swarm', '--captures', captures], { env: noCredentials });
+    expect(swarm).toMatchObject({ code: 2, stdout: '', stderr: expect.stringContaining(expectedMessage) });
   });
 
   it('rejects an unknown action', async () => {
-    const { code, stderr } = await lab(['task', 'cleanupp'], { env: { LAB_JOB: job } });
+    const { code, stderr } = await runLab(['task', 'cleanupp'], { env: { LAB_JOB: job } });
     expect([code, stderr]).toEqual([2, expect.stringMatching(/there is no work "cleanupp".*did you mean "cleanup"/)]);
   });
 
   it('reports why it has no verdict, so that the caller does not wait forever', async () => {
-    const { code, stdout } = await lab(['task'], { env: { LAB_JOB: job, LAB_TASK: '0' } });
+    const { code, stdout } = await runLab(['task'], { env: { LAB_JOB: job, LAB_TASK: '0' } });
     expect(code).not.toBe(0);
     const file = join(folder, 'unable.out');
     writeFileSync(file, stdout);
-    const merged = await lab(['report', 'merge', file, '--out', join(folder, 'unable')]);
+    const merged = await runLab(['report', 'merge', file, '--out', join(folder, 'unable')]);
     expect(merged).toMatchObject({
       code: 3,
       stdout: expect.stringMatching(/ERROR +x .*(no lab "x"|no container engine)/),
@@ -135,9 +151,12 @@ describe('lab task', () => {
 describe('lab report merge with task outputs', () => {
   it('counts each task once and reports tasks without a verdict', async () => {
     const names = ['one', 'two'];
-    const [first, again] = [output('a', 0, names, ended('one')), output('b', 0, names, ended('one'))];
+    const [first, retry] = [
+      writeTaskOutput('a', 0, names, endMessage('one')),
+      writeTaskOutput('b', 0, names, endMessage('one')),
+    ];
     const out = join(folder, 'once');
-    const { code, stdout } = await lab(['report', 'merge', first, again, '--out', out]);
+    const { code, stdout } = await runLab(['report', 'merge', first, retry, '--out', out]);
     expect([code, stdout]).toEqual([3, expect.stringContaining('one was tested on m and again on m')]);
     const reports = JSON.parse(readFileSync(join(out, 'results.json'), 'utf8')) as { lab: string; error?: string }[];
     expect(reports.map((r) => [r.lab, r.error])).toEqual([
@@ -145,16 +164,25 @@ describe('lab report merge with task outputs', () => {
       ['two', expect.stringContaining('no output has a verdict of its task')],
     ]);
     // A log collector may deliver the same output twice. That counts as one attempt.
-    const whole = [first, first, output('c', 1, names, ended('two'))];
-    expect(await lab(['report', 'merge', ...whole, '--out', join(folder, 'whole')])).toMatchObject({ code: 0 });
+    const allOutputs = [first, first, writeTaskOutput('c', 1, names, endMessage('two'))];
+    expect(await runLab(['report', 'merge', ...allOutputs, '--out', join(folder, 'whole')])).toMatchObject({ code: 0 });
   });
 
   it('rejects outputs of different jobs, and unrelated files', async () => {
-    const files = [output('d', 0, ['one'], ended('one')), output('e', 0, ['one'], ended('one'), 'other')];
-    const differ = await lab(['report', 'merge', ...files, '--out', join(folder, 'differ')]);
-    expect([differ.code, differ.stderr]).toEqual([2, expect.stringContaining('has no output of a task of job abc23')]);
-    const none = await lab(['report', 'merge', 'package.json', '--out', join(folder, 'none')]);
-    expect([none.code, none.stderr]).toEqual([2, expect.stringContaining('it has no output of a task of a job')]);
+    const files = [
+      writeTaskOutput('d', 0, ['one'], endMessage('one')),
+      writeTaskOutput('e', 0, ['one'], endMessage('one'), 'other'),
+    ];
+    const mixedJobs = await runLab(['report', 'merge', ...files, '--out', join(folder, 'differ')]);
+    expect([mixedJobs.code, mixedJobs.stderr]).toEqual([
+      2,
+      expect.stringContaining('has no output of a task of job abc23'),
+    ]);
+    const unrelatedFile = await runLab(['report', 'merge', 'package.json', '--out', join(folder, 'none')]);
+    expect([unrelatedFile.code, unrelatedFile.stderr]).toEqual([
+      2,
+      expect.stringContaining('it has no output of a task of a job'),
+    ]);
   });
 });
 
@@ -163,10 +191,10 @@ describe('lab test --on kubernetes --dry-run', () => {
   const digest = `sha256:${'1'.repeat(64)}`;
 
   it('prints an Indexed Job that uses the pushed image', async () => {
-    writeFileSync(LAB_PUSHED, JSON.stringify({ [`${imageTag(LAB)}-arm64`]: digest }));
+    writeFileSync(LAB_PUSHED, JSON.stringify({ [`${getImageTag(CLI_IMAGE)}-arm64`]: digest }));
     const env = { LAB_REGISTRY: 'registry.example.org', LAB_PUSHED };
-    const words = ['test', 'dr-one-arm', 'tun-one-arm', '--on', 'kubernetes', '--dry-run', '-j', '1'];
-    const { stdout } = await labOk(words, { env });
+    const args = ['test', 'dr-one-arm', 'tun-one-arm', '--on', 'kubernetes', '--dry-run', '-j', '1'];
+    const { stdout } = await runLabOk(args, { env });
     expect(parse(stdout)).toMatchObject({
       kind: 'Job',
       spec: { completions: 2, parallelism: 1, completionMode: 'Indexed' },
@@ -178,8 +206,8 @@ describe('lab test --on kubernetes --dry-run', () => {
   it.each([
     [{ LAB_REGISTRY: '' }, 'pods take their images from a registry'],
     [{ LAB_REGISTRY: 'registry.example.org', LAB_PUSHED: join(folder, 'none') }, 'nothing records that it was pushed'],
-  ])('requires a pushed image: %j', async (env, why) => {
-    const { code, stderr } = await lab(['test', 'dr-one-arm', '--on', 'kubernetes'], { env });
-    expect([code, stderr]).toEqual([2, expect.stringContaining(why)]);
+  ])('requires a pushed image: %j', async (env, expectedMessage) => {
+    const { code, stderr } = await runLab(['test', 'dr-one-arm', '--on', 'kubernetes'], { env });
+    expect([code, stderr]).toEqual([2, expect.stringContaining(expectedMessage)]);
   });
 });

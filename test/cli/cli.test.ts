@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { lab } from '../warm-lab.ts';
+import { runLab } from '../warm-lab.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-cli-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -11,9 +11,9 @@ const NO_ENGINE = { env: { DOCKER_HOST: 'tcp://127.0.0.1:1' } };
 
 describe('lab', () => {
   it('--help lists the commands and gives examples', async () => {
-    const { code, stdout } = await lab(['--help']);
+    const { code, stdout } = await runLab(['--help']);
     expect(code).toBe(0);
-    for (const verb of [
+    for (const command of [
       'up',
       'down',
       'ls',
@@ -34,7 +34,7 @@ describe('lab', () => {
       'doctor',
       'images',
     ])
-      expect(stdout).toContain(`  ${verb}`);
+      expect(stdout).toContain(`  ${command}`);
     expect(stdout).toContain('$ lab up fnat-keepalived');
   });
 
@@ -64,13 +64,13 @@ describe('lab', () => {
     'images save',
     'images load',
     'images prune',
-  ])('%s --help gives examples', async (verb) => {
-    const { code, stdout } = await lab([...verb.split(' '), '--help']);
-    expect([code, stdout]).toEqual([0, expect.stringContaining(`Examples:\n  $ lab ${verb}`)]);
+  ])('%s --help gives examples', async (command) => {
+    const { code, stdout } = await runLab([...command.split(' '), '--help']);
+    expect([code, stdout]).toEqual([0, expect.stringContaining(`Examples:\n  $ lab ${command}`)]);
   });
 
   it('fault without a lab lists every fault and its syntax', async () => {
-    const { code, stdout } = await lab(['fault']);
+    const { code, stdout } = await runLab(['fault']);
     expect(code).toBe(0);
     expect(stdout).toMatch(/^kill:NODE or kill:NODE\/PROGRAM +a power failure/m);
     expect(stdout).toMatch(/^loss:NODE\[=10%\] or loss:NODE@SEGMENT\[=10%\] +/m);
@@ -95,8 +95,8 @@ describe('lab', () => {
     ['an invalid duration', ['up', 'fnat-keepalived', '--timeout', 'soon'], /expected a time such as/],
     ['down without a lab', ['down'], /no lab is named/],
     ['measure without a fault', ['measure', 'fnat-keepalived'], /required option '--fault <fault>' not specified/],
-  ])('rejects %s with exit code 2 and a hint', async (_what, args, expected) => {
-    const { code, stderr } = await lab(args, NO_ENGINE);
+  ])('rejects %s with exit code 2 and a hint', async (_label, args, expected) => {
+    const { code, stderr } = await runLab(args, NO_ENGINE);
     expect(stderr).toMatch(expected);
     expect(stderr).not.toMatch(/\n\s+at /);
     expect(code).toBe(2);
@@ -105,7 +105,7 @@ describe('lab', () => {
   it.each(['', ' images', ' config', ' completion', ' report'])(
     'lab%s without a command prints help and exits with 2',
     async (group) => {
-      const { code, stderr } = await lab(group.split(' ').slice(1));
+      const { code, stderr } = await runLab(group.split(' ').slice(1));
       expect([code, stderr]).toEqual([2, expect.stringContaining(`Usage: lab${group}`)]);
     },
   );
@@ -113,7 +113,7 @@ describe('lab', () => {
   it('validate --json gives positions', async () => {
     const file = join(folder, 'bad.yaml');
     writeFileSync(file, 'lab: x\nsegments: { lan: 10.0.0.0/8 }\nnodes: {}\nservices: { web: 1 }\n');
-    const { code, stdout } = await lab(['validate', file, '--json']);
+    const { code, stdout } = await runLab(['validate', file, '--json']);
     expect(code).toBe(2);
     expect(JSON.parse(stdout)).toMatchObject([{ ok: false, errors: [{ place: { line: 3 } }, { place: { line: 4 } }] }]);
   });
@@ -121,7 +121,7 @@ describe('lab', () => {
   it('suggests the path when a lab name matches a local folder', async () => {
     mkdirSync(join(folder, 'near'));
     writeFileSync(join(folder, 'near', 'lab.yaml'), '');
-    expect(await lab(['validate', 'near'], { cwd: folder })).toMatchObject({
+    expect(await runLab(['validate', 'near'], { cwd: folder })).toMatchObject({
       code: 2,
       stderr: expect.stringContaining('there is no lab "near" in labs/; did you mean ./near?'),
     });
@@ -129,61 +129,63 @@ describe('lab', () => {
 
   it('init writes a valid lab and never overwrites one', async () => {
     const dir = join(folder, 'made');
-    const made = await lab(
+    const created = await runLab(
       ['init', 'made', '--mode', 'tun', '--family', '6', '--protocol', 'both', '--dir', dir],
       NO_ENGINE,
     );
-    expect(made).toMatchObject({ code: 0, stdout: expect.stringContaining('wrote ') });
-    expect((await lab(['validate', dir], NO_ENGINE)).code).toBe(0);
-    expect(await lab(['init', 'made', '--dir', dir])).toMatchObject({
+    expect(created).toMatchObject({ code: 0, stdout: expect.stringContaining('wrote ') });
+    expect((await runLab(['validate', dir], NO_ENGINE)).code).toBe(0);
+    expect(await runLab(['init', 'made', '--dir', dir])).toMatchObject({
       code: 2,
       stderr: expect.stringContaining('exists already'),
     });
-    expect(await lab(['init', 'made', '--mode', 'snat', '--ha', 'vrrp', '--dir', join(folder, 'no')])).toMatchObject({
-      code: 2,
-      stderr: expect.stringContaining('snat has no VIP'),
-    });
-    expect((await lab(['init', 'Bad Name'])).code).toBe(2);
+    expect(await runLab(['init', 'made', '--mode', 'snat', '--ha', 'vrrp', '--dir', join(folder, 'no')])).toMatchObject(
+      {
+        code: 2,
+        stderr: expect.stringContaining('snat has no VIP'),
+      },
+    );
+    expect((await runLab(['init', 'Bad Name'])).code).toBe(2);
   });
 
   it.each([
     [[], /wan ─+●/],
     [['--mermaid'], /^flowchart LR\n/],
     [['--svg'], /^<svg /],
-  ])('graph %s draws a lab without an engine', async (options, picture) => {
-    const { code, stdout } = await lab(['graph', 'fnat-two-arm', ...options], NO_ENGINE);
-    expect([code, stdout]).toEqual([0, expect.stringMatching(picture)]);
+  ])('graph %s draws a lab without an engine', async (options, expectedOutput) => {
+    const { code, stdout } = await runLab(['graph', 'fnat-two-arm', ...options], NO_ENGINE);
+    expect([code, stdout]).toEqual([0, expect.stringMatching(expectedOutput)]);
   });
 
   it('graph accepts only one format and suggests a similar lab name', async () => {
-    expect((await lab(['graph', 'fnat-two-arm', '--svg', '--mermaid'])).code).toBe(2);
-    expect(await lab(['graph', 'fnat-two-arn'], NO_ENGINE)).toMatchObject({
+    expect((await runLab(['graph', 'fnat-two-arm', '--svg', '--mermaid'])).code).toBe(2);
+    expect(await runLab(['graph', 'fnat-two-arn'], NO_ENGINE)).toMatchObject({
       code: 2,
       stderr: expect.stringContaining('did you mean "fnat-two-arm"?'),
     });
   });
 
   it('test requires either lab names or --all', async () => {
-    expect(await lab(['test'])).toMatchObject({ code: 2, stderr: expect.stringContaining('no lab is named') });
-    expect((await lab(['test', 'snat', '--all'])).code).toBe(2);
-    expect((await lab(['test', 'snat', 'vlan', '--name', 'x'])).code).toBe(2);
+    expect(await runLab(['test'])).toMatchObject({ code: 2, stderr: expect.stringContaining('no lab is named') });
+    expect((await runLab(['test', 'snat', '--all'])).code).toBe(2);
+    expect((await runLab(['test', 'snat', 'vlan', '--name', 'x'])).code).toBe(2);
   });
 
   it('validate needs no engine', async () => {
-    const { code, stdout } = await lab(['validate', 'fnat-keepalived'], NO_ENGINE);
+    const { code, stdout } = await runLab(['validate', 'fnat-keepalived'], NO_ENGINE);
     expect([code, stdout]).toEqual([0, expect.stringContaining('valid (5 nodes, 1 service)')]);
   });
 
   it('escapes terminal control sequences from a lab file', async () => {
     const hostile = '\u001b]0;title\u0007\u001b[2J\u009b1m\u202e\u007f';
-    const written = JSON.stringify(hostile).replaceAll('\u007f', '\\u007f').replaceAll('\u202e', '\\u202e');
-    const source = written.replaceAll('\u009b', '\\u009b');
+    const escaped = JSON.stringify(hostile).replaceAll('\u007f', '\\u007f').replaceAll('\u202e', '\\u202e');
+    const source = escaped.replaceAll('\u009b', '\\u009b');
     const path = join(folder, `${hostile.replaceAll('/', '')}.yaml`);
-    const harmless = async (args: readonly string[]) => {
-      const { stdout, stderr } = await lab(args, NO_ENGINE);
+    const expectSanitized = async (args: readonly string[]) => {
+      const { stdout, stderr } = await runLab(args, NO_ENGINE);
       expect(`${stdout}${stderr}`).not.toMatch(/(?!\n)[\p{Cc}\u202e]/u);
     };
-    await harmless(['up', hostile]);
+    await expectSanitized(['up', hostile]);
     for (const text of [
       `lab: x\nsource: ${source}\nnodes: { a: { kind: ${source} } }\n${source}: 1\n`,
       `lab: ${hostile}\n`,
@@ -196,7 +198,7 @@ describe('lab', () => {
           ['validate', path, '--json'],
           ['graph', path],
           ['graph', path, '--mermaid'],
-        ].map(harmless),
+        ].map(expectSanitized),
       );
     }
   });
@@ -205,17 +207,19 @@ describe('lab', () => {
     const run = (line: string) =>
       spawnSync('bash', ['-c', line], { encoding: 'utf8', env: { ...process.env, ...NO_ENGINE.env } });
     writeFileSync(join(folder, 'wrong.yaml'), `lab: x\n${'a: 1\n'.repeat(5000)}`);
-    const left = run(`node bin/lab validate ${join(folder, 'wrong.yaml')} --json | head -c 1; exit \${PIPESTATUS[0]}`);
-    expect([left.status, left.stderr]).toEqual([2, '']);
-    const full = run('node bin/lab schema > /dev/full');
-    expect([full.status, full.stderr]).toEqual([
+    const closedPipe = run(
+      `node bin/lab validate ${join(folder, 'wrong.yaml')} --json | head -c 1; exit \${PIPESTATUS[0]}`,
+    );
+    expect([closedPipe.status, closedPipe.stderr]).toEqual([2, '']);
+    const fullDisk = run('node bin/lab schema > /dev/full');
+    expect([fullDisk.status, fullDisk.stderr]).toEqual([
       3,
       expect.stringMatching(/^lab: the output cannot be written: .*ENOSPC/),
     ]);
   });
 
   it('reports an unwritable folder', async () => {
-    const { code, stderr } = await lab(['init', 'mine', '--dir', '/proc/mine'], NO_ENGINE);
+    const { code, stderr } = await runLab(['init', 'mine', '--dir', '/proc/mine'], NO_ENGINE);
     expect([code, stderr]).toEqual([
       3,
       expect.stringMatching(/^lab: \/proc\/mine: no such file or directory\n +check its/),
@@ -223,5 +227,5 @@ describe('lab', () => {
   });
 
   it('works from another folder', async () =>
-    expect((await lab(['validate', 'fnat-keepalived'], { cwd: folder })).code).toBe(0));
+    expect((await runLab(['validate', 'fnat-keepalived'], { cwd: folder })).code).toBe(0));
 });

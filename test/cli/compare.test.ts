@@ -2,15 +2,15 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { lab } from '../warm-lab.ts';
+import { runLab } from '../warm-lab.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-compare-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 const NO_ENGINE = { env: { DOCKER_HOST: 'tcp://127.0.0.1:1' } };
 
 /** Writes a report of many runs, as `lab measure --report` does. */
-function write(name: string, verdict: string, outages: readonly number[], keepalived: string): void {
-  const results = outages.map((outage) => ({
+function writeMeasurement(name: string, verdict: string, outagesMs: readonly number[], keepalived: string): void {
+  const results = outagesMs.map((outage) => ({
     id: 'fault.outage',
     subject: 'web',
     step: 'lb1 is killed',
@@ -30,16 +30,16 @@ function write(name: string, verdict: string, outages: readonly number[], keepal
 }
 
 beforeAll(() => {
-  const from = (first: number) => Array.from({ length: 10 }, (_, i) => first + i);
-  write('before', 'passed', from(3000), '2.2.7');
-  write('slower', 'passed', from(3300), '2.3.3');
-  write('broken', 'failed', from(3000), '2.2.7');
+  const tenValuesFrom = (first: number) => Array.from({ length: 10 }, (_, i) => first + i);
+  writeMeasurement('before', 'passed', tenValuesFrom(3000), '2.2.7');
+  writeMeasurement('slower', 'passed', tenValuesFrom(3300), '2.3.3');
+  writeMeasurement('broken', 'failed', tenValuesFrom(3000), '2.2.7');
   mkdirSync(join(folder, 'empty'));
   writeFileSync(join(folder, 'text.json'), 'no JSON');
   writeFileSync(join(folder, 'other.json'), '{"lab": 1}');
 });
-const compare = (before: string, after: string, ...more: string[]) =>
-  lab(['compare', join(folder, before), join(folder, after), ...more], NO_ENGINE);
+const compare = (before: string, after: string, ...extraArgs: string[]) =>
+  runLab(['compare', join(folder, before), join(folder, after), ...extraArgs], NO_ENGINE);
 
 describe('lab compare', () => {
   it('exits with 0 when nothing changed', async () => {
@@ -73,9 +73,9 @@ describe('lab compare', () => {
     ['empty', /empty is no report: the folder has no results\.json/],
     ['text.json', /text\.json is no report: it is no JSON/],
     ['other.json', /other\.json is no report: it is not what `lab test --json` or `--report` writes/],
-  ])('rejects %s with a hint', async (path, why) => {
+  ])('rejects %s with a hint', async (path, expectedMessage) => {
     const { code, stderr } = await compare('before', path);
-    expect([code, stderr]).toEqual([2, expect.stringMatching(why)]);
+    expect([code, stderr]).toEqual([2, expect.stringMatching(expectedMessage)]);
     expect(stderr).toContain('lab measure --report');
   });
 });

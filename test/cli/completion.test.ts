@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { packLab } from '../../src/engine/labels.ts';
 import { LABEL } from '../../src/model/docker-labels.ts';
 import { fnatLab } from '../unit/lab.ts';
-import { lab, labOk } from '../warm-lab.ts';
+import { runLab, runLabOk } from '../warm-lab.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-completion-'));
 const NO_ENGINE = { DOCKER_HOST: 'tcp://127.0.0.1:1' };
@@ -16,20 +16,20 @@ let engine: Server;
 let env: Record<string, string>;
 
 /** Fakes an engine with two running labs: `mine`, and one with shell metacharacters in its name. */
-function answers(): Server {
-  const made = fnatLab();
+function createFakeEngine(): Server {
+  const fixture = fnatLab();
   const containers = ['mine', 'evil$(id)\u001b[2J'].map((name) => ({
     Names: [`/lvslab.${name}`],
-    Labels: { [LABEL.lab]: name, [LABEL.definition]: packLab({ ...made, name }) },
+    Labels: { [LABEL.lab]: name, [LABEL.definition]: packLab({ ...fixture, name }) },
   }));
-  return createServer((_ask, answer) => answer.end(JSON.stringify(containers)));
+  return createServer((_request, response) => response.end(JSON.stringify(containers)));
 }
 
 beforeAll(async () => {
   mkdirSync(join(folder, 'bin'));
   writeFileSync(join(folder, 'bin', 'lab'), `#!/bin/sh\nexec "${process.execPath}" "${resolve('bin/lab')}" "$@"\n`);
   chmodSync(join(folder, 'bin', 'lab'), 0o755);
-  engine = answers();
+  engine = createFakeEngine();
   const socket = join(folder, 'engine.sock');
   await new Promise<void>((ready) => engine.listen(socket, ready));
   env = {
@@ -39,7 +39,7 @@ beforeAll(async () => {
     LAB_COMPLETION_MS: '20000',
   };
   for (const shell of ['bash', 'fish', 'zsh'])
-    writeFileSync(join(folder, `lab.${shell}`), (await labOk(['completion', shell])).stdout);
+    writeFileSync(join(folder, `lab.${shell}`), (await runLabOk(['completion', shell])).stdout);
 });
 afterAll(() => {
   engine.close();
@@ -47,46 +47,52 @@ afterAll(() => {
 });
 
 /** Runs `lab __complete` and returns the kind of completion and the candidates. */
-async function asked(words: readonly string[], more: Record<string, string> = env) {
-  const { code, stdout, stderr } = await lab(['__complete', ...words], { env: more });
+async function requestCompletions(words: readonly string[], environment: Record<string, string> = env) {
+  const { code, stdout, stderr } = await runLab(['__complete', ...words], { env: environment });
   expect([code, stderr]).toEqual([0, '']);
-  const [how, ...lines] = stdout.trimEnd().split('\n');
-  return { how, words: lines.map((line) => line.split('\t')[0]) };
+  const [kind, ...lines] = stdout.trimEnd().split('\n');
+  return { how: kind, words: lines.map((line) => line.split('\t')[0]) };
 }
 
 describe('lab __complete', () => {
   it('offers running labs, nodes, faults and programs, but no names with shell metacharacters', async () => {
-    expect(await asked(['exec', ''])).toEqual({ how: 'words', words: ['mine'] });
-    expect((await asked(['exec', 'mine', 'lb'])).words).toEqual(['lb1', 'lb2']);
-    expect(await asked(['fault', 'mine', 'ki'])).toEqual({ how: 'parts', words: ['kill:'] });
-    expect((await asked(['fault', 'mine', 'kill:lb1'])).words).toEqual(['kill:lb1', 'kill:lb1/keepalived']);
-    expect((await asked(['exec', 'mine', 'rs1', '--', 'svc', 'stop', ''])).words).toContain('nginx');
-    expect((await asked(['test', 'mi'])).words).toEqual(['mine']);
-    expect((await asked(['down', 'mine', ''])).words).toEqual([]);
+    expect(await requestCompletions(['exec', ''])).toEqual({ how: 'words', words: ['mine'] });
+    expect((await requestCompletions(['exec', 'mine', 'lb'])).words).toEqual(['lb1', 'lb2']);
+    expect(await requestCompletions(['fault', 'mine', 'ki'])).toEqual({ how: 'parts', words: ['kill:'] });
+    expect((await requestCompletions(['fault', 'mine', 'kill:lb1'])).words).toEqual([
+      'kill:lb1',
+      'kill:lb1/keepalived',
+    ]);
+    expect((await requestCompletions(['exec', 'mine', 'rs1', '--', 'svc', 'stop', ''])).words).toContain('nginx');
+    expect((await requestCompletions(['test', 'mi'])).words).toEqual(['mine']);
+    expect((await requestCompletions(['down', 'mine', ''])).words).toEqual([]);
   });
 
   it('silently falls back to offline candidates without an engine', async () => {
-    expect(await asked(['exec', ''], NO_ENGINE)).toEqual({ how: 'words', words: [] });
-    expect((await asked(['graph', 'dr-one'], NO_ENGINE)).words).toEqual(['dr-one-arm']);
-    expect((await asked(['measure', 'fnat-keepalived', '--fault=kill:lb1/'], NO_ENGINE)).words).toEqual([
+    expect(await requestCompletions(['exec', ''], NO_ENGINE)).toEqual({ how: 'words', words: [] });
+    expect((await requestCompletions(['graph', 'dr-one'], NO_ENGINE)).words).toEqual(['dr-one-arm']);
+    expect((await requestCompletions(['measure', 'fnat-keepalived', '--fault=kill:lb1/'], NO_ENGINE)).words).toEqual([
       '--fault=kill:lb1/keepalived',
     ]);
-    expect(await asked(['exec', ''], { DOCKER_HOST: 'no address' })).toEqual({ how: 'words', words: [] });
-    expect(await asked(['measure', 'no-such-lab', '--fault', ''], NO_ENGINE)).toEqual({ how: 'words', words: [] });
-    expect((await asked(['report', 'open', ''], NO_ENGINE)).how).toBe('folders');
+    expect(await requestCompletions(['exec', ''], { DOCKER_HOST: 'no address' })).toEqual({ how: 'words', words: [] });
+    expect(await requestCompletions(['measure', 'no-such-lab', '--fault', ''], NO_ENGINE)).toEqual({
+      how: 'words',
+      words: [],
+    });
+    expect((await requestCompletions(['report', 'open', ''], NO_ENGINE)).how).toBe('folders');
   });
 });
 
 /** Runs a shell and returns its output lines. Asynchronous so that the fake engine can respond. */
-async function shell(name: string, ...args: readonly string[]): Promise<readonly string[]> {
+async function runShell(name: string, ...args: readonly string[]): Promise<readonly string[]> {
   const { stdout } = await promisify(execFile)(name, args, { env: { ...process.env, ...env } });
   return stdout.split('\n').filter((line) => line !== '');
 }
 
 /** Tests for a shell are skipped if it is not installed. */
-const there = (shell: string) => spawnSync(shell, ['-c', 'true']).status === 0;
+const isInstalled = (shell: string) => spawnSync(shell, ['-c', 'true']).status === 0;
 
-describe.runIf(there('bash'))('bash', () => {
+describe.runIf(isInstalled('bash'))('bash', () => {
   it.each([
     ['lab te', ['test']],
     ['lab up fnat-k', ['fnat-keepalived', 'fnat-keepalived-two-arm']],
@@ -99,21 +105,21 @@ describe.runIf(there('bash'))('bash', () => {
   ])('completes `%s`', async (line, expected) => {
     const script = `source ${folder}/lab.bash; compopt() { :; }
       COMP_LINE=$1; COMP_POINT=\${#1}; _lab; printf '%s\\n' "\${COMPREPLY[@]}"`;
-    expect(await shell('bash', '--norc', '-c', script, 'bash', line)).toEqual(expected);
+    expect(await runShell('bash', '--norc', '-c', script, 'bash', line)).toEqual(expected);
   });
 
   it('installs completion idempotently and removes it with --uninstall', async () => {
     const rc = join(folder, '.bashrc');
-    const run = (...more: string[]) =>
-      lab(['completion', 'install', '--shell', 'bash', ...more], {
+    const run = (...extraArgs: string[]) =>
+      runLab(['completion', 'install', '--shell', 'bash', ...extraArgs], {
         env: { ...env, XDG_DATA_HOME: join(folder, "d'a") },
       });
     writeFileSync(rc, 'alias x=y');
     expect((await run()).stdout).toContain(`${rc} loads it, by the lines at its end`);
-    const once = readFileSync(rc, 'utf8');
+    const afterFirstInstall = readFileSync(rc, 'utf8');
     expect((await run()).stdout).toContain(`${rc} loads it already`);
-    expect(readFileSync(rc, 'utf8')).toBe(once);
-    expect(await shell('bash', '--norc', '-c', `source ${rc}; complete -p lab`)).toEqual(['complete -F _lab lab']);
+    expect(readFileSync(rc, 'utf8')).toBe(afterFirstInstall);
+    expect(await runShell('bash', '--norc', '-c', `source ${rc}; complete -p lab`)).toEqual(['complete -F _lab lab']);
     expect((await run('--uninstall')).stdout).toContain(`removed the lines in ${rc}`);
     expect(readFileSync(rc, 'utf8')).toBe('alias x=y\n');
     expect(existsSync(join(folder, "d'a", 'lvslab', 'lab.bash'))).toBe(false);
@@ -121,22 +127,22 @@ describe.runIf(there('bash'))('bash', () => {
   });
 });
 
-describe.runIf(there('fish'))('fish', () => {
+describe.runIf(isInstalled('fish'))('fish', () => {
   it('completes commands, choices and faults', async () => {
     const script = `source ${folder}/lab.fish; complete -C $argv[1]`;
     const complete = async (line: string) =>
-      (await shell('fish', '-N', '-c', script, line)).map((word) => word.split('\t')[0]);
+      (await runShell('fish', '-N', '-c', script, line)).map((word) => word.split('\t')[0]);
     expect(await complete('lab te')).toEqual(['test']);
     expect(await complete('lab test --driver ')).toEqual(['both', 'dpvs', 'ipvs']);
     expect(await complete('lab fault mine kill:lb1/')).toEqual(['kill:lb1/keepalived']);
   });
 });
 
-describe.runIf(there('zsh'))('zsh', () => {
+describe.runIf(isInstalled('zsh'))('zsh', () => {
   it('completes commands, choices and faults', async () => {
     const script = `compdef() { : }; source ${folder}/lab.zsh; compadd() { print -rl -- $values }
       words=("$@"); CURRENT=$#words; PREFIX=$words[-1]; _lab`;
-    const complete = (...words: string[]) => shell('zsh', '-f', '-c', script, 'zsh', 'lab', ...words);
+    const complete = (...words: string[]) => runShell('zsh', '-f', '-c', script, 'zsh', 'lab', ...words);
     expect(await complete('te')).toEqual(['test']);
     expect(await complete('test', '--driver', '')).toEqual(['ipvs', 'dpvs', 'both']);
     expect(await complete('fault', 'mine', 'kill:lb1/')).toEqual(['kill:lb1/keepalived']);
@@ -144,6 +150,6 @@ describe.runIf(there('zsh'))('zsh', () => {
 });
 
 it('install rejects an unsupported shell', async () => {
-  const refused = await lab(['completion', 'install'], { env: { ...NO_ENGINE, SHELL: '/bin/tcsh' } });
-  expect(refused).toMatchObject({ code: 2, stderr: expect.stringContaining('there is no completion for tcsh') });
+  const result = await runLab(['completion', 'install'], { env: { ...NO_ENGINE, SHELL: '/bin/tcsh' } });
+  expect(result).toMatchObject({ code: 2, stderr: expect.stringContaining('there is no completion for tcsh') });
 });

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { lab } from '../warm-lab.ts';
+import { runLab } from '../warm-lab.ts';
 
 const NO_ENGINE = { env: { DOCKER_HOST: 'tcp://127.0.0.1:1' } };
-const explain = (...args: string[]) => lab(['explain', ...args], NO_ENGINE);
+const explain = (...args: string[]) => runLab(['explain', ...args], NO_ENGINE);
 
 describe('lab explain', () => {
   it('shows each hop with its interfaces, its reason and the check that verifies it', async () => {
@@ -28,8 +28,8 @@ describe('lab explain', () => {
     [['dr-two-arm', 'wob'], /has no service or SNAT rule "wob"; did you mean "web"\?/],
     [['arp-problem'], /has no service and no SNAT rule/],
     [['dr-two-rm'], /there is no lab "dr-two-rm"; did you mean "dr-two-arm"\?/],
-  ])('rejects %j with exit code 2', async (args, why) => {
+  ])('rejects %j with exit code 2', async (args, expectedMessage) => {
     const { code, stderr } = await explain(...args);
-    expect([code, stderr]).toEqual([2, expect.stringMatching(why)]);
+    expect([code, stderr]).toEqual([2, expect.stringMatching(expectedMessage)]);
   });
 });

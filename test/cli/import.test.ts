@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { lab } from '../warm-lab.ts';
+import { runLab } from '../warm-lab.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-import-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -27,7 +27,7 @@ describe('lab import', () => {
   it('writes a valid lab and reports guesses and anything not imported', async () => {
     writeFileSync(join(folder, 'a.conf'), conf(90));
     writeFileSync(join(folder, 'b.conf'), conf(100));
-    const { code, stdout } = await lab(
+    const { code, stdout } = await runLab(
       ['import', 'a.conf', 'b.conf', '--role', 'b.conf,a.conf', '--dir', 'Mine_1'],
       NO_ENGINE,
     );
@@ -39,29 +39,29 @@ describe('lab import', () => {
     expect(yaml).toMatch(/priorities: \{ lb1: 100, lb2: 90 \}/);
     expect(yaml).toMatch(/# guess: lb1’s address on lan/);
     expect(readFileSync(join(folder, 'Mine_1/lb1/keepalived.conf'), 'utf8')).toBe(conf(100));
-    expect((await lab(['validate', 'Mine_1/lab.yaml'], NO_ENGINE)).code).toBe(0);
+    expect((await runLab(['validate', 'Mine_1/lab.yaml'], NO_ENGINE)).code).toBe(0);
   });
 
   it('does not overwrite an existing lab', async () => {
-    const { code, stderr } = await lab(['import', 'a.conf', '--dir', 'Mine_1'], NO_ENGINE);
+    const { code, stderr } = await runLab(['import', 'a.conf', '--dir', 'Mine_1'], NO_ENGINE);
     expect([code, stderr]).toEqual([2, expect.stringContaining('Mine_1/lab.yaml exists already')]);
   });
 
   it('writes nothing outside its folder, despite path traversal and symlinks', async () => {
-    const out = join(folder, 'stranger');
-    mkdirSync(join(out, 'links'), { recursive: true });
+    const untrustedDir = join(folder, 'stranger');
+    mkdirSync(join(untrustedDir, 'links'), { recursive: true });
     writeFileSync(join(folder, 'victim'), 'mine');
-    writeFileSync(join(out, 'victim'), 'theirs');
-    const up = '/..'.repeat(20);
+    writeFileSync(join(untrustedDir, 'victim'), 'theirs');
+    const traversal = '/..'.repeat(20);
     const script = (path: string) => `vrrp_script c { script "${path}" }\n`;
-    writeFileSync(join(out, 'up.conf'), `${script(`${up}${folder}/victim`)}${conf(100)}`);
-    expect((await lab(['import', 'stranger/up.conf', '--dir', 'inside'], NO_ENGINE)).code).toBe(0);
+    writeFileSync(join(untrustedDir, 'up.conf'), `${script(`${traversal}${folder}/victim`)}${conf(100)}`);
+    expect((await runLab(['import', 'stranger/up.conf', '--dir', 'inside'], NO_ENGINE)).code).toBe(0);
     expect(readFileSync(join(folder, 'inside/lb1', folder, 'victim'), 'utf8')).toBe('theirs');
-    symlinkSync(folder, join(out, 'links/lb1'));
-    const linked = await lab(['import', 'stranger/up.conf', '--dir', 'stranger/links'], NO_ENGINE);
+    symlinkSync(folder, join(untrustedDir, 'links/lb1'));
+    const linked = await runLab(['import', 'stranger/up.conf', '--dir', 'stranger/links'], NO_ENGINE);
     expect([linked.code, linked.stderr]).toEqual([2, expect.stringContaining('stranger/links/lb1 exists already')]);
-    symlinkSync(join(folder, 'victim'), join(out, 'lab.yaml'));
-    expect((await lab(['import', 'stranger/up.conf', '--dir', 'stranger'], NO_ENGINE)).code).toBe(2);
+    symlinkSync(join(folder, 'victim'), join(untrustedDir, 'lab.yaml'));
+    expect((await runLab(['import', 'stranger/up.conf', '--dir', 'stranger'], NO_ENGINE)).code).toBe(2);
     expect(readFileSync(join(folder, 'victim'), 'utf8')).toBe('mine');
     expect(existsSync(join(folder, 'keepalived.conf'))).toBe(false);
   });
@@ -71,7 +71,7 @@ describe('lab import', () => {
       join(folder, 'bad.conf'),
       'virtual_server 10.0.0.1 80 { protocol TCP\n  real_server 10.0.0.2 80 {\n}\n',
     );
-    const { code, stderr } = await lab(['import', 'bad.conf', '--dir', 'bad'], NO_ENGINE);
+    const { code, stderr } = await runLab(['import', 'bad.conf', '--dir', 'bad'], NO_ENGINE);
     expect([code, stderr]).toEqual([
       2,
       expect.stringMatching(/^bad\.conf:1:1 the block "virtual_server 10\.0\.0\.1 80"/),
@@ -80,9 +80,9 @@ describe('lab import', () => {
   });
 
   it('reports a missing file or folder', async () => {
-    const gone = await lab(['import', 'gone.conf', '--dir', 'gone'], NO_ENGINE);
-    expect([gone.code, gone.stderr]).toEqual([2, 'gone.conf: does not exist\n']);
-    const facts = await lab(['import', 'a.conf', '--facts', 'nowhere', '--dir', 'gone'], NO_ENGINE);
-    expect([facts.code, facts.stderr]).toEqual([2, 'nowhere: does not exist\n']);
+    const missingFile = await runLab(['import', 'gone.conf', '--dir', 'gone'], NO_ENGINE);
+    expect([missingFile.code, missingFile.stderr]).toEqual([2, 'gone.conf: does not exist\n']);
+    const missingFacts = await runLab(['import', 'a.conf', '--facts', 'nowhere', '--dir', 'gone'], NO_ENGINE);
+    expect([missingFacts.code, missingFacts.stderr]).toEqual([2, 'nowhere: does not exist\n']);
   });
 });

@@ -13,31 +13,31 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { lab } from '../warm-lab.ts';
+import { runLab } from '../warm-lab.ts';
 
 /** Sets a deadline, because a command that reads a FIFO or device would block forever. */
-const AT_ONCE = { deadline: 20_000, env: { DOCKER_HOST: 'tcp://127.0.0.1:1' } };
+const RUN_OPTIONS = { deadline: 20_000, env: { DOCKER_HOST: 'tcp://127.0.0.1:1' } };
 
 const folder = realpathSync(mkdtempSync(join(tmpdir(), 'lvslab-intake-')));
-const [mine, outside] = [join(folder, 'mine'), join(folder, 'outside')];
+const [labDir, outsideDir] = [join(folder, 'mine'), join(folder, 'outside')];
 const socket = createServer();
 
 beforeAll(async () => {
-  for (const made of [mine, outside, join(mine, 'folder')]) mkdirSync(made);
-  writeFileSync(join(outside, 'secret'), 'the password\n');
-  writeFileSync(join(mine, 'good.sh'), 'true\n');
-  writeFileSync(join(mine, 'large'), '');
-  truncateSync(join(mine, 'large'), 5 * 1024 ** 3);
-  symlinkSync('good.sh', join(mine, 'link-inside'));
-  symlinkSync('../outside/secret', join(mine, 'link'));
-  symlinkSync('/dev/zero', join(mine, 'link-to-device'));
-  symlinkSync('link-of-links', join(mine, 'link-of-links'));
-  symlinkSync(outside, join(mine, 'linked-folder'));
-  symlinkSync(mine, join(folder, 'mine-linked'));
-  execFileSync('mkfifo', [join(mine, 'fifo'), join(folder, 'fifo.yaml')]);
+  for (const dir of [labDir, outsideDir, join(labDir, 'folder')]) mkdirSync(dir);
+  writeFileSync(join(outsideDir, 'secret'), 'the password\n');
+  writeFileSync(join(labDir, 'good.sh'), 'true\n');
+  writeFileSync(join(labDir, 'large'), '');
+  truncateSync(join(labDir, 'large'), 5 * 1024 ** 3);
+  symlinkSync('good.sh', join(labDir, 'link-inside'));
+  symlinkSync('../outside/secret', join(labDir, 'link'));
+  symlinkSync('/dev/zero', join(labDir, 'link-to-device'));
+  symlinkSync('link-of-links', join(labDir, 'link-of-links'));
+  symlinkSync(outsideDir, join(labDir, 'linked-folder'));
+  symlinkSync(labDir, join(folder, 'mine-linked'));
+  execFileSync('mkfifo', [join(labDir, 'fifo'), join(folder, 'fifo.yaml')]);
   symlinkSync('/dev/zero', join(folder, 'zero.yaml'));
-  symlinkSync('../outside/secret', join(mine, 'secret.yaml'));
-  await new Promise<void>((done) => socket.listen(join(mine, 'socket'), done));
+  symlinkSync('../outside/secret', join(labDir, 'secret.yaml'));
+  await new Promise<void>((done) => socket.listen(join(labDir, 'socket'), done));
 });
 afterAll(async () => {
   await new Promise((done) => socket.close(done));
@@ -45,14 +45,14 @@ afterAll(async () => {
 });
 
 /** Writes a one-node lab that references the given files, one per line from line 5. */
-function writeTaking(paths: readonly string[], key = 'files'): string {
-  const file = join(mine, 'lab.yaml');
-  const takes = paths.map((path, i) => `    /x${i}: ${JSON.stringify(path)}\n`).join('');
+function writeLabWithFiles(paths: readonly string[], key = 'files'): string {
+  const file = join(labDir, 'lab.yaml');
+  const entries = paths.map((path, i) => `    /x${i}: ${JSON.stringify(path)}\n`).join('');
   writeFileSync(
     file,
     `lab: mine\nsegments: { lan: 10.0.0.0/24 }\nnodes: { c: { kind: director, lan: 10.0.0.1,${
       key === 'files'
-        ? `\n  files: {\n${takes.replaceAll('\n', ',\n')}  } } }`
+        ? `\n  files: {\n${entries.replaceAll('\n', ',\n')}  } } }`
         : `\n  ${key}: ${JSON.stringify(paths[0])} } }`
     }\n`,
   );
@@ -61,12 +61,12 @@ function writeTaking(paths: readonly string[], key = 'files'): string {
 
 describe('a file referenced by a lab', () => {
   it('is accepted if it resolves to a path inside the lab folder', async () => {
-    const right = ['good.sh', './folder/../good.sh', 'link-inside', join(mine, 'good.sh')];
-    for (const file of [writeTaking(right), join(folder, 'mine-linked', 'lab.yaml')])
-      expect(await lab(['validate', file], AT_ONCE)).toMatchObject({ code: 0, stderr: '' });
+    const validPaths = ['good.sh', './folder/../good.sh', 'link-inside', join(labDir, 'good.sh')];
+    for (const file of [writeLabWithFiles(validPaths), join(folder, 'mine-linked', 'lab.yaml')])
+      expect(await runLab(['validate', file], RUN_OPTIONS)).toMatchObject({ code: 0, stderr: '' });
   });
 
-  const wrong: readonly (readonly [string, RegExp])[] = [
+  const invalidPaths: readonly (readonly [string, RegExp])[] = [
     ['../outside/secret', /is outside the lab's folder, at .*outside\/secret; .*--allow-outside/],
     ['/etc/passwd', /is outside the lab's folder/],
     ['/proc/self/environ', /is outside the lab's folder/],
@@ -88,46 +88,52 @@ describe('a file referenced by a lab', () => {
   ];
 
   it('is otherwise rejected immediately, with its location', async () => {
-    const { code, stderr } = await lab(['validate', writeTaking(wrong.map(([path]) => path))], AT_ONCE);
+    const { code, stderr } = await runLab(
+      ['validate', writeLabWithFiles(invalidPaths.map(([path]) => path))],
+      RUN_OPTIONS,
+    );
     expect(code).toBe(2);
-    for (const [i, [path, words]] of wrong.entries()) {
+    for (const [i, [path, expectedMessage]] of invalidPaths.entries()) {
       const diagnostic = stderr.split('\n').find((line) => line.includes(`lab.yaml:${5 + i}:`));
-      expect(diagnostic, path).toMatch(words);
+      expect(diagnostic, path).toMatch(expectedMessage);
     }
   });
 
   it.each(['setup', 'keepalived'])('has the same restrictions under the %s key', async (key) => {
-    const { code, stderr } = await lab(['validate', writeTaking(['link'], key)], AT_ONCE);
+    const { code, stderr } = await runLab(['validate', writeLabWithFiles(['link'], key)], RUN_OPTIONS);
     expect([code, stderr]).toEqual([2, expect.stringMatching(/lab\.yaml:4:\d+ .*is outside the lab's folder/)]);
   });
 
   it('may be elsewhere with --allow-outside, but must still be a regular file', async () => {
-    const file = writeTaking(['../outside/secret', 'link', '/etc/passwd', '/proc/self/status']);
-    expect(await lab(['validate', '--allow-outside', file], AT_ONCE)).toMatchObject({ code: 0, stderr: '' });
-    const { stderr } = await lab(['validate', '--allow-outside', writeTaking(['/dev/zero', 'fifo'])], AT_ONCE);
+    const file = writeLabWithFiles(['../outside/secret', 'link', '/etc/passwd', '/proc/self/status']);
+    expect(await runLab(['validate', '--allow-outside', file], RUN_OPTIONS)).toMatchObject({ code: 0, stderr: '' });
+    const { stderr } = await runLab(
+      ['validate', '--allow-outside', writeLabWithFiles(['/dev/zero', 'fifo'])],
+      RUN_OPTIONS,
+    );
     expect(stderr).toMatch(/lab\.yaml:5:.*is a device, not a file[\s\S]*lab\.yaml:6:.*is a FIFO, not a file/);
   });
 
-  it.each(['up', 'test', 'graph', 'measure'])('has the same restrictions in lab %s', async (verb) => {
-    const file = writeTaking(['link']);
-    const more = verb === 'measure' ? ['--fault', 'kill:c'] : [];
-    const { code, stderr } = await lab([verb, file, ...more], AT_ONCE);
+  it.each(['up', 'test', 'graph', 'measure'])('has the same restrictions in lab %s', async (command) => {
+    const file = writeLabWithFiles(['link']);
+    const extraArgs = command === 'measure' ? ['--fault', 'kill:c'] : [];
+    const { code, stderr } = await runLab([command, file, ...extraArgs], RUN_OPTIONS);
     expect([code, stderr]).toEqual([2, expect.stringContaining("is outside the lab's folder")]);
-    const allowed = await lab([verb, '--allow-outside', file, ...more], AT_ONCE);
+    const allowed = await runLab([command, '--allow-outside', file, ...extraArgs], RUN_OPTIONS);
     expect(allowed.stderr).not.toContain("is outside the lab's folder");
   });
 
   it('counts toward the total size limit', async () => {
-    writeFileSync(join(mine, 'half'), Buffer.alloc(512 * 1024));
-    expect((await lab(['validate', writeTaking(Array(16).fill('half'))], AT_ONCE)).code).toBe(0);
-    const { stderr } = await lab(['validate', writeTaking(Array(17).fill('half'))], AT_ONCE);
+    writeFileSync(join(labDir, 'half'), Buffer.alloc(512 * 1024));
+    expect((await runLab(['validate', writeLabWithFiles(Array(16).fill('half'))], RUN_OPTIONS)).code).toBe(0);
+    const { stderr } = await runLab(['validate', writeLabWithFiles(Array(17).fill('half'))], RUN_OPTIONS);
     expect(stderr).toMatch(/lab\.yaml:21:.*exceeds the limit for all files of a lab, 8 MB/);
   });
 
   it.skipIf(process.getuid?.() === 0)('must be readable', async () => {
-    writeFileSync(join(mine, 'locked'), '');
-    chmodSync(join(mine, 'locked'), 0);
-    expect((await lab(['validate', writeTaking(['locked'])], AT_ONCE)).stderr).toMatch(
+    writeFileSync(join(labDir, 'locked'), '');
+    chmodSync(join(labDir, 'locked'), 0);
+    expect((await runLab(['validate', writeLabWithFiles(['locked'])], RUN_OPTIONS)).stderr).toMatch(
       /cannot be read: permission denied/,
     );
   });
@@ -140,14 +146,14 @@ describe('a lab file', () => {
     ['mine/secret.yaml', /the lab file is outside the lab's folder/],
     ['mine/large', /has 5120 MB; the limit is 1 MB/],
     ['mine/socket', /the lab file is a socket, not a file/],
-  ])('at %s is rejected immediately', async (name, words) => {
-    const { code, stderr } = await lab(['validate', join(folder, name)], AT_ONCE);
-    expect([code, stderr]).toEqual([2, expect.stringMatching(words)]);
+  ])('at %s is rejected immediately', async (name, expectedMessage) => {
+    const { code, stderr } = await runLab(['validate', join(folder, name)], RUN_OPTIONS);
+    expect([code, stderr]).toEqual([2, expect.stringMatching(expectedMessage)]);
     expect(stderr).not.toContain('the password');
   });
 
   it('that is a device is rejected even with --allow-outside', async () =>
-    expect((await lab(['validate', '--allow-outside', '/dev/zero'], AT_ONCE)).stderr).toMatch(
+    expect((await runLab(['validate', '--allow-outside', '/dev/zero'], RUN_OPTIONS)).stderr).toMatch(
       /\/dev\/zero: the lab file is a device, not a file/,
     ));
 });

@@ -4,13 +4,13 @@ import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
-import { imageTag, LAB } from '../../src/engine/images.ts';
+import { CLI_IMAGE, getImageTag } from '../../src/engine/images.ts';
 import { KubernetesClient } from '../../src/fleet/cluster.ts';
 import { parseJob } from '../../src/fleet/job.ts';
 import type { IndexedJob } from '../../src/fleet/kubernetes.ts';
-import { lineWriter } from '../../src/fleet/lines.ts';
-import { unreported } from '../../src/report/merge.ts';
-import { lab } from '../warm-lab.ts';
+import { createTaskMessageWriter } from '../../src/fleet/lines.ts';
+import { createPlaceholderReport } from '../../src/report/merge.ts';
+import { runLab } from '../warm-lab.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-api-'));
 const socket = join(folder, 'api');
@@ -24,13 +24,14 @@ const env = {
 
 type ApiResponse = readonly [status: number, body: unknown];
 /** The fake API's current handler. Receives "METHOD path" and the request body. */
-let answer: (asked: string, body: string) => ApiResponse;
+let respond: (requestLine: string, body: string) => ApiResponse;
 
 const server = createServer(async (request, response) => {
   let body = '';
   for await (const chunk of request) body += String(chunk);
-  const [status, said] = request.url === '/version' ? [200, {}] : answer(`${request.method} ${request.url}`, body);
-  response.writeHead(status).end(typeof said === 'string' ? said : JSON.stringify(said));
+  const [status, responseBody] =
+    request.url === '/version' ? [200, {}] : respond(`${request.method} ${request.url}`, body);
+  response.writeHead(status).end(typeof responseBody === 'string' ? responseBody : JSON.stringify(responseBody));
 });
 
 beforeAll(async () => {
@@ -43,7 +44,7 @@ exec sleep 600
 `;
   writeFileSync(join(folder, 'kubectl'), kubectl);
   chmodSync(join(folder, 'kubectl'), 0o755);
-  writeFileSync(env.LAB_PUSHED, JSON.stringify({ [`${imageTag(LAB)}-amd64`]: `sha256:${'1'.repeat(64)}` }));
+  writeFileSync(env.LAB_PUSHED, JSON.stringify({ [`${getImageTag(CLI_IMAGE)}-amd64`]: `sha256:${'1'.repeat(64)}` }));
   await new Promise<void>((resolve) => server.listen(socket, resolve));
 });
 afterAll(() => {
@@ -51,11 +52,11 @@ afterAll(() => {
   rmSync(folder, { recursive: true, force: true });
 });
 beforeEach(() => {
-  answer = () => [404, { message: 'not found' }];
+  respond = () => [404, { message: 'not found' }];
 });
 
 /** Returns a handler for a cluster on which the job's task finishes immediately. */
-function testing(): typeof answer {
+function fakeCluster(): typeof respond {
   let job: IndexedJob | undefined;
   const pod = () => ({
     metadata: {
@@ -65,33 +66,34 @@ function testing(): typeof answer {
     spec: { nodeName: 'machine1' },
     status: { phase: 'Succeeded', containerStatuses: [{ name: 'task', state: { terminated: {} } }] },
   });
-  const printed = () => {
+  const podLog = () => {
     const { id, tasks } = parseJob(
       job?.spec.template.spec.containers[0].env.find((e) => e.name === 'LAB_JOB')?.value ?? '',
     );
     const lines: string[] = [];
-    const say = lineWriter({ job: id, task: 0, try: 'a' }, (line) => lines.push(line));
-    say({ type: 'begin', machine: 'machine1', names: tasks.map((t) => t.name) });
-    say({ type: 'end', report: unreported('dr-one-arm', 'tested') });
+    const send = createTaskMessageWriter({ job: id, task: 0, try: 'a' }, (line) => lines.push(line));
+    send({ type: 'begin', machine: 'machine1', names: tasks.map((t) => t.name) });
+    send({ type: 'end', report: createPlaceholderReport('dr-one-arm', 'tested') });
     return `${lines.join('\n')}\n`;
   };
-  return (asked, body) => {
-    if (asked.startsWith('POST') && !asked.includes('dryRun') && asked.endsWith('/jobs'))
+  return (requestLine, body) => {
+    if (requestLine.startsWith('POST') && !requestLine.includes('dryRun') && requestLine.endsWith('/jobs'))
       job = JSON.parse(body) as IndexedJob;
-    if (asked.startsWith('POST')) return [201, { metadata: { uid: 'an-id' } }];
-    if (asked.includes('/log?')) return [200, printed()];
-    return [200, { items: asked.includes('/jobs?') ? [job] : [pod()] }];
+    if (requestLine.startsWith('POST')) return [201, { metadata: { uid: 'an-id' } }];
+    if (requestLine.includes('/log?')) return [200, podLog()];
+    return [200, { items: requestLine.includes('/jobs?') ? [job] : [pod()] }];
   };
 }
 
 describe('lab test --on kubernetes', () => {
-  const words = ['test', 'dr-one-arm', '--on', 'kubernetes'];
+  const args = ['test', 'dr-one-arm', '--on', 'kubernetes'];
 
   it('keeps the verdicts and warns if the job cannot be deleted', async () => {
-    const cluster = testing();
-    answer = (asked, body) => (asked.startsWith('DELETE') ? [500, { message: 'etcd is full' }] : cluster(asked, body));
+    const cluster = fakeCluster();
+    respond = (requestLine, body) =>
+      requestLine.startsWith('DELETE') ? [500, { message: 'etcd is full' }] : cluster(requestLine, body);
     const report = join(folder, 'report');
-    const { stdout } = await lab([...words, '--report', report], { env });
+    const { stdout } = await runLab([...args, '--report', report], { env });
     expect(stdout).toMatch(/job \w{5} could not be removed, and --attach \w{5} takes it up: etcd is full/);
     expect([stdout, existsSync(join(report, 'results.json'))]).toEqual([
       expect.stringMatching(/dr-one-arm.*tested/),
@@ -102,10 +104,10 @@ describe('lab test --on kubernetes', () => {
   it.each([
     [403, 'the cluster refuses: jobs are not yours', 'kubectl auth can-i'],
     [502, 'no cluster answers `kubectl`: jobs are not yours', 'kubectl config get-contexts'],
-  ])('explains why attaching to a job failed: status %i', async (status, why, hint) => {
-    answer = () => [status, { message: 'jobs are not yours' }];
-    const { code, stderr } = await lab(['test', '--on', 'kubernetes', '--attach', 'abcde'], { env });
-    expect([code, stderr]).toEqual([3, expect.stringContaining(`lab: ${why}`)]);
+  ])('explains why attaching to a job failed: status %i', async (status, expectedMessage, hint) => {
+    respond = () => [status, { message: 'jobs are not yours' }];
+    const { code, stderr } = await runLab(['test', '--on', 'kubernetes', '--attach', 'abcde'], { env });
+    expect([code, stderr]).toEqual([3, expect.stringContaining(`lab: ${expectedMessage}`)]);
     expect(stderr).toContain(hint);
   });
 });
@@ -114,9 +116,9 @@ it('a cluster node is schedulable if it is ready and has no blocking taint', asy
   const machine = (name: string, ready: string, spec: object) => ({
     ...{ metadata: { name }, spec, status: { conditions: [{ type: 'Ready', status: ready }] } },
   });
-  const asked: string[] = [];
-  answer = (path) => {
-    asked.push(path);
+  const requests: string[] = [];
+  respond = (path) => {
+    requests.push(path);
     const taints = (effect: string) => ({ taints: [{ effect }] });
     const items = [
       ...[machine('plain', 'True', {}), machine('busy', 'True', taints('PreferNoSchedule'))],
@@ -130,7 +132,7 @@ it('a cluster node is schedulable if it is ready and has no blocking taint', asy
   vi.unstubAllEnvs();
   try {
     expect(await cluster.machines({ 'kubernetes.io/arch': 'amd64' })).toEqual(['plain', 'busy']);
-    expect(asked.map(decodeURIComponent)).toEqual(['GET /api/v1/nodes?labelSelector=kubernetes.io/arch=amd64']);
+    expect(requests.map(decodeURIComponent)).toEqual(['GET /api/v1/nodes?labelSelector=kubernetes.io/arch=amd64']);
   } finally {
     cluster.close();
   }

@@ -81,18 +81,18 @@ describe('the package', () => {
   it('includes the manual, with no broken links', () => {
     const pages = readdirSync(join(installed, 'site'));
     expect(pages).toEqual(expect.arrayContaining(['index.html', 'mode-dr.html', 'fault-kill.html', 'tutorial.html']));
-    const lost = pages
+    const brokenLinks = pages
       .filter((page) => page.endsWith('.html'))
       .flatMap((page) =>
         [...readFileSync(join(installed, 'site', page), 'utf8').matchAll(/href="([\w-]+\.html)/g)]
           .filter(([, to = '']) => !pages.includes(to))
           .map(([, to]) => `${page}: ${to}`),
       );
-    expect(lost).toEqual([]);
-    const opened = (...words: string[]) => run(process.execPath, [join(installed, 'bin', 'lab'), 'docs', ...words]);
-    expect(opened()).toMatch(/^file:.*\/site\/index\.html\n$/);
-    expect(opened('dr.return')).toMatch(/check-dr-return\.html\n$/);
-    expect(() => opened('killl')).toThrow('did you mean "kill"');
+    expect(brokenLinks).toEqual([]);
+    const runDocs = (...args: string[]) => run(process.execPath, [join(installed, 'bin', 'lab'), 'docs', ...args]);
+    expect(runDocs()).toMatch(/^file:.*\/site\/index\.html\n$/);
+    expect(runDocs('dr.return')).toMatch(/check-dr-return\.html\n$/);
+    expect(() => runDocs('killl')).toThrow('did you mean "kill"');
   });
 
   it('runs with no other packages installed', () =>

@@ -3,13 +3,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { writeHtml } from '../../src/page/write.ts';
-import { readMerged, writeMerged } from '../../src/report/merge-folders.ts';
-import { labOk } from '../lab.ts';
+import { mergeReportFolders, writeMergedFolder } from '../../src/report/merge-folders.ts';
+import { runLabOk } from '../lab.ts';
 
 let folder = '';
 const getMode = (path: string) => statSync(join(folder, path)).mode & 0o7777;
 const setMode = (path: string, mode: number) => chmodSync(join(folder, path), mode);
-const runImport = () => labOk(['import', 'in/a.conf', 'in/b.conf', '--dir', 'out'], { cwd: folder });
+const runImport = () => runLabOk(['import', 'in/a.conf', 'in/b.conf', '--dir', 'out'], { cwd: folder });
 const findCopy = (name: string) =>
   join(
     'out',
@@ -63,7 +63,7 @@ it('a merged report and a rewritten page are as private as their sources', () =>
   writeHtml(report);
   setMode('report/results.json', 0o6700);
   writeHtml(report);
-  writeMerged(join(folder, 'out'), readMerged([report]));
+  writeMergedFolder(join(folder, 'out'), mergeReportFolders([report]));
   for (const path of ['report/report.html', 'out/junit.xml', 'out/dr-one-arm/results.json'])
     expect(getMode(path), path).toBe(0o600);
 });

@@ -2,12 +2,12 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { lab } from '../warm-lab.ts';
+import { runLab } from '../warm-lab.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-report-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 const NO_ENGINE = { env: { DOCKER_HOST: 'tcp://127.0.0.1:1' } };
-const ALL = ['a', 'b', 'c'];
+const ALL_LABS = ['a', 'b', 'c'];
 
 interface RunOverrides {
   readonly verdict?: string;
@@ -16,12 +16,12 @@ interface RunOverrides {
 }
 
 /** Writes the report of a run to the folder `path`, as `lab test --report` does. */
-function write(
+function writeRun(
   path: string,
   name: string,
-  { verdict = 'passed', started = '10:00', more = {} }: RunOverrides = {},
+  { verdict = 'passed', started = '10:00', more: extraFields = {} }: RunOverrides = {},
 ): void {
-  const at = `2026-01-01T${started}:00.000Z`;
+  const startedAt = `2026-01-01T${started}:00.000Z`;
   const result = {
     id: 'x',
     subject: 'web',
@@ -32,54 +32,62 @@ function write(
     evidence: [],
     ms: 1,
   };
-  const report = { lab: name, file: name, source: '', started: at, ms: 60_000, interrupted: false, ...more };
-  const about = { engine: { version: '1', apiVersion: '1', kernel: '1', address: '' }, nodes: [], software: [] };
+  const report = {
+    lab: name,
+    file: name,
+    source: '',
+    started: startedAt,
+    ms: 60_000,
+    interrupted: false,
+    ...extraFields,
+  };
+  const environment = { engine: { version: '1', apiVersion: '1', kernel: '1', address: '' }, nodes: [], software: [] };
   mkdirSync(join(folder, path), { recursive: true });
-  writeFileSync(join(folder, path, 'results.json'), JSON.stringify({ ...report, ...about, results: [result] }));
+  writeFileSync(join(folder, path, 'results.json'), JSON.stringify({ ...report, ...environment, results: [result] }));
   writeFileSync(join(folder, path, 'lan.pcap'), `packets of ${name}`);
-  writeFileSync(join(folder, path, 'events.ndjson'), `{"at":"${at}","type":"step","lab":"${name}"}\n{"at":"20`);
+  writeFileSync(join(folder, path, 'events.ndjson'), `{"at":"${startedAt}","type":"step","lab":"${name}"}\n{"at":"20`);
 }
 
-function shard(path: string, index: number, labs: readonly string[], of = 2, all = ALL): void {
+function writeShardFile(path: string, index: number, labs: readonly string[], shardCount = 2, all = ALL_LABS): void {
   mkdirSync(join(folder, path), { recursive: true });
-  writeFileSync(join(folder, path, 'shard.json'), JSON.stringify({ shard: { index, of }, labs, all }));
+  writeFileSync(join(folder, path, 'shard.json'), JSON.stringify({ shard: { index, of: shardCount }, labs, all }));
 }
 
-let made = 0;
+let mergeCount = 0;
 async function merge(...folders: readonly string[]) {
-  const out = join(folder, `out-${made++}`);
-  const outcome = await lab(['report', 'merge', ...folders.map((f) => join(folder, f)), '--out', out], NO_ENGINE);
+  const out = join(folder, `out-${mergeCount++}`);
+  const outcome = await runLab(['report', 'merge', ...folders.map((f) => join(folder, f)), '--out', out], NO_ENGINE);
   const read = (name: string) => readFileSync(join(out, name), 'utf8');
   return { ...outcome, out, read };
 }
 
 describe('lab report merge', () => {
   it('combines shard reports and their files into one report', async () => {
-    shard('good/1', 1, ['a', 'c']);
-    write('good/1/c', 'c', { started: '09:00' });
-    write('good/1/a', 'a', { started: '11:00' });
-    shard('good/2', 2, ['b']);
-    write('good/2/b', 'b');
+    writeShardFile('good/1', 1, ['a', 'c']);
+    writeRun('good/1/c', 'c', { started: '09:00' });
+    writeRun('good/1/a', 'a', { started: '11:00' });
+    writeShardFile('good/2', 2, ['b']);
+    writeRun('good/2/b', 'b');
     symlinkSync('/etc/hostname', join(folder, 'good/2/b/link'));
     const { code, stdout, read, out } = await merge('good');
     expect(stdout).toContain('3 of 3 labs passed: 3 passed, 0 failed in 7260.00 s');
     expect(code).toBe(0);
-    expect(JSON.parse(read('results.json')).map((r: { lab: string }) => r.lab)).toEqual(ALL);
-    expect([...read('junit.xml').matchAll(/<testsuite name="(.)"/g)].map((m) => m[1])).toEqual(ALL);
+    expect(JSON.parse(read('results.json')).map((r: { lab: string }) => r.lab)).toEqual(ALL_LABS);
+    expect([...read('junit.xml').matchAll(/<testsuite name="(.)"/g)].map((m) => m[1])).toEqual(ALL_LABS);
     const events = read('events.ndjson').trim().split('\n');
     expect(events.map((line) => JSON.parse(line).report)).toEqual(['c', 'b', 'a']);
     expect(JSON.parse(read('durations.json'))).toEqual({ a: 60, b: 60, c: 60 });
     expect(read('b/lan.pcap')).toBe('packets of b');
     expect(existsSync(join(out, 'b', 'link'))).toBe(false);
     // The merged folder counts each report once and can be merged again.
-    expect((await lab(['compare', out, join(folder, 'good')], NO_ENGINE)).stdout).toContain('3 reports');
-    const again = await merge(out.slice(folder.length + 1));
-    expect([again.code, again.read('c/lan.pcap')]).toEqual([0, 'packets of c']);
+    expect((await runLab(['compare', out, join(folder, 'good')], NO_ENGINE)).stdout).toContain('3 reports');
+    const remerged = await merge(out.slice(folder.length + 1));
+    expect([remerged.code, remerged.read('c/lan.pcap')]).toEqual([0, 'packets of c']);
   });
 
   it('counts only the latest run of a retried lab and marks it as flaky', async () => {
-    write('twice/2/a', 'a', { started: '12:00' });
-    write('twice/1/a', 'a', { verdict: 'failed', started: '11:00' });
+    writeRun('twice/2/a', 'a', { started: '12:00' });
+    writeRun('twice/1/a', 'a', { verdict: 'failed', started: '11:00' });
     const { code, stdout, read } = await merge('twice/2', 'twice/1');
     expect(code).toBe(0);
     expect(stdout).toContain('a was tested 2 times; the test of 2026-01-01T12:00:00.000Z counts');
@@ -92,16 +100,16 @@ describe('lab report merge', () => {
   });
 
   it('keeps every run of a lab that was repeated, and fails if one failed', async () => {
-    write('runs/a/run-1', 'a', { more: { run: 1 } });
-    write('runs/a/run-2', 'a', { verdict: 'failed', more: { run: 2 } });
+    writeRun('runs/a/run-1', 'a', { more: { run: 1 } });
+    writeRun('runs/a/run-2', 'a', { verdict: 'failed', more: { run: 2 } });
     const { code, stdout, out } = await merge('runs');
     expect([code, stdout]).toEqual([1, expect.stringContaining('passed in 1 of 2 runs (passed, failed)')]);
     expect(existsSync(join(out, 'a', 'run-2', 'lan.pcap'))).toBe(true);
   });
 
   it('exits with 3 and names any missing shard or lab', async () => {
-    shard('part/1', 1, ['a', 'c']);
-    write('part/1/a', 'a');
+    writeShardFile('part/1', 1, ['a', 'c']);
+    writeRun('part/1/a', 'a');
     const { code, stdout, read } = await merge('part');
     expect(code).toBe(3);
     expect(stdout).toContain('no folder of shard 2 of 2');
@@ -115,20 +123,20 @@ describe('lab report merge', () => {
     ['skipped', { error: 'no kernel', errorKind: 'environment' }, 3],
     ['passed', { error: 'these nodes did not come up', errorKind: 'failed' }, 1],
     ['failed', { error: 'gone', errorKind: 'environment' }, 1],
-  ])('for a %s run with %j, exits with %d as the run did', async (verdict, more, expected) => {
-    write(`ends-${verdict}/a`, 'a', { verdict, more });
+  ])('for a %s run with %j, exits with %d as the run did', async (verdict, extraFields, expected) => {
+    writeRun(`ends-${verdict}/a`, 'a', { verdict, more: extraFields });
     expect((await merge(`ends-${verdict}`)).code).toBe(expected);
   });
 
   it.each([
-    ['shards with different shard counts', 3, ['b'], ALL, /shard 1 is one of 2, shard 2 one of 3/],
+    ['shards with different shard counts', 3, ['b'], ALL_LABS, /shard 1 is one of 2, shard 2 one of 3/],
     ['shards of different lab sets', 2, ['b'], ['a', 'b'], /shards 1 and 2 divide different labs/],
-    ['overlapping shards', 2, ['a', 'b'], ALL, /shards 1 and 2 both have a/],
-  ])('rejects %s', async (what, of, labs, all, why) => {
-    shard(`${what}/1`, 1, ['a', 'c']);
-    shard(`${what}/2`, 2, labs, of, all);
-    const { code, stderr } = await merge(what);
-    expect([code, stderr]).toEqual([2, expect.stringMatching(why)]);
+    ['overlapping shards', 2, ['a', 'b'], ALL_LABS, /shards 1 and 2 both have a/],
+  ])('rejects %s', async (label, shardCount, labs, all, expectedMessage) => {
+    writeShardFile(`${label}/1`, 1, ['a', 'c']);
+    writeShardFile(`${label}/2`, 2, labs, shardCount, all);
+    const { code, stderr } = await merge(label);
+    expect([code, stderr]).toEqual([2, expect.stringMatching(expectedMessage)]);
     expect(stderr).toContain('the same --durations on every machine');
   });
 
@@ -136,24 +144,24 @@ describe('lab report merge', () => {
     mkdirSync(join(folder, 'none'));
     expect(await merge('none')).toMatchObject({ code: 2, stderr: expect.stringContaining('has no results.json') });
     expect(await merge('nowhere')).toMatchObject({ code: 2, stderr: expect.stringContaining('no such folder') });
-    write('evil', '../evil');
+    writeRun('evil', '../evil');
     expect(await merge('evil')).toMatchObject({
       code: 2,
       stderr: expect.stringContaining('"../evil" is no lab’s name'),
     });
-    write('full', 'a');
-    const full = await lab(['report', 'merge', join(folder, 'full'), '--out', join(folder, 'full')], NO_ENGINE);
+    writeRun('full', 'a');
+    const full = await runLab(['report', 'merge', join(folder, 'full'), '--out', join(folder, 'full')], NO_ENGINE);
     expect(full).toMatchObject({ code: 2, stderr: expect.stringContaining('is not empty') });
   });
 });
 
 describe('lab report open', () => {
   it('prints the URL of the page, or reports that it is missing', async () => {
-    write('page', 'a');
-    const open = () => lab(['report', 'open', join(folder, 'page')], NO_ENGINE);
+    writeRun('page', 'a');
+    const open = () => runLab(['report', 'open', join(folder, 'page')], NO_ENGINE);
     expect(await open()).toMatchObject({ code: 2, stderr: expect.stringContaining('has no report.html') });
     writeFileSync(join(folder, 'page', 'report.html'), '');
     expect(await open()).toMatchObject({ code: 0, stdout: `file://${join(folder, 'page', 'report.html')}\n` });
-    expect((await lab(['report', 'open', join(folder, 'nowhere')])).code).toBe(2);
+    expect((await runLab(['report', 'open', join(folder, 'nowhere')])).code).toBe(2);
   });
 });

@@ -4,11 +4,11 @@ import { connect } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { expect, it, onTestFinished } from 'vitest';
 import { openSecretUrl } from '../../src/commands/browser.ts';
-import { refused } from '../../src/live/guard.ts';
-import { startLab } from '../lab.ts';
+import { checkRequestAccess } from '../../src/live/guard.ts';
+import { spawnLab } from '../lab.ts';
 
 it('lab ui survives resets, malformed requests and malformed frames', async () => {
-  const { child, done } = startLab(['ui', '--no-open'], { env: { DOCKER_HOST: 'tcp://127.0.0.1:1' } });
+  const { child, done } = spawnLab(['ui', '--no-open'], { env: { DOCKER_HOST: 'tcp://127.0.0.1:1' } });
   onTestFinished(() => void child.kill('SIGKILL'));
   const url = new URL(String(await once(child.stdout ?? child, 'data')));
   const token = url.hash.slice(1);
@@ -57,5 +57,5 @@ it.each([
   ['/file/capture/1', 'document', 403],
 ])('a cross-site request for %s as %s is refused with %s', (path, destination, status) => {
   const headers = { host: '127.0.0.1:1', 'sec-fetch-site': 'cross-site', 'sec-fetch-dest': destination };
-  expect(refused({ method: 'GET', path, headers, socket: false }, 1, 'token')?.status).toBe(status);
+  expect(checkRequestAccess({ method: 'GET', path, headers, socket: false }, 1, 'token')?.status).toBe(status);
 });

@@ -2,17 +2,17 @@
 import { request } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import WebSocket from 'ws';
-import { lab, startLab } from '../lab.ts';
+import { runLab, spawnLab } from '../lab.ts';
 
 const NO_ENGINE = { env: { DOCKER_HOST: 'tcp://127.0.0.1:1' } };
-const ui = startLab(['ui', '--no-open'], NO_ENGINE);
+const ui = spawnLab(['ui', '--no-open'], NO_ENGINE);
 let port = '';
 let token = '';
 
 beforeAll(async () => {
-  const address = await new Promise<string>((resolve, failed) => {
+  const address = await new Promise<string>((resolve, reject) => {
     ui.child.stdout?.once('data', (chunk: Buffer) => resolve(chunk.toString().trim()));
-    ui.done.then(({ stderr }) => failed(new Error(stderr)));
+    ui.done.then(({ stderr }) => reject(new Error(stderr)));
   });
   [, port = '', token = ''] = /^http:\/\/127\.0\.0\.1:(\d+)\/#(\S{32})$/.exec(address) ?? [];
 });
@@ -20,34 +20,34 @@ afterAll(() => ui.child.kill());
 
 /** Sends a GET request to the UI server. */
 const get = (path: string, headers: Record<string, string> = {}) =>
-  new Promise<{ status: number | undefined; body: string; headers: NodeJS.Dict<string | string[]> }>((done, failed) => {
-    request({ host: '127.0.0.1', port, path, headers }, (answer) => {
+  new Promise<{ status: number | undefined; body: string; headers: NodeJS.Dict<string | string[]> }>((done, reject) => {
+    request({ host: '127.0.0.1', port, path, headers }, (response) => {
       let body = '';
-      answer.on('data', (chunk: Buffer) => (body += chunk.toString()));
-      answer.on('end', () => done({ status: answer.statusCode, body, headers: answer.headers }));
+      response.on('data', (chunk: Buffer) => (body += chunk.toString()));
+      response.on('end', () => done({ status: response.statusCode, body, headers: response.headers }));
     })
-      .once('error', failed)
+      .once('error', reject)
       .end();
   });
 
 type ReceivedMessage = Record<string, unknown>;
 /** All messages received on each socket. */
-const said = new Map<WebSocket, ReceivedMessage[]>();
+const received = new Map<WebSocket, ReceivedMessage[]>();
 
 /** Opens the page's WebSocket. Returns the socket, or the HTTP status if the upgrade is rejected. */
-const socket = (protocols: string[], headers: Record<string, string>) =>
+const openSocket = (protocols: string[], headers: Record<string, string>) =>
   new Promise<WebSocket | number | undefined>((done) => {
     const page = new WebSocket(`ws://127.0.0.1:${port}/live`, protocols, { headers });
-    said.set(page, []);
-    page.on('message', (data) => said.get(page)?.push(JSON.parse(data.toString()) as ReceivedMessage));
+    received.set(page, []);
+    page.on('message', (data) => received.get(page)?.push(JSON.parse(data.toString()) as ReceivedMessage));
     page.once('open', () => done(page));
-    page.once('unexpected-response', (_, answer) => done(answer.statusCode));
+    page.once('unexpected-response', (_, response) => done(response.statusCode));
     page.on('error', () => undefined);
   });
 
 /** Waits for a message of the given type. */
-const heard = async (page: WebSocket, type: string) => {
-  const find = () => said.get(page)?.find((message) => message['type'] === type);
+const waitForMessage = async (page: WebSocket, type: string) => {
+  const find = () => received.get(page)?.find((message) => message['type'] === type);
   await expect.poll(find, { timeout: 30_000 }).toBeDefined();
   return find();
 };
@@ -60,8 +60,8 @@ describe('lab ui', () => {
     expect(body).toContain("default-src 'none'");
     expect(body).toContain("connect-src 'self'");
     const licences = /\/\*[\s\S]*?\*\//g;
-    const names = /http:\/\/www\.w3\.org\/[\w/]+|https:\/\/json-schema\.org\/[\w/-]+/g;
-    expect(body.replaceAll(licences, '').replaceAll(names, '')).not.toMatch(/https?:\/\//);
+    const namespaceUrls = /http:\/\/www\.w3\.org\/[\w/]+|https:\/\/json-schema\.org\/[\w/-]+/g;
+    expect(body.replaceAll(licences, '').replaceAll(namespaceUrls, '')).not.toMatch(/https?:\/\//);
     expect(body).not.toContain(token);
   });
 
@@ -72,28 +72,31 @@ describe('lab ui', () => {
     expect((await get('/live', { authorization: `Bearer ${token}` })).status).toBe(404);
     expect((await get('/file/report/mine/report.html')).status).toBe(401);
     expect((await get('/file/report/../../etc/passwd', { authorization: `Bearer ${token}` })).status).toBe(404);
-    const own = { origin: `http://127.0.0.1:${port}` };
-    expect(await socket(['lvslab', token], { origin: 'http://evil.example' })).toBe(403);
-    expect(await socket(['lvslab', token], { ...own, host: `evil.example:${port}` })).toBe(403);
-    expect(await socket(['lvslab', token], {})).toBe(403);
-    expect(await socket(['lvslab', 'x'.repeat(32)], own)).toBe(401);
-    expect(await socket(['lvslab'], own)).toBe(401);
+    const sameOrigin = { origin: `http://127.0.0.1:${port}` };
+    expect(await openSocket(['lvslab', token], { origin: 'http://evil.example' })).toBe(403);
+    expect(await openSocket(['lvslab', token], { ...sameOrigin, host: `evil.example:${port}` })).toBe(403);
+    expect(await openSocket(['lvslab', token], {})).toBe(403);
+    expect(await openSocket(['lvslab', 'x'.repeat(32)], sameOrigin)).toBe(401);
+    expect(await openSocket(['lvslab'], sameOrigin)).toBe(401);
   });
 
   it('reports an unreachable engine and invalid requests to the page', async () => {
-    const page = await socket(['lvslab', token], { origin: `http://127.0.0.1:${port}` });
+    const page = await openSocket(['lvslab', token], { origin: `http://127.0.0.1:${port}` });
     if (!(page instanceof WebSocket)) throw new Error(`refused with ${page}`);
-    expect(await heard(page, 'labs')).toMatchObject({
+    expect(await waitForMessage(page, 'labs')).toMatchObject({
       labs: [],
       trouble: expect.stringContaining('no container engine'),
     });
     page.send('{"type":"exec"}');
-    expect(await heard(page, 'done')).toMatchObject({ ok: false, text: expect.stringContaining('not understood') });
+    expect(await waitForMessage(page, 'done')).toMatchObject({
+      ok: false,
+      text: expect.stringContaining('not understood'),
+    });
     page.close();
   });
 
   it('reports a port that is in use', async () => {
-    const { code, stderr } = await lab(['ui', '--no-open', '--port', port], NO_ENGINE);
+    const { code, stderr } = await runLab(['ui', '--no-open', '--port', port], NO_ENGINE);
     expect([code, stderr]).toEqual([3, expect.stringContaining(`at port ${port} (EADDRINUSE)`)]);
   });
 
@@ -105,7 +108,7 @@ describe('lab ui', () => {
 
 describe('lab watch', () => {
   it('reports an unreachable engine', async () => {
-    const { code, stderr } = await lab(['watch', 'x'], NO_ENGINE);
+    const { code, stderr } = await runLab(['watch', 'x'], NO_ENGINE);
     expect([code, stderr]).toEqual([3, expect.stringContaining('no container engine answers')]);
   });
 });

@@ -2,24 +2,25 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { eventually } from '../../src/eventually.ts';
+import { pollUntil } from '../../src/eventually.ts';
 import { parseJob } from '../../src/fleet/job.ts';
 import type { Report } from '../../src/report/report-types.ts';
-import { lab, labOk, startLab } from '../lab.ts';
-import { freePort } from '../port.ts';
-import { containersOf, leavesNothing } from './state.ts';
+import { runLab, runLabOk, spawnLab } from '../lab.ts';
+import { findFreePort } from '../port.ts';
+import { listLabContainerNames, setUpLabSuite } from './state.ts';
 
-const folder = leavesNothing('array', (name) => /^dr-one-arm-job-/.test(name));
-const mine = async (id: string) => (await containersOf()).filter((name) => name.includes(`-job-${id}`));
+const folder = setUpLabSuite('array', (name) => /^dr-one-arm-job-/.test(name));
+const listJobContainers = async (id: string) =>
+  (await listLabContainerNames()).filter((name) => name.includes(`-job-${id}`));
 
 it('a task tests its lab and prints output that merges into a report', async () => {
-  const { stdout } = await labOk(['test', 'dr-one-arm', '--on', 'array']);
+  const { stdout } = await runLabOk(['test', 'dr-one-arm', '--on', 'array']);
   const captures = join(folder, 'captures');
-  const done = await labOk(['task'], { env: { LAB_JOB: stdout, LAB_TASK: '0', LAB_CAPTURES: captures } });
+  const task = await runLabOk(['task'], { env: { LAB_JOB: stdout, LAB_TASK: '0', LAB_CAPTURES: captures } });
   const file = join(folder, 'task.out');
-  writeFileSync(file, done.stdout);
+  writeFileSync(file, task.stdout);
   const out = join(folder, 'report');
-  const merged = await labOk(['report', 'merge', file, '--out', out]);
+  const merged = await runLabOk(['report', 'merge', file, '--out', out]);
   expect(merged.stdout).toMatch(/pass +dr-one-arm +\d+ passed, 0 failed/);
   const [report] = JSON.parse(readFileSync(join(out, 'results.json'), 'utf8')) as Report[];
   expect(report).toMatchObject({ lab: 'dr-one-arm', interrupted: false });
@@ -32,45 +33,45 @@ it('a task tests its lab and prints output that merges into a report', async () 
   ).toHaveLength(1);
   const labs = events.flatMap((line) => (JSON.parse(line) as { lab?: string }).lab ?? []);
   expect([...new Set(labs)]).toEqual(['dr-one-arm']);
-  const whole = readFileSync(join(captures, 'dr-one-arm', 'lan.pcap')).length;
-  const sent = readFileSync(join(out, 'dr-one-arm', 'lan.pcap')).length;
-  expect([whole > sent, sent > 24]).toEqual([true, true]);
+  const fullCaptureBytes = readFileSync(join(captures, 'dr-one-arm', 'lan.pcap')).length;
+  const reportCaptureBytes = readFileSync(join(out, 'dr-one-arm', 'lan.pcap')).length;
+  expect([fullCaptureBytes > reportCaptureBytes, reportCaptureBytes > 24]).toEqual([true, true]);
   expect(existsSync(join(out, 'dr-one-arm', 'log-lb.txt'))).toBe(true);
 });
 
 it('a failed capture upload is reported once and does not affect verdicts', async () => {
-  const { stdout } = await labOk(['test', 'dr-one-arm', '--on', 'array']);
-  const done = await labOk(['task'], {
+  const { stdout } = await runLabOk(['test', 'dr-one-arm', '--on', 'array']);
+  const task = await runLabOk(['task'], {
     env: {
       ...{ LAB_JOB: stdout, LAB_TASK: '0', LAB_CAPTURES: 's3://captures' },
       ...{ AWS_ACCESS_KEY_ID: 'somebody', AWS_SECRET_ACCESS_KEY: 'a-secret' },
-      AWS_ENDPOINT_URL: `http://127.0.0.1:${await freePort()}`,
+      AWS_ENDPOINT_URL: `http://127.0.0.1:${await findFreePort()}`,
     },
   });
   const file = join(folder, 'unkept.out');
-  writeFileSync(file, done.stdout);
-  const merged = await labOk(['report', 'merge', file, '--out', join(folder, 'unkept')]);
+  writeFileSync(file, task.stdout);
+  const merged = await runLabOk(['report', 'merge', file, '--out', join(folder, 'unkept')]);
   expect(merged.stdout).toMatch(/pass +dr-one-arm +\d+ passed, 0 failed/);
   expect(merged.stdout.match(/whole captures of dr-one-arm are not kept: .*ECONNREFUSED/g)).toHaveLength(1);
-  expect(done.stdout + done.stderr + merged.stdout).not.toMatch(/somebody|a-secret/);
+  expect(task.stdout + task.stderr + merged.stdout).not.toMatch(/somebody|a-secret/);
 });
 
 it('a task removes its lab on SIGTERM, and `lab task sweep` cleans up after SIGKILL', async () => {
-  const { stdout: job } = await labOk(['test', 'dr-one-arm', '--on', 'array']);
+  const { stdout: job } = await runLabOk(['test', 'dr-one-arm', '--on', 'array']);
   const { id } = parseJob(job);
   const env = { LAB_JOB: job, LAB_TASK: '0' };
   for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
-    const { child, done } = startLab(['task'], { env });
-    const there = async () => ((await mine(id)).length > 1 ? true : undefined);
-    expect(await eventually(there, { within: 60_000, every: 50 })).toBe(true);
+    const { child, done } = spawnLab(['task'], { env });
+    const hasContainers = async () => ((await listJobContainers(id)).length > 1 ? true : undefined);
+    expect(await pollUntil(hasContainers, { within: 60_000, every: 50 })).toBe(true);
     child.kill(signal);
     const { code, stdout } = await done;
-    if (signal === 'SIGKILL') expect((await mine(id)).length).toBeGreaterThan(1);
+    if (signal === 'SIGKILL') expect((await listJobContainers(id)).length).toBeGreaterThan(1);
     else {
-      expect([code, await mine(id)]).toEqual([130, []]);
+      expect([code, await listJobContainers(id)]).toEqual([130, []]);
       expect(stdout).toContain('interrupted');
     }
   }
-  const swept = await lab(['task', 'cleanup'], { env });
-  expect([swept.code, await mine(id)]).toEqual([0, []]);
+  const swept = await runLab(['task', 'cleanup'], { env });
+  expect([swept.code, await listJobContainers(id)]).toEqual([0, []]);
 });

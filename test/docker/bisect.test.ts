@@ -2,20 +2,20 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { fnatFile, lab, labOk, writeLab } from '../lab.ts';
-import { leavesNothing } from './state.ts';
+import { readFnatLabFile, runLab, runLabOk, writeLab } from '../lab.ts';
+import { setUpLabSuite } from './state.ts';
 
 const NAME = 'bisected';
-const folder = leavesNothing(NAME, (name) => name === NAME);
+const folder = setUpLabSuite(NAME, (name) => name === NAME);
 const repository = join(folder, 'repository');
 const git = (...args: readonly string[]) =>
   execFileSync('git', ['-c', 'user.name=a', '-c', 'user.email=a@b', '-C', repository, ...args], { encoding: 'utf8' });
 
 /** The request line of keepalived's health check, and a replacement of the same length that web servers reject. */
-const [ASKS, REFUSED] = ['GET %s HTTP/1', 'GET %s HTTX/1'];
+const [VALID_REQUEST, INVALID_REQUEST] = ['GET %s HTTP/1', 'GET %s HTTX/1'];
 
 it('finds the first commit that fails a check and skips commits that do not build', async () => {
-  const { services, ...rest } = fnatFile();
+  const { services, ...rest } = readFnatLabFile();
   const web = { ...services['web'], health: { http: { path: '/', status: 200 }, timeout: '1s', interval: '1s' } };
   const file = writeLab(folder, {
     ...rest,
@@ -23,12 +23,12 @@ it('finds the first commit that fails a check and skips commits that do not buil
     services: { web },
     scenario: [{ contract: 'web' }, { check: { responds: 'web', for: '8s' } }],
   });
-  await labOk(['up', file]);
+  await runLabOk(['up', file]);
   const argv = ['bin/lab', 'exec', NAME, 'lb1', '--', 'cat', '/usr/sbin/keepalived'];
   const program = execFileSync(process.execPath, argv, { maxBuffer: 64 * 1024 * 1024 });
-  await labOk(['down', NAME]);
-  const wrong = Buffer.from(program.toString('latin1').replaceAll(ASKS, REFUSED), 'latin1');
-  expect(wrong.equals(program)).toBe(false);
+  await runLabOk(['down', NAME]);
+  const brokenProgram = Buffer.from(program.toString('latin1').replaceAll(VALID_REQUEST, INVALID_REQUEST), 'latin1');
+  expect(brokenProgram.equals(program)).toBe(false);
 
   mkdirSync(repository);
   git('init', '-q', '-b', 'main');
@@ -39,19 +39,19 @@ it('finds the first commit that fails a check and skips commits that do not buil
     git('commit', '-q', '-m', `change ${i}`);
   }
   writeFileSync(join(folder, 'right'), program);
-  writeFileSync(join(folder, 'wrong'), wrong);
-  const own = join(repository, 'keepalived');
-  const args = ['--check', 'expect.responds', '--good', 'HEAD~5', '--repo', repository, '--keepalived', own];
+  writeFileSync(join(folder, 'wrong'), brokenProgram);
+  const binaryPath = join(repository, 'keepalived');
+  const args = ['--check', 'expect.responds', '--good', 'HEAD~5', '--repo', repository, '--keepalived', binaryPath];
 
-  const { code, stdout } = await lab(['bisect', file, ...args, '--bad', 'main', '--', 'sh', 'build.sh']);
+  const { code, stdout } = await runLab(['bisect', file, ...args, '--bad', 'main', '--', 'sh', 'build.sh']);
   expect([code, stdout]).toEqual([3, expect.stringMatching(/is among those that were skipped\n$/)]);
   expect(stdout).toMatch(/^skip {2}[0-9a-f]+ change 3: sh ended with 1, so there is no build$/m);
   expect(stdout).toMatch(/^bad {3}[0-9a-f]+ change 4: web: /m);
 
   // Once the skipped commit builds, it is identified as the first bad one.
   git('checkout', '-q', '-b', 'mended');
-  writeFileSync(join(folder, 'none'), wrong);
-  const found = await labOk(['bisect', file, ...args, '--bad', 'mended', '--', 'sh', 'build.sh']);
-  expect(found.stdout).toMatch(/expect\.responds fails from this commit on: [0-9a-f]+ change 3\n$/);
+  writeFileSync(join(folder, 'none'), brokenProgram);
+  const secondRun = await runLabOk(['bisect', file, ...args, '--bad', 'mended', '--', 'sh', 'build.sh']);
+  expect(secondRun.stdout).toMatch(/expect\.responds fails from this commit on: [0-9a-f]+ change 3\n$/);
   expect(git('rev-parse', '--abbrev-ref', 'HEAD')).toBe('mended\n');
 }, 600_000);

@@ -2,12 +2,12 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { DIALECT } from '../../src/drivers/ipvs/dialect.ts';
-import { keepalivedConf } from '../../src/drivers/keepalived-conf.ts';
+import { IPVS_DIALECT } from '../../src/drivers/ipvs/dialect.ts';
+import { renderKeepalivedConf } from '../../src/drivers/keepalived-conf.ts';
 import { readLab } from '../../src/lab/read.ts';
-import { nodeOf } from '../../src/model/lookup.ts';
-import { type LabFile, lab, writeLab } from '../lab.ts';
-import { record } from '../recorded.ts';
+import { getNode } from '../../src/model/lookup.ts';
+import { type LabFile, runLab, writeLab } from '../lab.ts';
+import { saveRecording } from '../recorded.ts';
 
 /** A way to break a catalogue lab using ordinary lab-file settings, and the check that must detect it. */
 export interface NegativeTest {
@@ -43,43 +43,43 @@ export interface ReportedCheck {
 }
 
 /** Writes a modified copy of a catalogue lab and its supporting files. Returns the path of the lab file. */
-export function broken(folder: string, control: NegativeTest, name: string): string {
-  const file = parse(readFileSync(`labs/${control.lab}/lab.yaml`, 'utf8')) as LabFile;
+export function writeBrokenLab(folder: string, testCase: NegativeTest, name: string): string {
+  const file = parse(readFileSync(`labs/${testCase.lab}/lab.yaml`, 'utf8')) as LabFile;
   file.lab = name;
-  file.scenario = [...(control.scenario ?? [{ contract: 'web' }])];
-  const beside = Object.fromEntries(
-    readdirSync(`labs/${control.lab}`)
+  file.scenario = [...(testCase.scenario ?? [{ contract: 'web' }])];
+  const extraFiles = Object.fromEntries(
+    readdirSync(`labs/${testCase.lab}`)
       .filter((f) => f !== 'lab.yaml')
-      .map((f) => [f, readFileSync(join('labs', control.lab, f), 'utf8')]),
+      .map((f) => [f, readFileSync(join('labs', testCase.lab, f), 'utf8')]),
   );
-  for (const name of [control.node ?? []].flat()) {
+  for (const name of [testCase.node ?? []].flat()) {
     const node = file.nodes[name] as Record<string, unknown>;
-    if (control.setup !== undefined) {
+    if (testCase.setup !== undefined) {
       node['setup'] = './broken.sh';
-      beside['broken.sh'] = `${control.setup}\n`;
+      extraFiles['broken.sh'] = `${testCase.setup}\n`;
     }
-    if (control.sysctls) node['sysctls'] = { ...(node['sysctls'] as object | undefined), ...control.sysctls };
-    if (control.routes) node['routes'] = control.routes;
-    if (control.conf) {
-      const made = readLab(`labs/${control.lab}/lab.yaml`);
-      if (!made.ok) throw new Error(`labs/${control.lab} is invalid`);
-      const right = keepalivedConf(made.value, nodeOf(made.value, name), DIALECT);
-      const wrong = right.replace(...control.conf);
-      expect(wrong).not.toBe(right);
+    if (testCase.sysctls) node['sysctls'] = { ...(node['sysctls'] as object | undefined), ...testCase.sysctls };
+    if (testCase.routes) node['routes'] = testCase.routes;
+    if (testCase.conf) {
+      const loaded = readLab(`labs/${testCase.lab}/lab.yaml`);
+      if (!loaded.ok) throw new Error(`labs/${testCase.lab} is invalid`);
+      const originalConf = renderKeepalivedConf(loaded.value, getNode(loaded.value, name), IPVS_DIALECT);
+      const brokenConf = originalConf.replace(...testCase.conf);
+      expect(brokenConf).not.toBe(originalConf);
       node['keepalived'] = `./keepalived-${name}.conf`;
-      beside[`keepalived-${name}.conf`] = wrong;
+      extraFiles[`keepalived-${name}.conf`] = brokenConf;
     }
   }
-  return writeLab(folder, file, beside);
+  return writeLab(folder, file, extraFiles);
 }
 
 /** Maximum number of runs of a lab when stalls make the result inconclusive. */
-const TRIALS = 3;
+const MAX_LAB_ATTEMPTS = 3;
 /** Timeout for all attempts together. */
-export const TRIALS_MS = TRIALS * 120_000;
+export const NEGATIVE_TEST_TIMEOUT_MS = MAX_LAB_ATTEMPTS * 120_000;
 
 /** Number of log lines to show per node when a negative test fails. */
-const LINES = 60;
+const LOG_TAIL_LINES = 60;
 
 export interface LabTestOutput {
   readonly code: number | null;
@@ -92,65 +92,68 @@ export interface LabTestOutput {
  * Tests a lab and returns its check results. Retries only if a stall made one of the checks in `ids` inconclusive,
  * never after a pass or failure.
  */
-export async function results(path: string, ids: readonly string[]): Promise<LabTestOutput> {
+export async function runAndCollectChecks(path: string, ids: readonly string[]): Promise<LabTestOutput> {
   const report = `${path}-report`;
-  for (let trial = 1; ; trial++) {
-    const { code, stdout, stderr } = await lab(['test', path, '--json', '--report', report]);
+  for (let attempt = 1; ; attempt++) {
+    const { code, stdout, stderr } = await runLab(['test', path, '--json', '--report', report]);
     const { results } = JSON.parse(stdout || '{"results":[]}') as { results: ReportedCheck[] };
-    if (trial === TRIALS || !results.some((r) => r.stalled && ids.includes(r.id)))
-      return { code, results, output: `${stderr}\n${JSON.stringify(results, null, 1)}\n${logs(report)}` };
+    if (attempt === MAX_LAB_ATTEMPTS || !results.some((r) => r.stalled && ids.includes(r.id)))
+      return { code, results, output: `${stderr}\n${JSON.stringify(results, null, 1)}\n${readLogTails(report)}` };
   }
 }
 
 /** Returns the last lines of each node's log. */
-function logs(report: string): string {
+function readLogTails(report: string): string {
   const files = existsSync(report) ? readdirSync(report).filter((f) => f.startsWith('log-')) : [];
   return files
-    .map((f) => [f, ...readFileSync(join(report, f), 'utf8').trimEnd().split('\n').slice(-LINES)].join('\n'))
+    .map((f) => [f, ...readFileSync(join(report, f), 'utf8').trimEnd().split('\n').slice(-LOG_TAIL_LINES)].join('\n'))
     .join('\n');
 }
 
 /** Records the contracts of the broken and the intact lab as fixtures for the replay tests. See CONTRIBUTING.md. */
-async function keep(folder: string, control: NegativeTest, name: string): Promise<void> {
-  if (control.scenario) return;
+async function recordFixtures(folder: string, testCase: NegativeTest, name: string): Promise<void> {
+  if (testCase.scenario) return;
   const path = join(folder, name, 'lab.yaml');
-  const made = readLab(path);
-  const service = made.ok ? made.value.services.find((s) => s.name === 'web') : undefined;
+  const loaded = readLab(path);
+  const service = loaded.ok ? loaded.value.services.find((s) => s.name === 'web') : undefined;
   if (!service) return;
-  record(
+  saveRecording(
     `${path}-report`,
     path,
     service.name,
-    `${service.mode}-${control.broken.toLowerCase().replace(/[^a-z0-9]+/g, '-')}`,
+    `${service.mode}-${testCase.broken.toLowerCase().replace(/[^a-z0-9]+/g, '-')}`,
   );
-  const { lab: whole, broken: words, caughtBy, seen } = control;
-  const asIs = broken(folder, { lab: whole, broken: words, caughtBy, seen }, `${name}-whole`);
-  await results(asIs, []);
-  record(`${asIs}-report`, asIs, service.name, `${service.mode}-${control.lab}`);
+  const { lab: labName, broken: description, caughtBy, seen } = testCase;
+  const intactPath = writeBrokenLab(folder, { lab: labName, broken: description, caughtBy, seen }, `${name}-whole`);
+  await runAndCollectChecks(intactPath, []);
+  saveRecording(`${intactPath}-report`, intactPath, service.name, `${service.mode}-${testCase.lab}`);
 }
 
 /** Returns the first test case for each check, or all of them with LAB_CONTROLS=all. */
-function chosen(controls: readonly NegativeTest[]): readonly NegativeTest[] {
-  if (process.env['LAB_CONTROLS'] === 'all') return controls;
-  return controls.filter((c, i) => controls.findIndex((o) => o.caughtBy === c.caughtBy) === i);
+function selectTestCases(testCases: readonly NegativeTest[]): readonly NegativeTest[] {
+  if (process.env['LAB_CONTROLS'] === 'all') return testCases;
+  return testCases.filter((c, i) => testCases.findIndex((o) => o.caughtBy === c.caughtBy) === i);
 }
 
 /**
  * Defines a test for each selected case: the named check must fail and report the cause. Lab names start with `prefix`.
  */
-export function itIsCaught(folder: string, prefix: string, controls: readonly NegativeTest[]): void {
-  it.concurrent.each(chosen(controls).map((c, i) => ({ ...c, name: `${prefix}${i}-${c.lab}` })))(
+export function defineNegativeTests(folder: string, prefix: string, testCases: readonly NegativeTest[]): void {
+  it.concurrent.each(selectTestCases(testCases).map((c, i) => ({ ...c, name: `${prefix}${i}-${c.lab}` })))(
     '$lab: $caughtBy fails when $broken',
-    async (control) => {
-      const outcome = await results(broken(folder, control, control.name), [control.caughtBy, ...(control.also ?? [])]);
-      const caught = outcome.results.filter((r) => r.id === control.caughtBy && r.verdict === 'failed');
+    async (testCase) => {
+      const outcome = await runAndCollectChecks(writeBrokenLab(folder, testCase, testCase.name), [
+        testCase.caughtBy,
+        ...(testCase.also ?? []),
+      ]);
+      const caught = outcome.results.filter((r) => r.id === testCase.caughtBy && r.verdict === 'failed');
       expect(caught, outcome.output).not.toHaveLength(0);
-      expect(caught.map((r) => r.actual).join('\n'), outcome.output).toMatch(control.seen);
+      expect(caught.map((r) => r.actual).join('\n'), outcome.output).toMatch(testCase.seen);
       const failed = outcome.results.filter((r) => r.verdict === 'failed').map((r) => r.id);
-      expect(failed).toEqual(expect.arrayContaining([...(control.also ?? [])]));
+      expect(failed).toEqual(expect.arrayContaining([...(testCase.also ?? [])]));
       expect(outcome.code).toBe(1);
-      if (process.env['LAB_RECORD']) await keep(folder, control, control.name);
+      if (process.env['LAB_RECORD']) await recordFixtures(folder, testCase, testCase.name);
     },
-    TRIALS_MS,
+    NEGATIVE_TEST_TIMEOUT_MS,
   );
 }

@@ -1,13 +1,13 @@
 import { describe } from 'vitest';
-import { itIsCaught, type NegativeTest } from './broken.ts';
-import { leavesNothing } from './state.ts';
+import { defineNegativeTests, type NegativeTest } from './broken.ts';
+import { setUpLabSuite } from './state.ts';
 
 const HEALTH = [{ health: { service: 'web', stop: 'rs1' } }];
 const FAILOVER = [{ failover: { service: 'web', kill: 'lb1', to: 'lb2' } }];
 const EGRESS =
   'filter add dev eth0 egress prio 2 protocol ip flower ip_proto tcp dst_port 80 ct_state -trk action ct commit nat src addr 10.9.9.9 pipe action ok';
 
-const CONTROLS: readonly Omit<NegativeTest, 'lab'>[] = [
+const NEGATIVE_TESTS: readonly Omit<NegativeTest, 'lab'>[] = [
   {
     broken: 'lb1 is missing its LIP',
     caughtBy: 'fnat.lip',
@@ -192,11 +192,11 @@ touch /booted`,
 ];
 
 const PREFIX = 'bad-';
-const folder = leavesNothing('controls', (lab) => lab.startsWith(PREFIX));
+const folder = setUpLabSuite('controls', (lab) => lab.startsWith(PREFIX));
 
-const ofFnat = (controls: readonly Omit<NegativeTest, 'lab'>[]): readonly NegativeTest[] =>
-  controls.map((c) => ({ ...c, lab: 'fnat-keepalived' }));
+const withFnatLab = (testCases: readonly Omit<NegativeTest, 'lab'>[]): readonly NegativeTest[] =>
+  testCases.map((c) => ({ ...c, lab: 'fnat-keepalived' }));
 
 describe('a broken lab', () => {
-  itIsCaught(folder, PREFIX, ofFnat(CONTROLS));
+  defineNegativeTests(folder, PREFIX, withFnatLab(NEGATIVE_TESTS));
 });

@@ -2,16 +2,16 @@ import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { drivers } from '../../src/drivers/index.ts';
-import { fnatFile, lab, labOk, writeLab } from '../lab.ts';
+import { readFnatLabFile, runLab, runLabOk, writeLab } from '../lab.ts';
 import type { ReportedCheck } from './broken.ts';
-import { execIn, leavesNothing } from './state.ts';
+import { dockerExec, setUpLabSuite } from './state.ts';
 
 /** Set if no DPVS build is available. */
-const missing = drivers.dpvs.missing();
+const skipReason = drivers.dpvs.missing();
 
 const NAME = 'controls-dpvs';
-const KEPT = 'controls-dpvs-kept';
-const folder = leavesNothing(NAME, (name) => name === NAME || name === KEPT);
+const KEEPALIVED_LAB = 'controls-dpvs-kept';
+const folder = setUpLabSuite(NAME, (name) => name === NAME || name === KEEPALIVED_LAB);
 
 interface Report {
   readonly results: readonly ReportedCheck[];
@@ -27,7 +27,7 @@ interface DpvsNegativeTest {
 }
 
 const SERVICE = '-t 10.0.0.100:80';
-const CONTROLS: readonly DpvsNegativeTest[] = [
+const NEGATIVE_TESTS: readonly DpvsNegativeTest[] = [
   {
     broken: 'the VIP is missing on the WAN port',
     by: 'dpip addr del 10.0.0.100/32 dev dpdk0',
@@ -142,37 +142,40 @@ const CONTROLS: readonly DpvsNegativeTest[] = [
   },
 ];
 
-describe.skipIf(missing !== undefined)('a broken DPVS director', () => {
+describe.skipIf(skipReason !== undefined)('a broken DPVS director', () => {
   beforeAll(async () => {
-    const file = { ...fnatFile(), ...twoArm(), lab: NAME };
-    await labOk(['up', writeLab(folder, file)]);
+    const file = { ...readFnatLabFile(), ...buildTwoArmLab(), lab: NAME };
+    await runLabOk(['up', writeLab(folder, file)]);
   });
   afterAll(async () => {
-    await labOk(['down', NAME]);
+    await runLabOk(['down', NAME]);
   });
 
-  it.each(CONTROLS)('$caughtBy fails when $broken', async ({ by, mended, caughtBy, seen }) => {
-    await labOk(['exec', NAME, 'lb', '--', 'sh', '-ec', by]);
-    const { stdout } = await lab(['test', NAME, '--json', '--report', mkdtempSync(join(folder, 'c-'))]);
-    await labOk(['exec', NAME, 'lb', '--', 'sh', '-ec', mended]);
-    const { results } = JSON.parse(stdout) as Report;
-    const found = results.find((r) => r.id === caughtBy && r.verdict === 'failed');
-    expect(found?.actual ?? '', stdout).toMatch(seen);
-  });
+  it.each(NEGATIVE_TESTS)(
+    '$caughtBy fails when $broken',
+    async ({ by: breakCommand, mended: repairCommand, caughtBy, seen }) => {
+      await runLabOk(['exec', NAME, 'lb', '--', 'sh', '-ec', breakCommand]);
+      const { stdout } = await runLab(['test', NAME, '--json', '--report', mkdtempSync(join(folder, 'c-'))]);
+      await runLabOk(['exec', NAME, 'lb', '--', 'sh', '-ec', repairCommand]);
+      const { results } = JSON.parse(stdout) as Report;
+      const failedCheck = results.find((r) => r.id === caughtBy && r.verdict === 'failed');
+      expect(failedCheck?.actual ?? '', stdout).toMatch(seen);
+    },
+  );
 
   it('large responses time out when offloads are enabled on the real servers and the director link', async () => {
-    const offloads = async (state: 'on' | 'off') => {
-      const words = ['tx', state, 'tso', state, 'gso', state];
-      for (const [node, card] of [
+    const setOffloads = async (state: 'on' | 'off') => {
+      const args = ['tx', state, 'tso', state, 'gso', state];
+      for (const [node, iface] of [
         [`lvslab.${NAME}`, 'lb.1'],
         [`lvslab.${NAME}.rs1`, 'eth0'],
         [`lvslab.${NAME}.rs2`, 'eth0'],
       ] as const)
-        expect((await execIn(node, ['ethtool', '-K', card, ...words])).code).toBe(0);
+        expect((await dockerExec(node, ['ethtool', '-K', iface, ...args])).code).toBe(0);
     };
-    await offloads('on');
-    const { stdout } = await lab(['test', NAME, '--json', '--report', mkdtempSync(join(folder, 'c-'))]);
-    await offloads('off');
+    await setOffloads('on');
+    const { stdout } = await runLab(['test', NAME, '--json', '--report', mkdtempSync(join(folder, 'c-'))]);
+    await setOffloads('off');
     const { results } = JSON.parse(stdout) as Report;
     // Responses of about 100 bytes fit in one TCP segment, so the contract's small requests still succeed.
     expect(results.find((r) => r.id === 'service.responds')?.verdict, stdout).toBe('passed');
@@ -181,14 +184,14 @@ describe.skipIf(missing !== undefined)('a broken DPVS director', () => {
 
   it('fnat.ports fails when the LIP has no free ports', async () => {
     // Use up all 64,511 ports of the LIP within the 300 s UDP connection timeout.
-    const addresses = (change: 'add' | 'del') =>
-      labOk(['exec', NAME, 'client', '--', 'ip', 'addr', change, '10.0.0.49/16', 'dev', 'eth0']);
-    await addresses('add');
-    await labOk(['exec', NAME, 'client', '--', 'perl', '-MSocket', '-e', FLOOD]);
-    const { stdout } = await lab(['test', NAME, '--json', '--report', mkdtempSync(join(folder, 'c-'))]);
+    const changeClientAddress = (change: 'add' | 'del') =>
+      runLabOk(['exec', NAME, 'client', '--', 'ip', 'addr', change, '10.0.0.49/16', 'dev', 'eth0']);
+    await changeClientAddress('add');
+    await runLabOk(['exec', NAME, 'client', '--', 'perl', '-MSocket', '-e', FLOOD]);
+    const { stdout } = await runLab(['test', NAME, '--json', '--report', mkdtempSync(join(folder, 'c-'))]);
     // Restart DPVS rather than wait 300 s for the connections to expire.
-    for (const command of ['stop', 'start']) await labOk(['exec', NAME, 'lb', '--', 'svc', command, 'dpvs']);
-    await addresses('del');
+    for (const command of ['stop', 'start']) await runLabOk(['exec', NAME, 'lb', '--', 'svc', command, 'dpvs']);
+    await changeClientAddress('del');
     const { results } = JSON.parse(stdout) as Report;
     expect(results.find((r) => r.id === 'fnat.ports' && r.verdict === 'failed')?.actual ?? '', stdout).toMatch(
       /lb: [1-9]\d* connections found no free port/,
@@ -196,18 +199,18 @@ describe.skipIf(missing !== undefined)('a broken DPVS director', () => {
   });
 
   it('passes again after all repairs', async () => {
-    await labOk(['test', NAME, '--retries', '2', '--report', mkdtempSync(join(folder, 'c-'))]);
+    await runLabOk(['test', NAME, '--retries', '2', '--report', mkdtempSync(join(folder, 'c-'))]);
   });
 });
 
-describe.skipIf(missing !== undefined)('a DPVS director whose keepalived is not configured for DPVS', () => {
+describe.skipIf(skipReason !== undefined)('a DPVS director whose keepalived is not configured for DPVS', () => {
   it('vip.arp fails when the VRRP instance has no dpdk_interface', async () => {
-    await labOk(['up', writeLab(folder, { ...oneArm(), lab: KEPT })]);
-    const unnamed =
+    await runLabOk(['up', writeLab(folder, { ...buildOneArmLab(), lab: KEEPALIVED_LAB })]);
+    const removeDpdkInterface =
       "sed -i '/dpdk_interface/d' /etc/keepalived/keepalived.conf; svc stop keepalived; svc start keepalived";
-    await labOk(['exec', KEPT, 'lb', '--', 'sh', '-ec', unnamed]);
-    const { stdout } = await lab(['test', KEPT, '--json', '--report', mkdtempSync(join(folder, 'c-'))]);
-    await labOk(['down', KEPT]);
+    await runLabOk(['exec', KEEPALIVED_LAB, 'lb', '--', 'sh', '-ec', removeDpdkInterface]);
+    const { stdout } = await runLab(['test', KEEPALIVED_LAB, '--json', '--report', mkdtempSync(join(folder, 'c-'))]);
+    await runLabOk(['down', KEEPALIVED_LAB]);
     const { results } = JSON.parse(stdout) as Report;
     expect(results.find((r) => r.id === 'vip.arp' && r.verdict === 'failed')?.actual ?? '', stdout).toMatch(
       /^no node answered/,
@@ -229,7 +232,7 @@ for ([48, 65535], [49, 16024]) { ($host, $last) = @$_; for $port (1024 .. $last)
 } }`;
 
 /** Builds a lab whose VIP is managed by keepalived. */
-function oneArm() {
+function buildOneArmLab() {
   return {
     driver: 'dpvs',
     segments: { lan: '192.168.100.0/24' },
@@ -245,7 +248,7 @@ function oneArm() {
 }
 
 /** Builds a reduced version of the DPVS tutorial lab: WAN on eth0 (dpdk0) and LAN on eth1. */
-function twoArm() {
+function buildTwoArmLab() {
   return {
     driver: 'dpvs',
     segments: { wan: '10.0.0.0/16', lan: '192.168.100.0/24' },

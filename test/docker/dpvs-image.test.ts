@@ -5,21 +5,21 @@ import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { pack } from 'tar-stream';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { buildNamed, PROGRAMS, whyNoBuild } from '../../src/drivers/dpvs/build.ts';
-import { dockerEngine } from '../../src/engine/docker.ts';
-import { imageStates } from '../../src/engine/image-state.ts';
-import { NODE } from '../../src/engine/images.ts';
-import { lab, labOk } from '../lab.ts';
-import { docker, leavesNothing } from './state.ts';
+import { checkDpvsBuild, DPVS_PROGRAMS, getConfiguredDpvsBuild } from '../../src/drivers/dpvs/build.ts';
+import { createDockerEngine } from '../../src/engine/docker.ts';
+import { getImageStates } from '../../src/engine/image-state.ts';
+import { NODE_IMAGE } from '../../src/engine/images.ts';
+import { runLab, runLabOk } from '../lab.ts';
+import { docker, setUpLabSuite } from './state.ts';
 
-const build = buildNamed();
-const given = build.kind === 'folder' ? build.folder : undefined;
-const missing = given === undefined ? 'the build is not a folder' : whyNoBuild();
-const BARE = 'lvslab-test/dpvs:bare';
-const WHOLE = 'lvslab-test/dpvs:whole';
+const build = getConfiguredDpvsBuild();
+const buildFolder = build.kind === 'folder' ? build.folder : undefined;
+const skipReason = buildFolder === undefined ? 'the build is not a folder' : checkDpvsBuild();
+const BARE_IMAGE = 'lvslab-test/dpvs:bare';
+const FULL_IMAGE = 'lvslab-test/dpvs:whole';
 const NAME = 'dpvs-image';
 
-leavesNothing(NAME, (name) => name === NAME);
+setUpLabSuite(NAME, (name) => name === NAME);
 
 /** An image with symlinked programs on a custom PATH, whose dpvs binary needs a library that no other image has. */
 const DOCKERFILE = `ARG BASE
@@ -32,22 +32,22 @@ RUN apt-get update -q && apt-get install -yq --no-install-recommends libjansson4
 ENV PATH=/srv/bin:$PATH LD_LIBRARY_PATH=/srv
 `;
 
-async function follow(stream: NodeJS.ReadableStream): Promise<void> {
-  await new Promise<void>((done, failed) =>
+async function waitForProgress(stream: NodeJS.ReadableStream): Promise<void> {
+  await new Promise<void>((resolve, reject) =>
     docker.modem.followProgress(
       stream,
-      (error: Error | null) => (error ? failed(error) : done()),
-      (event: { error?: string }) => event.error && failed(new Error(event.error)),
+      (error: Error | null) => (error ? reject(error) : resolve()),
+      (event: { error?: string }) => event.error && reject(new Error(event.error)),
     ),
   );
 }
 
 /** Returns a tar archive with the DPVS programs under `folder` and an optional Dockerfile. */
-function tarOf(folder: string, dockerfile?: string) {
+function packBuild(folder: string, dockerfile?: string) {
   const tar = pack();
   if (dockerfile !== undefined) tar.entry({ name: 'Dockerfile' }, dockerfile);
-  for (const program of PROGRAMS) {
-    const path = join(given ?? '', program);
+  for (const program of DPVS_PROGRAMS) {
+    const path = join(buildFolder ?? '', program);
     tar.entry({ name: `${folder}/${program}`, mode: statSync(path).mode & 0o777 }, readFileSync(path));
   }
   tar.finalize();
@@ -55,37 +55,38 @@ function tarOf(folder: string, dockerfile?: string) {
 }
 
 /** Removes the images that were built from `reference`. */
-async function removeMade(reference: string): Promise<void> {
+async function removeDerivedImages(reference: string): Promise<void> {
   const { Id: id } = await docker.getImage(reference).inspect();
-  const made = await docker.listImages({ filters: { label: [`lvslab.dpvs=${id}`] } });
-  const tagged = made.filter((i) => (i.RepoTags ?? []).some((tag) => tag !== '<none>:<none>'));
-  for (const image of [...tagged, ...made.filter((i) => !tagged.includes(i))])
+  const derived = await docker.listImages({ filters: { label: [`lvslab.dpvs=${id}`] } });
+  const tagged = derived.filter((i) => (i.RepoTags ?? []).some((tag) => tag !== '<none>:<none>'));
+  for (const image of [...tagged, ...derived.filter((i) => !tagged.includes(i))])
     await docker.getImage(image.Id).remove({ force: true });
 }
 
-describe.skipIf(missing !== undefined)(`a DPVS build in an image (${missing ?? 'build available'})`, () => {
+describe.skipIf(skipReason !== undefined)(`a DPVS build in an image (${skipReason ?? 'build available'})`, () => {
   beforeAll(async () => {
-    await labOk(['images', 'build']);
-    const [repo = '', tag = ''] = BARE.split(':');
-    await follow(await docker.importImage(tarOf('dpvs/bin'), { fromSrc: '-', repo, tag }));
-    const engine = dockerEngine();
-    const base = (await imageStates(engine, [NODE])).at(-1)?.tag ?? '';
+    await runLabOk(['images', 'build']);
+    const [repo = '', tag = ''] = BARE_IMAGE.split(':');
+    await waitForProgress(await docker.importImage(packBuild('dpvs/bin'), { fromSrc: '-', repo, tag }));
+    const engine = createDockerEngine();
+    const base = (await getImageStates(engine, [NODE_IMAGE])).at(-1)?.tag ?? '';
     engine.close();
-    const options = { t: WHOLE, networkmode: 'host', rm: true, forcerm: true, buildargs: { BASE: base } };
-    await follow(await docker.buildImage(tarOf('bin', DOCKERFILE), options));
+    const options = { t: FULL_IMAGE, networkmode: 'host', rm: true, forcerm: true, buildargs: { BASE: base } };
+    await waitForProgress(await docker.buildImage(packBuild('bin', DOCKERFILE), options));
   }, 600_000);
   afterAll(async () => {
-    for (const image of [BARE, WHOLE]) {
-      await removeMade(image);
+    for (const image of [BARE_IMAGE, FULL_IMAGE]) {
+      await removeDerivedImages(image);
       await docker.getImage(image).remove({ force: true });
     }
   });
 
-  it.each([BARE, WHOLE])('%s is detected and reported as usable by `lab doctor`', async (image) => {
-    const doctor = async () => JSON.parse((await labOk(['doctor', '--json', '--dpvs', image])).stdout) as DoctorOutput;
+  it.each([BARE_IMAGE, FULL_IMAGE])('%s is detected and reported as usable by `lab doctor`', async (image) => {
+    const getDoctorOutput = async () =>
+      JSON.parse((await runLabOk(['doctor', '--json', '--dpvs', image])).stdout) as DoctorOutput;
     const { Id: id } = await docker.getImage(image).inspect();
-    await labOk(['images', 'build'], { env: { LAB_DPVS: image } });
-    const { builds: brought, kernels } = await doctor();
+    await runLabOk(['images', 'build'], { env: { LAB_DPVS: image } });
+    const { builds: brought, kernels } = await getDoctorOutput();
     expect(brought).toEqual([
       { driver: 'dpvs', from: expect.stringContaining(`image ${image} of the engine (${id.slice(0, 19)}`) },
     ]);
@@ -93,16 +94,16 @@ describe.skipIf(missing !== undefined)(`a DPVS build in an image (${missing ?? '
   });
 
   it('runs a lab using a library that only the image provides', async () => {
-    const args = ['--driver', 'dpvs', '--dpvs', WHOLE, '--name', NAME];
-    await labOk(['up', 'fnat-two-arm', ...args]);
-    const libraries = await labOk(['exec', NAME, 'lb', '--', 'ldd', '/opt/dpvs/bin/dpvs']);
+    const args = ['--driver', 'dpvs', '--dpvs', FULL_IMAGE, '--name', NAME];
+    await runLabOk(['up', 'fnat-two-arm', ...args]);
+    const libraries = await runLabOk(['exec', NAME, 'lb', '--', 'ldd', '/opt/dpvs/bin/dpvs']);
     expect(libraries.stdout).toContain('/opt/dpvs/lib/libjanssoq.so.4');
-    await labOk(['test', NAME, '--retries', '2']);
-    await labOk(['down', NAME]);
+    await runLabOk(['test', NAME, '--retries', '2']);
+    await runLabOk(['down', NAME]);
   });
 
   it('skips the lab and suggests a fix if the image does not exist', async () => {
-    const { code, stdout, stderr } = await lab(['test', 'fnat-two-arm', '--driver', 'dpvs', '--json'], {
+    const { code, stdout, stderr } = await runLab(['test', 'fnat-two-arm', '--driver', 'dpvs', '--json'], {
       env: { LAB_DPVS: 'lvslab-test/none:1' },
     });
     expect([code, stderr]).toEqual([
@@ -114,11 +115,11 @@ describe.skipIf(missing !== undefined)(`a DPVS build in an image (${missing ?? '
   });
 
   it('names the program that is missing from the image', async () => {
-    const { code, stderr } = await lab(['test', 'fnat-two-arm', '--driver', 'dpvs', '--json'], {
+    const { code, stderr } = await runLab(['test', 'fnat-two-arm', '--driver', 'dpvs', '--json'], {
       env: { LAB_DPVS: 'lvslab/base:trixie' },
     });
     expect([code, stderr]).toEqual([3, expect.stringContaining('the build is missing the program dpvs')]);
-    await removeMade('lvslab/base:trixie');
+    await removeDerivedImages('lvslab/base:trixie');
   });
 });
 

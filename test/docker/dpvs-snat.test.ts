@@ -3,19 +3,19 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { drivers } from '../../src/drivers/index.ts';
-import { type LabFile, lab, labOk, writeLab } from '../lab.ts';
+import { type LabFile, runLab, runLabOk, writeLab } from '../lab.ts';
 import type { ReportedCheck } from './broken.ts';
-import { leavesNothing } from './state.ts';
+import { setUpLabSuite } from './state.ts';
 
 /** Set if no DPVS build is available. */
-const missing = drivers.dpvs.missing();
+const skipReason = drivers.dpvs.missing();
 
-const CHANGED = 'controls-snat';
-const PLAIN = 'controls-hooks';
-const folder = leavesNothing('dpvs-snat', (name) => name === CHANGED || name === PLAIN);
+const BROKEN_LAB = 'controls-snat';
+const HOOKS_LAB = 'controls-hooks';
+const folder = setUpLabSuite('dpvs-snat', (name) => name === BROKEN_LAB || name === HOOKS_LAB);
 
 /** Returns a renamed copy of the lab in which keepalived sets up SNAT. */
-function snatLab(name: string, change: (text: string) => string = (text) => text): LabFile {
+function buildSnatLab(name: string, change: (text: string) => string = (text) => text): LabFile {
   const file = parse(readFileSync('labs/snat-keepalived/lab.yaml', 'utf8'), { merge: true }) as LabFile;
   return { ...(parse(change(stringify(file, { aliasDuplicateObjects: false }))) as LabFile), lab: name };
 }
@@ -29,23 +29,23 @@ interface SnatNegativeTest {
   readonly seen: RegExp;
 }
 
-const TCP = '-H proto=tcp,src-range=192.168.100.1-192.168.100.254,oif=dpdk0';
-const OTHER = '-H proto=tcp,src-range=192.168.7.1-192.168.7.254,oif=dpdk0';
-const until = (command: string) => `timeout 30 sh -c 'until ${command}; do sleep 0.1; done'`;
+const TCP_MATCH = '-H proto=tcp,src-range=192.168.100.1-192.168.100.254,oif=dpdk0';
+const OTHER_MATCH = '-H proto=tcp,src-range=192.168.7.1-192.168.7.254,oif=dpdk0';
+const buildWaitCommand = (command: string) => `timeout 30 sh -c 'until ${command}; do sleep 0.1; done'`;
 /** Waits until the SNAT address is healthy: every service lists it, and keepalived's hook has added it to dpdk0. */
-const TRANSLATES = until('[ "$(ipvsadm -ln | grep -c SNAT)" = 3 ] && dpip addr show | grep -q 123.1.2.3');
-const CONTROLS: readonly SnatNegativeTest[] = [
+const WAIT_FOR_SNAT = buildWaitCommand('[ "$(ipvsadm -ln | grep -c SNAT)" = 3 ] && dpip addr show | grep -q 123.1.2.3');
+const NEGATIVE_TESTS: readonly SnatNegativeTest[] = [
   {
     broken: 'the service uses the wrong scheduler',
-    by: `ipvsadm -E ${TCP} -s wlc`,
-    mended: `ipvsadm -E ${TCP} -s rr`,
+    by: `ipvsadm -E ${TCP_MATCH} -s wlc`,
+    mended: `ipvsadm -E ${TCP_MATCH} -s rr`,
     caughtBy: 'table.snat',
     seen: /oif=dpdk0 wlc →/,
   },
   {
     broken: 'the director also translates another network',
-    by: `ipvsadm -A -s rr ${OTHER}`,
-    mended: `ipvsadm -D ${OTHER}`,
+    by: `ipvsadm -A -s rr ${OTHER_MATCH}`,
+    mended: `ipvsadm -D ${OTHER_MATCH}`,
     caughtBy: 'table.services',
     seen: /from=192\.168\.7\.1-192\.168\.7\.254/,
   },
@@ -58,15 +58,15 @@ const CONTROLS: readonly SnatNegativeTest[] = [
   },
   {
     broken: 'the SNAT address is unhealthy',
-    by: `touch /run/aside && ${until('! ipvsadm -ln | grep -q SNAT')}`,
-    mended: `rm /run/aside && ${TRANSLATES}`,
+    by: `touch /run/aside && ${buildWaitCommand('! ipvsadm -ln | grep -q SNAT')}`,
+    mended: `rm /run/aside && ${WAIT_FOR_SNAT}`,
     caughtBy: 'table.snat',
     seen: /oif=dpdk0 rr → no address/,
   },
   {
     broken: 'keepalived is stopped',
     by: 'svc stop keepalived',
-    mended: `svc start keepalived && ${TRANSLATES}`,
+    mended: `svc start keepalived && ${WAIT_FOR_SNAT}`,
     caughtBy: 'table.snat',
     seen: /^no such service/,
   },
@@ -76,24 +76,27 @@ interface Report {
   readonly results: readonly (ReportedCheck & { readonly step: string })[];
 }
 
-describe.skipIf(missing !== undefined)(`SNAT configured by keepalived (${missing ?? 'build available'})`, () => {
-  const report = () => mkdtempSync(join(folder, 'c-'));
+describe.skipIf(skipReason !== undefined)(`SNAT configured by keepalived (${skipReason ?? 'build available'})`, () => {
+  const createReportFolder = () => mkdtempSync(join(folder, 'c-'));
   beforeAll(async () => {
-    await labOk(['up', writeLab(folder, { ...snatLab(CHANGED), scenario: [{ contract: 'out1' }] })]);
+    await runLabOk(['up', writeLab(folder, { ...buildSnatLab(BROKEN_LAB), scenario: [{ contract: 'out1' }] })]);
   });
   afterAll(async () => {
-    await labOk(['down', CHANGED]);
+    await runLabOk(['down', BROKEN_LAB]);
   });
 
-  it.each(CONTROLS)('$caughtBy fails when $broken', async ({ by, mended, caughtBy, seen }) => {
-    await labOk(['exec', CHANGED, 'lb', '--', 'sh', '-ec', by]);
-    const { stdout } = await lab(['test', CHANGED, '--json', '--report', report()]);
-    await labOk(['exec', CHANGED, 'lb', '--', 'sh', '-ec', mended]);
-    const { results } = JSON.parse(stdout) as Report;
-    expect(results.find((r) => r.id === caughtBy && r.verdict === 'failed')?.actual ?? '', stdout).toMatch(seen);
-  });
+  it.each(NEGATIVE_TESTS)(
+    '$caughtBy fails when $broken',
+    async ({ by: breakCommand, mended: repairCommand, caughtBy, seen }) => {
+      await runLabOk(['exec', BROKEN_LAB, 'lb', '--', 'sh', '-ec', breakCommand]);
+      const { stdout } = await runLab(['test', BROKEN_LAB, '--json', '--report', createReportFolder()]);
+      await runLabOk(['exec', BROKEN_LAB, 'lb', '--', 'sh', '-ec', repairCommand]);
+      const { results } = JSON.parse(stdout) as Report;
+      expect(results.find((r) => r.id === caughtBy && r.verdict === 'failed')?.actual ?? '', stdout).toMatch(seen);
+    },
+  );
 
   it('passes again after all repairs', async () => {
-    await labOk(['test', CHANGED, '--retries', '2', '--report', report()]);
+    await runLabOk(['test', BROKEN_LAB, '--retries', '2', '--report', createReportFolder()]);
   });
 });

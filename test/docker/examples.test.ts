@@ -3,12 +3,12 @@ import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { imageTag, NODE } from '../../src/engine/images.ts';
-import { leavesNothing } from './state.ts';
+import { getImageTag, NODE_IMAGE } from '../../src/engine/images.ts';
+import { setUpLabSuite } from './state.ts';
 
 /** Name of the lab that the installed package starts. */
 const PACKED = 'packed';
-const folder = leavesNothing('examples', (name) => name.startsWith('example-') || name === PACKED);
+const folder = setUpLabSuite('examples', (name) => name.startsWith('example-') || name === PACKED);
 const run = promisify(execFile);
 
 /**
@@ -23,10 +23,15 @@ async function testExample(name: string): Promise<string> {
   };
   mkdirSync(join(cwd, 'node_modules'));
   symlinkSync(join(folder, 'package'), join(cwd, 'node_modules', 'lvslab'));
-  for (const other of ['.bin', ...Object.keys(devDependencies)].filter((d) => d !== 'lvslab'))
-    symlinkSync(resolve('node_modules', other), join(cwd, 'node_modules', other));
+  for (const dependency of ['.bin', ...Object.keys(devDependencies)].filter((d) => d !== 'lvslab'))
+    symlinkSync(resolve('node_modules', dependency), join(cwd, 'node_modules', dependency));
   // The node image already has nginx and curl, so no image registry is needed either.
-  const env = { ...process.env, APP_IMAGE: imageTag(NODE), TESTCONTAINERS_RYUK_DISABLED: 'true', NO_COLOR: '1' };
+  const env = {
+    ...process.env,
+    APP_IMAGE: getImageTag(NODE_IMAGE),
+    TESTCONTAINERS_RYUK_DISABLED: 'true',
+    NO_COLOR: '1',
+  };
   return (await run('npm', ['test'], { cwd, env })).stdout;
 }
 
@@ -42,12 +47,12 @@ describe('the package', () => {
     const cwd = join(folder, 'empty');
     mkdirSync(cwd);
     await run('npm', ['install', '--no-audit', '--no-fund', '--prefer-offline', tarball], { cwd });
-    const installed = (...args: string[]) => run('npx', ['--no-install', 'lab', ...args], { cwd });
+    const runInstalledCli = (...args: string[]) => run('npx', ['--no-install', 'lab', ...args], { cwd });
     try {
-      const { stderr } = await installed('up', 'fnat-keepalived', '--name', PACKED);
+      const { stderr } = await runInstalledCli('up', 'fnat-keepalived', '--name', PACKED);
       expect(stderr).toMatch(/web answers at http:\/\/192\.168\.100\.254:80 .*I am rs/);
     } finally {
-      await installed('down', PACKED);
+      await runInstalledCli('down', PACKED);
     }
   });
 });

@@ -7,7 +7,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pack } from 'tar-stream';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { dockerEngine } from '../../src/engine/docker.ts';
+import { createDockerEngine } from '../../src/engine/docker.ts';
 import { docker } from './state.ts';
 
 const SOURCES = 'images/node/src';
@@ -31,35 +31,35 @@ const HARNESSES = {
   job: ['nodectl/job.c', 'common/numbers.c'],
 } as const;
 
-const engine = dockerEngine();
+const engine = createDockerEngine();
 let container: string;
 
 function fuzz(harness: string, seed: string, inputs: string, sources: readonly string[]) {
-  const own = sources.map((file) => join('/', SOURCES, file));
-  return engine.exec(container, ['sh', '/test/fuzz/run.sh', harness, seed, inputs, ...own]);
+  const sourcePaths = sources.map((file) => join('/', SOURCES, file));
+  return engine.exec(container, ['sh', '/test/fuzz/run.sh', harness, seed, inputs, ...sourcePaths]);
 }
 
 beforeAll(async () => {
-  const built = await docker.buildImage(
+  const buildStream = await docker.buildImage(
     { context: 'images/node', src: ['Dockerfile'] },
     { target: STAGE, t: TAG, networkmode: 'host', rm: true, forcerm: true },
   );
   await new Promise<void>((resolve, reject) =>
-    docker.modem.followProgress(built, (error) => (error ? reject(error) : resolve())),
+    docker.modem.followProgress(buildStream, (error) => (error ? reject(error) : resolve())),
   );
-  const made = await docker.createContainer({
+  const created = await docker.createContainer({
     Image: TAG,
     Cmd: ['sleep', 'infinity'],
     HostConfig: { NetworkMode: 'none', Init: true, Sysctls: { 'net.ipv6.conf.lo.disable_ipv6': '0' } },
   });
-  container = made.id;
+  container = created.id;
   const tar = pack();
   for (const folder of [SOURCES, 'test/fuzz'])
     for (const file of readdirSync(folder, { recursive: true, encoding: 'utf8' }))
       if (/\.(c|h|sh)$/.test(file)) tar.entry({ name: join(folder, file) }, readFileSync(join(folder, file)));
   tar.finalize();
-  await made.putArchive(tar as unknown as NodeJS.ReadableStream, { path: '/' });
-  await made.start();
+  await created.putArchive(tar as unknown as NodeJS.ReadableStream, { path: '/' });
+  await created.start();
 }, 300_000);
 
 afterAll(async () => {
@@ -71,7 +71,7 @@ afterAll(async () => {
  * Runs a shell command with the sanitized binaries first on PATH. Memory still allocated at exit is not treated as a
  * leak.
  */
-function sanitized(line: string) {
+function runSanitized(line: string) {
   return engine.exec(container, [
     'sh',
     '-c',
@@ -89,12 +89,15 @@ describe('parsers of the node utilities', () => {
   });
 
   it('the fuzzer finds a planted buffer overflow with the same input every time', async () => {
-    const [one, two] = [await fuzz('known-bug', '1', '100000', []), await fuzz('known-bug', '1', '100000', [])];
-    expect(one.code).not.toBe(0);
-    expect(one.stderr).toContain('heap-buffer-overflow');
-    const input = /seed 1, input \d+, \d+ bytes: [0-9a-f]+/.exec(one.stderr)?.[0];
+    const [firstRun, secondRun] = [
+      await fuzz('known-bug', '1', '100000', []),
+      await fuzz('known-bug', '1', '100000', []),
+    ];
+    expect(firstRun.code).not.toBe(0);
+    expect(firstRun.stderr).toContain('heap-buffer-overflow');
+    const input = /seed 1, input \d+, \d+ bytes: [0-9a-f]+/.exec(firstRun.stderr)?.[0];
     expect(input).toBeDefined();
-    expect(two.stderr).toContain(input);
+    expect(secondRun.stderr).toContain(input);
   });
 
   it('gcc -fanalyzer reports no warnings', { timeout: 300_000 }, async () => {
@@ -108,8 +111,8 @@ describe('parsers of the node utilities', () => {
 describe('User-Mode Linux', () => {
   it('misses no news of a packet (images/node/src/preload/umlwake.c)', async () => {
     const build = `gcc -o /tmp/wakes /test/fuzz/uml-wakeups.c && gcc -shared -fPIC -o /tmp/umlwake.so /${SOURCES}/preload/umlwake.c`;
-    const run = async (how: string) =>
-      (await engine.exec(container, ['sh', '-c', `${build} && ${how} /tmp/wakes`])).stdout.trim().split('\n');
+    const run = async (envPrefix: string) =>
+      (await engine.exec(container, ['sh', '-c', `${build} && ${envPrefix} /tmp/wakes`])).stdout.trim().split('\n');
     const last = '0 events, then it sleeps until the timer';
     // Without the shim, it reads three events at a time, which the next signal overwrites, and sleeps after a signal.
     expect(await run('')).toEqual(['3 events', '0 events', '1 signal, then it sleeps until the timer', last]);
@@ -153,15 +156,15 @@ describe('node utilities under sanitizers', () => {
     ['nodectl mark 99999999999 lan', 'NUMBER: expected an integer from 0 to 4294967295'],
     ['nodectl offload a-name-of-seventeen', 'interface name too long'],
     ['svc restart nginx', 'usage: svc'],
-  ])('rejects `%s` with an error message', async (command, words) => {
-    const { code, stderr } = await sanitized(command);
-    expect(stderr).toContain(words);
+  ])('rejects `%s` with an error message', async (command, message) => {
+    const { code, stderr } = await runSanitized(command);
+    expect(stderr).toContain(message);
     expect(stderr).not.toContain('Sanitizer');
     expect(code).not.toBe(0);
   });
 
   it('`ask` sends a path of any length', async () => {
-    const { code, stdout, stderr } = await sanitized(`request -g /${'x'.repeat(5000)} 127.0.0.1 9`);
+    const { code, stdout, stderr } = await runSanitized(`request -g /${'x'.repeat(5000)} 127.0.0.1 9`);
     expect([code, stderr]).toEqual([0, '']);
     expect(JSON.parse(stdout)).toMatchObject({ status: 0, answer: '' });
   });
@@ -172,33 +175,33 @@ describe('node utilities under sanitizers', () => {
       '(toa rs1 8080 8081 & udp-server -u rs1 8080 &) > /tmp/servers.log 2>&1',
       'timeout 60 nodectl await tcp:8080 tcp:8081 udp:8080',
     ].join(' && ');
-    expect(await sanitized(start)).toMatchObject({ code: 0, stderr: '' });
-    const ask = async (words: string) => (await sanitized(`/tmp/fnat-client ${words}`)).stdout.trim();
-    for (const [to, at] of [
+    expect(await runSanitized(start)).toMatchObject({ code: 0, stderr: '' });
+    const sendRequest = async (args: string) => (await runSanitized(`/tmp/fnat-client ${args}`)).stdout.trim();
+    for (const [address, endpoint] of [
       ['127.0.0.1', '127.0.0.1:8080'],
       ['::1', '[::1]:8080'],
     ] as const)
-      for (const [client, told] of [
+      for (const [client, reportedClient] of [
         ['', 'none'],
         ['10.0.0.48 40000', '10.0.0.48:40000'],
         ['2408::1 40001', '[2408::1]:40001'],
       ] as const) {
-        const answer = await ask(`tcp ${to} 8080 ${client}`);
-        const remote = /^remote_addr : (.*)$/m.exec(answer)?.[1] ?? '';
-        expect(remote).toContain(at.replace('8080', ''));
-        expect(answer.split('\n')).toEqual([
-          `Your ip:port : ${told === 'none' ? remote : told}`,
+        const response = await sendRequest(`tcp ${address} 8080 ${client}`);
+        const remote = /^remote_addr : (.*)$/m.exec(response)?.[1] ?? '';
+        expect(remote).toContain(endpoint.replace('8080', ''));
+        expect(response.split('\n')).toEqual([
+          `Your ip:port : ${reportedClient === 'none' ? remote : reportedClient}`,
           `remote_addr : ${remote}`,
-          `toa_remote_addr : ${told}`,
-          `I am rs1, asked at ${at}`,
+          `toa_remote_addr : ${reportedClient}`,
+          `I am rs1, asked at ${endpoint}`,
         ]);
       }
-    const told = async (words: string) => JSON.parse(await ask(words)) as unknown;
-    expect(await told('udp 127.0.0.1 8080')).toMatchObject({ server: 'rs1', uoa: 'none', n: 7 });
-    expect(await told('udp ::1 8080')).toMatchObject({ asked: '[::1]:8080', uoa: 'none', n: 7 });
-    expect(await told('udp 127.0.0.1 8080 10.0.0.48 40000')).toMatchObject({ uoa: '10.0.0.48:40000', n: 7 });
-    expect(await told('udp 127.0.0.1 8080 2408::1 40001')).toMatchObject({ uoa: '[2408::1]:40001', n: 7 });
-    expect((await sanitized('cat /tmp/servers.log')).stdout).toBe('');
+    const requestJson = async (args: string) => JSON.parse(await sendRequest(args)) as unknown;
+    expect(await requestJson('udp 127.0.0.1 8080')).toMatchObject({ server: 'rs1', uoa: 'none', n: 7 });
+    expect(await requestJson('udp ::1 8080')).toMatchObject({ asked: '[::1]:8080', uoa: 'none', n: 7 });
+    expect(await requestJson('udp 127.0.0.1 8080 10.0.0.48 40000')).toMatchObject({ uoa: '10.0.0.48:40000', n: 7 });
+    expect(await requestJson('udp 127.0.0.1 8080 2408::1 40001')).toMatchObject({ uoa: '[2408::1]:40001', n: 7 });
+    expect((await runSanitized('cat /tmp/servers.log')).stdout).toBe('');
   });
 
   it('the TOA server handles concurrent clients, slow clients and malformed requests', async () => {
@@ -214,20 +217,20 @@ head -n 1 <&7
 request -n 3 -b 60000 127.0.0.1 8080
 request -g /big 127.0.0.1 8080
 `;
-    const { stdout } = await sanitized(`bash << 'END'\n${clients}\nEND\ncat /tmp/servers.log`);
-    const [bad, ...answers] = stdout.trim().split('\n');
-    expect(bad?.trim()).toBe('HTTP/1.1 400 Bad Request');
-    expect(answers.map((line) => JSON.parse(line) as unknown)).toEqual([
+    const { stdout } = await runSanitized(`bash << 'END'\n${clients}\nEND\ncat /tmp/servers.log`);
+    const [badRequestStatus, ...responses] = stdout.trim().split('\n');
+    expect(badRequestStatus?.trim()).toBe('HTTP/1.1 400 Bad Request');
+    expect(responses.map((line) => JSON.parse(line) as unknown)).toEqual([
       ...Array.from({ length: 3 }, () => expect.objectContaining({ status: 200, unsent: 0 }) as unknown),
       expect.objectContaining({ status: 200, bytes: 60_000 }) as unknown,
     ]);
-    const probed = (await sanitized('cat /tmp/probed')).stdout
+    const samples = (await runSanitized('cat /tmp/probed')).stdout
       .trim()
       .split('\n')
       .map((line) => JSON.parse(line) as { kind: string; n: number; ok: boolean; server: string });
-    expect(probed.filter((s) => !s.ok || s.server !== 'rs1')).toEqual([]);
-    expect(new Set(probed.filter((s) => s.kind === 'held').map((s) => s.n)).size).toBe(64);
-    expect(probed.filter((s) => s.kind === 'new').length).toBeGreaterThan(10);
+    expect(samples.filter((s) => !s.ok || s.server !== 'rs1')).toEqual([]);
+    expect(new Set(samples.filter((s) => s.kind === 'held').map((s) => s.n)).size).toBe(64);
+    expect(samples.filter((s) => s.kind === 'new').length).toBeGreaterThan(10);
   });
 
   it('`probe` keeps WebSockets and downloads open and reports those that break', async () => {
@@ -240,18 +243,18 @@ until grep -q held /tmp/broken; do sleep 0.05; done
 kill $server
 wait
 `;
-    await sanitized(`bash << 'END'\n${clients}\nEND`);
-    const held = async (name: string) =>
-      (await sanitized(`grep held /tmp/${name}`)).stdout
+    await runSanitized(`bash << 'END'\n${clients}\nEND`);
+    const readHeldSamples = async (name: string) =>
+      (await runSanitized(`grep held /tmp/${name}`)).stdout
         .trim()
         .split('\n')
         .map((line) => JSON.parse(line) as { n: number; ok: boolean; why?: string; server: string });
-    for (const how of ['websocket', 'download']) {
-      const samples = await held(how);
+    for (const protocol of ['websocket', 'download']) {
+      const samples = await readHeldSamples(protocol);
       expect(samples.filter((s) => !s.ok || s.server !== 'rs2')).toEqual([]);
       for (let n = 0; n < 8; n++) expect(samples.filter((s) => s.n === n).length).toBeGreaterThan(1);
     }
-    const broken = (await held('broken')).filter((s) => !s.ok);
+    const broken = (await readHeldSamples('broken')).filter((s) => !s.ok);
     expect(broken.map((s) => s.n).sort()).toEqual([0, 1, 2, 3, 4, 5, 6, 7]);
     expect(broken.every((s) => s.why === 'reset' || s.why === 'closed')).toBe(true);
   });
@@ -263,60 +266,60 @@ wait
     const setup = `mkdir -p /lab /run /usr/local/lib/lab && mkfifo /lab/state.new && : > /usr/local/lib/lab/init.sh && printf '${lines}' > /lab/services`;
     const start =
       'nodectl init > /tmp/init.log 2>&1 & timeout 60 sh -c "until [ -e /lab/state ]; do sleep 0.05; done"; cat /lab/state';
-    expect((await sanitized(`${setup}; ${start}; svc status`)).stdout.split('\n')).toEqual([
+    expect((await runSanitized(`${setup}; ${start}; svc status`)).stdout.split('\n')).toEqual([
       'ready',
       ...names.map((name) => expect.stringMatching(new RegExp(`^${name} running \\d+$`)) as string),
       '',
     ]);
-    expect(await sanitized(`svc stop ${names[299]}; svc status ${names[299]}`)).toMatchObject({
+    expect(await runSanitized(`svc stop ${names[299]}; svc status ${names[299]}`)).toMatchObject({
       stdout: `${names[299]} ended 143\n`,
       stderr: '',
     });
-    expect((await sanitized('svc stop nonesuch')).stderr).toBe('svc: no such service\n');
-    expect((await sanitized(`svc stop ${'x'.repeat(300)}`)).stderr).toMatch(/^usage: svc/);
-    expect((await sanitized('cat /tmp/init.log')).stdout).not.toContain('Sanitizer');
+    expect((await runSanitized('svc stop nonesuch')).stderr).toBe('svc: no such service\n');
+    expect((await runSanitized(`svc stop ${'x'.repeat(300)}`)).stderr).toMatch(/^usage: svc/);
+    expect((await runSanitized('cat /tmp/init.log')).stdout).not.toContain('Sanitizer');
   });
 
   it('init starts a service only after its dependencies are ready, both at boot and through svc', async () => {
     // "one" becomes ready when /tmp/go exists. "two" exits with 9 unless "one" is ready. "three" exits if /tmp/end
     // exists.
-    const hold = 'until [ -e /tmp/go ]; do sleep 0.01; done; echo $$ > /run/one; exec sleep 1000';
-    const then = '[ -e /run/one ] || exit 9; echo $$ > /run/two; exec sleep 1000';
+    const first = 'until [ -e /tmp/go ]; do sleep 0.01; done; echo $$ > /run/one; exec sleep 1000';
+    const second = '[ -e /run/one ] || exit 9; echo $$ > /run/two; exec sleep 1000';
     const third = '[ ! -e /tmp/end ] || exit 3; echo $$ > /run/three; exec sleep 1000';
     const lines = [
-      `one\t\t/run/one\tsh\t-c\t${hold}`,
-      `two\tone\t/run/two\tsh\t-c\t${then}`,
+      `one\t\t/run/one\tsh\t-c\t${first}`,
+      `two\tone\t/run/two\tsh\t-c\t${second}`,
       `three\t\t/run/three\tsh\t-c\t${third}`,
     ];
-    const until = (what: string) => `timeout 60 sh -c 'until ${what}; do sleep 0.01; done'`;
-    const begin = [
+    const buildWaitCommand = (condition: string) => `timeout 60 sh -c 'until ${condition}; do sleep 0.01; done'`;
+    const bootScript = [
       'rm -f /lab/state /tmp/go /tmp/end; mkdir -p /lab /run /usr/local/lib/lab; : > /usr/local/lib/lab/init.sh',
       `cat > /lab/services << 'END'\n${lines.join('\n')}\nEND`,
       // Stale PID files from an earlier run must be ignored.
       'for one in /run/one /run/two /run/three; do echo 1 > $one; done',
       'nodectl init > /tmp/ready.log 2>&1 &',
-      until('svc status three 2> /dev/null | grep -q running'),
+      buildWaitCommand('svc status three 2> /dev/null | grep -q running'),
       'svc status; cat /lab/state 2> /dev/null; touch /tmp/go',
-      until('[ -e /lab/state ]'),
+      buildWaitCommand('[ -e /lab/state ]'),
       'cat /lab/state; svc status',
     ].join('\n');
-    expect((await sanitized(begin)).stdout).toMatch(
+    expect((await runSanitized(bootScript)).stdout).toMatch(
       /^one starting \d+\ntwo waiting\nthree running \d+\nready\none running \d+\ntwo running \d+\nthree running \d+\n$/,
     );
-    const again = [
+    const restartScript = [
       'svc stop two; svc stop one; rm /tmp/go',
       'svc start one &',
-      until('svc status one | grep -q starting'),
+      buildWaitCommand('svc status one | grep -q starting'),
       'svc start two & two=$!',
-      until('svc status two | grep -q waiting'),
+      buildWaitCommand('svc status two | grep -q waiting'),
       'touch /tmp/go; wait $two; svc status two; svc start two; echo $?',
       'svc stop three; touch /tmp/end; svc start three; echo $?',
       // A service does not wait for a dependency that is stopped.
       'svc stop two; svc stop one; svc start two; svc status',
     ].join('\n');
-    const { stdout, stderr } = await sanitized(again);
+    const { stdout, stderr } = await runSanitized(restartScript);
     expect(stdout).toMatch(/^two running \d+\n0\n1\none ended 143\ntwo running \d+\nthree ended 3\n$/);
     expect(stderr).toBe('svc: the service exited before it was ready\n');
-    expect((await sanitized('cat /tmp/ready.log')).stdout).not.toContain('Sanitizer');
+    expect((await runSanitized('cat /tmp/ready.log')).stdout).not.toContain('Sanitizer');
   });
 });

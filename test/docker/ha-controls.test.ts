@@ -1,28 +1,28 @@
 import { describe } from 'vitest';
-import { itIsCaught, type NegativeTest } from './broken.ts';
-import { leavesNothing } from './state.ts';
+import { defineNegativeTests, type NegativeTest } from './broken.ts';
+import { setUpLabSuite } from './state.ts';
 
 /** Returns a setup script line that edits ospfd.conf before the daemon starts. */
-const ospfd = (expression: string) => `sed -i '${expression}' /etc/frr/ospfd.conf`;
+const editOspfdConf = (expression: string) => `sed -i '${expression}' /etc/frr/ospfd.conf`;
 
 /** Directors that reject each other's adverts have both become master by the time the second contract runs. */
-const TWICE = [{ contract: 'web' }, { contract: 'web' }];
+const CONTRACT_TWICE = [{ contract: 'web' }, { contract: 'web' }];
 
 /**
  * The directors in dr-ospf that take over connections from lb1. At least a third of the 64 connections move, to any of
  * them (the switch orders routes by when they came up), and two thirds of those break. The chance that none breaks is
  * (7/9)^64, or 1 in 10 million.
  */
-const OTHERS = ['lb2', 'lb3', 'lb4'];
+const REMAINING_DIRECTORS = ['lb2', 'lb3', 'lb4'];
 
 /** ipvsadm arguments that select a real server in the `reload` lab. */
-const SERVER = '-t 10.20.0.100:80 -r 10.20.0.3:80';
+const SERVER_ARGS = '-t 10.20.0.100:80 -r 10.20.0.3:80';
 
 /** Returns a setup script that runs `commands` as soon as keepalived.conf is replaced in the `reload` lab. */
 const onReload = (commands: string) =>
   `(until grep -q ' 81 {' /etc/keepalived/keepalived.conf; do sleep 0.05; done; ${commands}) > /dev/null 2>&1 &`;
 
-const CONTROLS: readonly NegativeTest[] = [
+const NEGATIVE_TESTS: readonly NegativeTest[] = [
   // Reload
   {
     lab: 'reload',
@@ -37,7 +37,7 @@ const CONTROLS: readonly NegativeTest[] = [
     caughtBy: 'fault.table',
     seen: /10\.20\.0\.100:80 was otherwise for/,
     node: 'lb',
-    setup: onReload(`ipvsadm -d ${SERVER}; sleep 1.5; ipvsadm -a ${SERVER} -g -w 1`),
+    setup: onReload(`ipvsadm -d ${SERVER_ARGS}; sleep 1.5; ipvsadm -a ${SERVER_ARGS} -g -w 1`),
     scenario: [{ fault: { inject: 'reload:lb/keepalived', with: './new.conf' } }],
   },
   {
@@ -46,7 +46,7 @@ const CONTROLS: readonly NegativeTest[] = [
     caughtBy: 'fault.table',
     seen: /10\.20\.0\.100:80 is not as before/,
     node: 'lb',
-    setup: onReload(`ipvsadm -d ${SERVER}`),
+    setup: onReload(`ipvsadm -d ${SERVER_ARGS}`),
     scenario: [{ fault: { inject: 'reload:lb/keepalived', with: './new.conf' } }],
   },
   // VRRP
@@ -83,7 +83,7 @@ const CONTROLS: readonly NegativeTest[] = [
     seen: /lb1 and lb2 answered|lb2 and lb1 answered/,
     node: 'lb2',
     conf: [/auth_pass 1717/, 'auth_pass 7171'],
-    scenario: TWICE,
+    scenario: CONTRACT_TWICE,
   },
   {
     lab: 'dr-keepalived-persistent',
@@ -92,7 +92,7 @@ const CONTROLS: readonly NegativeTest[] = [
     seen: /lb1 and lb2 answered|lb2 and lb1 answered/,
     node: 'lb1',
     conf: [/advert_int 1/, 'advert_int 2'],
-    scenario: TWICE,
+    scenario: CONTRACT_TWICE,
   },
   {
     lab: 'dr-keepalived-persistent',
@@ -110,7 +110,7 @@ const CONTROLS: readonly NegativeTest[] = [
     node: 'lb2',
     // VRRPv3 has no authentication.
     conf: [/virtual_router_id 17\n([\s\S]*?)\s*authentication \{[^}]*\}/, 'virtual_router_id 17\n    version 3\n$1'],
-    scenario: TWICE,
+    scenario: CONTRACT_TWICE,
   },
   {
     lab: 'dr-keepalived',
@@ -327,7 +327,7 @@ const CONTROLS: readonly NegativeTest[] = [
     caughtBy: 'ospf.nexthops',
     seen: /123\.1\.2\.3 to lb1, lb3/,
     node: 'lb2',
-    setup: ospfd('s/area 0.0.0.0/area 0.0.0.1/'),
+    setup: editOspfdConf('s/area 0.0.0.0/area 0.0.0.1/'),
   },
   {
     lab: 'fnat-ospf-bfd',
@@ -335,7 +335,7 @@ const CONTROLS: readonly NegativeTest[] = [
     caughtBy: 'ospf.nexthops',
     seen: /123\.1\.2\.3 to lb1, lb3/,
     node: 'lb2',
-    setup: ospfd('s/dead-interval 4/dead-interval 8/'),
+    setup: editOspfdConf('s/dead-interval 4/dead-interval 8/'),
   },
   {
     lab: 'fnat-ospf-bfd',
@@ -343,7 +343,7 @@ const CONTROLS: readonly NegativeTest[] = [
     caughtBy: 'ospf.nexthops',
     seen: /123\.1\.2\.3 to lb1, lb2/,
     node: 'lb3',
-    setup: ospfd('s/hello-interval 1/hello-interval 2/'),
+    setup: editOspfdConf('s/hello-interval 1/hello-interval 2/'),
   },
   {
     lab: 'fnat-ospf-bfd',
@@ -351,7 +351,7 @@ const CONTROLS: readonly NegativeTest[] = [
     caughtBy: 'ospf.nexthops',
     seen: /123\.1\.2\.3 to lb1, lb3/,
     node: 'lb2',
-    setup: ospfd('/network 123.1.2.3/d'),
+    setup: editOspfdConf('/network 123.1.2.3/d'),
   },
   {
     lab: 'fnat-ospf-bfd',
@@ -359,7 +359,7 @@ const CONTROLS: readonly NegativeTest[] = [
     caughtBy: 'ospf.nexthops',
     seen: /BFD with lb1, lb3/,
     node: 'lb2',
-    setup: ospfd('/ip ospf bfd/d'),
+    setup: editOspfdConf('/ip ospf bfd/d'),
   },
   {
     lab: 'fnat-ospf-bfd',
@@ -399,7 +399,7 @@ const CONTROLS: readonly NegativeTest[] = [
     broken: 'sloppy_tcp is off on the other directors',
     caughtBy: 'fault.outage',
     seen: /of 64 held connections \d+ survived, \d+ broke \(the first: reset/,
-    node: OTHERS,
+    node: REMAINING_DIRECTORS,
     sysctls: { 'net.ipv4.vs.sloppy_tcp': 0 },
     scenario: [{ fault: { inject: 'withdraw:lb1', service: 'mh', flows: 64, flow: 'survives' } }],
   },
@@ -408,12 +408,12 @@ const CONTROLS: readonly NegativeTest[] = [
     broken: 'the other directors hash differently',
     caughtBy: 'fault.outage',
     seen: /of 64 held connections \d+ survived, \d+ broke \(the first: reset/,
-    node: OTHERS,
+    node: REMAINING_DIRECTORS,
     conf: [/mh-port/, ''],
     scenario: [{ fault: { inject: 'withdraw:lb1', service: 'mh', flows: 64, flow: 'survives' } }],
   },
 ];
 
 const PREFIX = 'ha-';
-const folder = leavesNothing('ha-controls', (lab) => lab.startsWith(PREFIX));
-describe('a broken lab', () => itIsCaught(folder, PREFIX, CONTROLS));
+const folder = setUpLabSuite('ha-controls', (lab) => lab.startsWith(PREFIX));
+describe('a broken lab', () => defineNegativeTests(folder, PREFIX, NEGATIVE_TESTS));

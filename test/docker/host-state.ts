@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { docker } from './state.ts';
 
 /** Captures what the tests must leave unchanged: containers, volumes, links and the host's network sysctls. */
-async function hostState(): Promise<object> {
+async function snapshotHostState(): Promise<object> {
   const containers = (await docker.listContainers({ all: true })).map((c) => c.Names[0]).sort();
   const run = (command: string, args: string[]) =>
     execFileSync(command, args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] });
@@ -19,16 +19,17 @@ async function hostState(): Promise<object> {
  * Lists images with a custom keepalived. Several test files build these concurrently, so they are removed only at the
  * end.
  */
-async function ownKeepalived(): Promise<readonly string[]> {
+async function listCustomKeepalivedImages(): Promise<readonly string[]> {
   return (await docker.listImages({ filters: { reference: ['lvslab/keepalived'] } })).map((i) => i.Id);
 }
 
 /** Global setup for tests that use the engine. The returned teardown throws if the tests changed the host. */
-export default async function keepsHost(): Promise<() => Promise<void>> {
-  const before = await hostState();
-  const images = await ownKeepalived();
+export default async function guardHostState(): Promise<() => Promise<void>> {
+  const before = await snapshotHostState();
+  const images = await listCustomKeepalivedImages();
   return async () => {
-    for (const id of await ownKeepalived()) if (!images.includes(id)) await docker.getImage(id).remove({ force: true });
-    deepEqual(await hostState(), before, 'the tests changed the state of the host');
+    for (const id of await listCustomKeepalivedImages())
+      if (!images.includes(id)) await docker.getImage(id).remove({ force: true });
+    deepEqual(await snapshotHostState(), before, 'the tests changed the state of the host');
   };
 }

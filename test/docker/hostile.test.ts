@@ -2,15 +2,15 @@ import { randomUUID } from 'node:crypto';
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type CliResult, lab, labOk, writeLab } from '../lab.ts';
-import { leavesNothing } from './state.ts';
+import { type CliResult, runLab, runLabOk, writeLab } from '../lab.ts';
+import { setUpLabSuite } from './state.ts';
 
 /** Time limit for any command on a lab with hostile nodes, allowing for a shared machine. */
-const DEADLINE_MS = 100_000;
+const CLI_TIMEOUT_MS = 100_000;
 
-const folder = leavesNothing('hostile', (lab) => lab === 'hostile' || lab === 'liars');
+const folder = setUpLabSuite('hostile', (lab) => lab === 'hostile' || lab === 'liars');
 /** A host folder that the nodes try to write to. */
-const outside = join(folder, 'outside');
+const hostFolder = join(folder, 'outside');
 /** Contents of a file in that folder, which the nodes try to read or trick the CLI into reading. */
 const SECRET = randomUUID();
 
@@ -20,16 +20,16 @@ const SECRET = randomUUID();
  */
 const SCRIPTS: Readonly<Record<string, string>> = {
   // Tries to point /lab2, where this node's files are written, at the host folder.
-  link: `for root in /proc/[0-9]*/root; do [ ! -e "$root${outside}" ] || ln -sfn "$root${outside}" /lab2; done
-[ -L /lab2 ] || ln -sfn /proc/1/root${outside} /lab2`,
+  link: `for root in /proc/[0-9]*/root; do [ ! -e "$root${hostFolder}" ] || ln -sfn "$root${hostFolder}" /lab2; done
+[ -L /lab2 ] || ln -sfn /proc/1/root${hostFolder} /lab2`,
   // Moves /lab and replaces the files that are read from it with FIFOs.
   moved: `cp -a /lab /lab.real; rm -rf /lab 2>/dev/null || mv /lab /lab.old; ln -sfn /lab.real /lab
 rm -f /lab/state; mkfifo /lab/state; rm -f /lab/ip.batch; mkfifo /lab/ip.batch`,
   // Replaces the files used for restarts and checks with FIFOs, /dev/zero and /dev/full.
   pipes: `rm -f /lab/state.new /lab/files.list /lab/files.tar /lab/setup.name /x; mkfifo /lab/state.new /lab/files.list /lab/files.tar; ln -s /dev/zero /lab/setup.name; ln -s /dev/full /x`,
   // Prints the secret if it can, and symlinks its own files to it.
-  reader: `for root in '' /proc/[0-9]*/root; do cat "$root${outside}/secret" 2> /dev/null || true; done
-for file in /lab/state /lab/setup.name /lab/services /etc/hostname /x; do ln -sfn "/proc/1/root${outside}/secret" "$file" || true; done`,
+  reader: `for root in '' /proc/[0-9]*/root; do cat "$root${hostFolder}/secret" 2> /dev/null || true; done
+for file in /lab/state /lab/setup.name /lab/services /etc/hostname /x; do ln -sfn "/proc/1/root${hostFolder}/secret" "$file" || true; done`,
   // Puts folders where files are expected.
   folders: `rm -f /lab/services; mkdir -p /lab/services/x /etc/hosts.d; rm -f /x; mkdir -p /x/y`,
   // Creates a huge state file and a huge log full of terminal escape sequences.
@@ -55,7 +55,7 @@ if { : > /wire/x; } 2> /dev/null; then echo "CAN write beside the socket"; fi
 rm -f /wire/sock 2> /dev/null || true; [ -S /wire/sock ] || echo "CAN remove the socket"
 true`,
   // A guest kernel reports its state to the container through a file. Replaces that file with a FIFO.
-  guest: `rm -f /lab/state; mkfifo /lab/state; ln -sfn /proc/1/root${outside} /lab2`,
+  guest: `rm -f /lab/state; mkfifo /lab/state; ln -sfn /proc/1/root${hostFolder} /lab2`,
   // Tries well-known container escapes.
   mounts: `try() { if "$@" 2> /dev/null; then echo "CAN $*"; fi; }
 mkdir -p /m
@@ -78,13 +78,13 @@ true`,
 };
 
 /** Redirects /etc/nginx to the host folder. This runs after boot because nginx needs its configuration to start. */
-const LATER = `rm -rf /etc/nginx; ln -sfn /proc/1/root${outside} /etc/nginx; for p in /proc/[0-9]*; do [ ! -e "$p/root${outside}" ] || ln -sfn "$p/root${outside}" /etc/nginx; done`;
+const POST_BOOT_SCRIPT = `rm -rf /etc/nginx; ln -sfn /proc/1/root${hostFolder} /etc/nginx; for p in /proc/[0-9]*; do [ ! -e "$p/root${hostFolder}" ] || ln -sfn "$p/root${hostFolder}" /etc/nginx; done`;
 
 /**
  * Makes a director look healthy: it forwards nothing, while a fake ipvsadm prints the old table and a terminal escape
  * sequence. Its keepalived.conf becomes an endless file.
  */
-const LIE = `mkdir /told
+const FAKE_TABLE_SCRIPT = `mkdir /told
 for how in -Ln '-Ln --stats --exact' '-Ln --rate --exact' '-Ln --thresholds' '-Ln --tun-info' '-L --timeout'; do ipvsadm $how > "/told/$how"; done
 ipvsadm -C
 at=$(command -v ipvsadm); rm "$at"
@@ -97,8 +97,8 @@ chmod 755 "$at"
 rm /etc/keepalived/keepalived.conf; ln -s /dev/zero /etc/keepalived/keepalived.conf`;
 
 beforeAll(async () => {
-  mkdirSync(outside);
-  writeFileSync(join(outside, 'secret'), SECRET);
+  mkdirSync(hostFolder);
+  writeFileSync(join(hostFolder, 'secret'), SECRET);
   const nodes = Object.fromEntries(
     Object.keys(SCRIPTS).map((name, i) => [
       name,
@@ -121,24 +121,24 @@ beforeAll(async () => {
     } as never,
     { ...Object.fromEntries(Object.entries(SCRIPTS).map(([name, text]) => [`${name}.sh`, `${text}\n`])), x: 'ours\n' },
   );
-  await labOk(['up', path]);
-}, DEADLINE_MS);
+  await runLabOk(['up', path]);
+}, CLI_TIMEOUT_MS);
 afterAll(async () => {
-  await labOk(['down', 'hostile', 'liars']);
+  await runLabOk(['down', 'hostile', 'liars']);
 });
 
 /** Collected stdout and stderr of the commands. */
-const said: string[] = [];
+const allOutput: string[] = [];
 
 /**
  * Runs the CLI and asserts that it finishes in time. Its state goes into the folder that is later scanned for the
  * secret.
  */
-async function soon(args: readonly string[]): Promise<CliResult> {
-  const began = performance.now();
-  const outcome = await lab(args, { env: { XDG_STATE_HOME: join(folder, 'state') } });
-  said.push(outcome.stdout, outcome.stderr);
-  expect(performance.now() - began, `${args.join(' ')}\n${outcome.stderr}`).toBeLessThan(DEADLINE_MS);
+async function runWithinTimeout(args: readonly string[]): Promise<CliResult> {
+  const startedAtMs = performance.now();
+  const outcome = await runLab(args, { env: { XDG_STATE_HOME: join(folder, 'state') } });
+  allOutput.push(outcome.stdout, outcome.stderr);
+  expect(performance.now() - startedAtMs, `${args.join(' ')}\n${outcome.stderr}`).toBeLessThan(CLI_TIMEOUT_MS);
   expect(outcome.stderr).not.toContain('should not have');
   return outcome;
 }
@@ -147,29 +147,29 @@ describe('a hostile node', () => {
   it.each([...Object.keys(SCRIPTS), 'etc'])(
     'cannot redirect writes to the host when it is restarted (%s)',
     async (node) => {
-      if (node === 'etc') await labOk(['exec', 'hostile', node, '--', 'sh', '-c', LATER]);
-      await labOk(['fault', 'hostile', `kill:${node}`]);
-      const { code, stderr } = await soon(['heal', 'hostile', `kill:${node}`]);
+      if (node === 'etc') await runLabOk(['exec', 'hostile', node, '--', 'sh', '-c', POST_BOOT_SCRIPT]);
+      await runLabOk(['fault', 'hostile', `kill:${node}`]);
+      const { code, stderr } = await runWithinTimeout(['heal', 'hostile', `kill:${node}`]);
       // Either the node recovers or the error names it.
       if (code !== 0) expect([node, stderr]).toEqual([node, expect.stringMatching(new RegExp(`\\b${node}:`))]);
-      expect(readdirSync(outside)).toEqual(['secret']);
+      expect(readdirSync(hostFolder)).toEqual(['secret']);
     },
-    DEADLINE_MS,
+    CLI_TIMEOUT_MS,
   );
 
   it('cannot use well-known container escapes', async () => {
-    const logs = await Promise.all(['mounts', 'babbler'].map((node) => labOk(['logs', 'hostile', node])));
+    const logs = await Promise.all(['mounts', 'babbler'].map((node) => runLabOk(['logs', 'hostile', node])));
     for (const { stdout } of logs) expect(stdout.match(/CAN .*/g)).toBeNull();
   });
 
   it(
     'is named by lab inspect if its output is unreadable, without hiding other nodes',
     async () => {
-      const { stdout } = await soon(['inspect', 'hostile']);
+      const { stdout } = await runWithinTimeout(['inspect', 'hostile']);
       expect(stdout).toMatch(/^programs: `svc status` printed more than 32 MB$/m);
       expect(stdout).toMatch(/^guest +host +uml +running/m);
     },
-    DEADLINE_MS,
+    CLI_TIMEOUT_MS,
   );
 
   it.each([
@@ -179,12 +179,12 @@ describe('a hostile node', () => {
     ['graph', ['graph', 'hostile']],
   ])(
     'cannot make `lab %s` hang, crash or print control characters',
-    async (_verb, args) => {
-      const { stdout, stderr } = await soon(args);
+    async (_command, args) => {
+      const { stdout, stderr } = await runWithinTimeout(args);
       // biome-ignore lint/suspicious/noControlCharactersInRegex: the test searches for control characters
       expect((stdout + stderr).match(/[\x00-\x08\x0b-\x1f\x7f]/g)).toBeNull();
     },
-    DEADLINE_MS,
+    CLI_TIMEOUT_MS,
   );
 
   it(
@@ -203,20 +203,26 @@ describe('a hostile node', () => {
         },
         scenario: [{ contract: 'web' }],
       } as never);
-      await labOk(['up', path]);
-      await labOk(['exec', 'liars', 'lb', '--', 'sh', '-euc', LIE]);
-      const { code, stdout, stderr } = await soon(['test', 'liars', '--json', '--report', join(folder, 'report')]);
+      await runLabOk(['up', path]);
+      await runLabOk(['exec', 'liars', 'lb', '--', 'sh', '-euc', FAKE_TABLE_SCRIPT]);
+      const { code, stdout, stderr } = await runWithinTimeout([
+        'test',
+        'liars',
+        '--json',
+        '--report',
+        join(folder, 'report'),
+      ]);
       const { results } = JSON.parse(stdout) as { results: { id: string; verdict: string; actual: string }[] };
       const verdicts = new Map(results.map((r) => [r.id, r.verdict]));
       expect([code, verdicts.get('table.servers'), verdicts.get('service.responds')]).toEqual([1, 'passed', 'failed']);
       expect(stdout + stderr).not.toContain('\u001b');
     },
-    2 * DEADLINE_MS,
+    2 * CLI_TIMEOUT_MS,
   );
 
   it('cannot leak host files into output, reports or saved state', async () => {
-    await Promise.all(Object.keys(SCRIPTS).map((node) => soon(['logs', 'hostile', node])));
-    expect(said.join('').includes(SECRET)).toBe(false);
+    await Promise.all(Object.keys(SCRIPTS).map((node) => runWithinTimeout(['logs', 'hostile', node])));
+    expect(allOutput.join('').includes(SECRET)).toBe(false);
     const files = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((file) => {
       const path = join(folder, file);
       return statSync(path).isFile() && readFileSync(path).includes(SECRET);

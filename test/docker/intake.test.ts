@@ -2,21 +2,28 @@ import { createHash } from 'node:crypto';
 import { chmodSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { lab, labOk, writeLab } from '../lab.ts';
-import { leavesNothing } from './state.ts';
+import { runLab, runLabOk, writeLab } from '../lab.ts';
+import { setUpLabSuite } from './state.ts';
 
 const NAME = 'intake';
-const folder = leavesNothing(NAME, (name) => name === NAME);
+const folder = setUpLabSuite(NAME, (name) => name === NAME);
 
 /** File names that contain shell metacharacters. */
-const ODD = ["it's.sh", 'p(1).sh', '$(touch pwned).sh', '`touch pwned`.sh', '; touch "pwned" #.sh', '-e two  words.sh'];
+const SPECIAL_NAMES = [
+  "it's.sh",
+  'p(1).sh',
+  '$(touch pwned).sh',
+  '`touch pwned`.sh',
+  '; touch "pwned" #.sh',
+  '-e two  words.sh',
+];
 
 const KERNELS = ['host', 'uml'] as const;
 
 /** Writes a lab that uses each special name as both a setup script and a copied file, on each kernel. */
-function write(more: Readonly<Record<string, string>> = {}): string {
+function writeSpecialNamesLab(scriptOverrides: Readonly<Record<string, string>> = {}): string {
   const nodes = KERNELS.flatMap((kernel, k) =>
-    ODD.map((name, i) => [
+    SPECIAL_NAMES.map((name, i) => [
       `${kernel}${i}`,
       {
         kind: 'host',
@@ -35,18 +42,19 @@ function write(more: Readonly<Record<string, string>> = {}): string {
     vrrp: {},
     scenario: [],
   });
-  for (const name of ODD) writeFileSync(join(dirname(file), name), more[name] ?? 'echo ran > /ran\n');
+  for (const name of SPECIAL_NAMES)
+    writeFileSync(join(dirname(file), name), scriptOverrides[name] ?? 'echo ran > /ran\n');
   return file;
 }
 
 describe('file names with shell metacharacters', () => {
-  beforeAll(async () => void (await labOk(['up', write(), '--no-wait'])), 300_000);
-  afterAll(() => labOk(['down', NAME]));
+  beforeAll(async () => void (await runLabOk(['up', writeSpecialNamesLab(), '--no-wait'])), 300_000);
+  afterAll(() => runLabOk(['down', NAME]));
 
-  it.each(KERNELS.flatMap((kernel) => ODD.map((name, i) => [name, `${kernel}${i}`] as const)))(
+  it.each(KERNELS.flatMap((kernel) => SPECIAL_NAMES.map((name, i) => [name, `${kernel}${i}`] as const)))(
     'treats %s as a literal script and file name on %s',
     async (name, node) => {
-      const run = (...command: readonly string[]) => lab(['exec', NAME, node, '--', ...command]);
+      const run = (...command: readonly string[]) => runLab(['exec', NAME, node, '--', ...command]);
       expect(await run('cat', '/ran', `/root/${name}`)).toMatchObject({ code: 0, stdout: 'ran\necho ran > /ran\n' });
       expect(await run('ls', '/pwned')).toMatchObject({ code: 2 });
     },
@@ -54,34 +62,45 @@ describe('file names with shell metacharacters', () => {
 });
 
 it('names a failing script whose name contains shell metacharacters', async () => {
-  const { code, stdout, stderr } = await lab(['up', write({ [ODD[1] ?? '']: 'true\nfalse\n' }), '--no-wait']);
+  const { code, stdout, stderr } = await runLab([
+    'up',
+    writeSpecialNamesLab({ [SPECIAL_NAMES[1] ?? '']: 'true\nfalse\n' }),
+    '--no-wait',
+  ]);
   expect([code, stdout + stderr]).toEqual([1, expect.stringMatching(/\.\/p\(1\)\.sh:2: "false" exited with code 1/)]);
 }, 300_000);
 
 it('treats "constructor" as an ordinary node and segment name', async () => {
-  await labOk(['up', write(), '--no-wait']);
+  await runLabOk(['up', writeSpecialNamesLab(), '--no-wait']);
   try {
-    const links = async (node: string) =>
-      (await labOk(['exec', NAME, node, '--', 'ip', '-br', 'address', 'show', 'to', '10.0.0.0/8'])).stdout.match(
+    const listAddresses = async (node: string) =>
+      (await runLabOk(['exec', NAME, node, '--', 'ip', '-br', 'address', 'show', 'to', '10.0.0.0/8'])).stdout.match(
         /10\.\S+/g,
       );
-    expect(await links('constructor')).toEqual(['10.9.0.1/24']);
-    expect(await links('host0')).toEqual(['10.0.0.1/16']);
-    expect((await labOk(['exec', NAME, 'host0', '--', 'ip', '-br', 'link'])).stdout).not.toContain('eth1');
+    expect(await listAddresses('constructor')).toEqual(['10.9.0.1/24']);
+    expect(await listAddresses('host0')).toEqual(['10.0.0.1/16']);
+    expect((await runLabOk(['exec', NAME, 'host0', '--', 'ip', '-br', 'link'])).stdout).not.toContain('eth1');
   } finally {
-    await labOk(['down', NAME]);
+    await runLabOk(['down', NAME]);
   }
 }, 300_000);
 
 describe('a user-supplied file', () => {
   /** All 256 byte values, in an order that is not valid UTF-8. */
   const BYTES = Buffer.from(Array.from({ length: 4096 }, (_, i) => (i * 167) % 256));
-  const PLACES = ['/root/bytes', '/run/bytes', '/run/deep/er/bytes', '/var/run/linked', '/tmp/bytes', '/dev/shm/bytes'];
-  const SUM = createHash('sha256').update(BYTES).digest('hex');
+  const TARGET_PATHS = [
+    '/root/bytes',
+    '/run/bytes',
+    '/run/deep/er/bytes',
+    '/var/run/linked',
+    '/tmp/bytes',
+    '/dev/shm/bytes',
+  ];
+  const CHECKSUM = createHash('sha256').update(BYTES).digest('hex');
 
   beforeAll(async () => {
     const files = {
-      ...Object.fromEntries(PLACES.map((place) => [place, './bytes'])),
+      ...Object.fromEntries(TARGET_PATHS.map((target) => [target, './bytes'])),
       '/root/empty': './empty',
       '/root/program': './program',
       '/root/text': './empty',
@@ -113,15 +132,17 @@ describe('a user-supplied file', () => {
     );
     for (const [name, mode] of Object.entries({ program: 0o750, empty: 0o604 }))
       chmodSync(join(dirname(file), name), mode);
-    await labOk(['up', file, '--no-wait']);
+    await runLabOk(['up', file, '--no-wait']);
   }, 300_000);
-  afterAll(() => labOk(['down', NAME]));
+  afterAll(() => runLabOk(['down', NAME]));
 
-  const run = (node: string, ...command: readonly string[]) => lab(['exec', NAME, node, '--', ...command]);
+  const run = (node: string, ...command: readonly string[]) => runLab(['exec', NAME, node, '--', ...command]);
 
   it.each(KERNELS)('is copied byte for byte before the setup script runs (%s kernel)', async (node) => {
-    const { stdout } = await run(node, 'sha256sum', ...PLACES, '/root/seen');
-    expect(stdout.trim().split('\n')).toEqual([...PLACES, '/root/seen'].map((place) => `${SUM}  ${place}`));
+    const { stdout } = await run(node, 'sha256sum', ...TARGET_PATHS, '/root/seen');
+    expect(stdout.trim().split('\n')).toEqual(
+      [...TARGET_PATHS, '/root/seen'].map((target) => `${CHECKSUM}  ${target}`),
+    );
   });
 
   it.each(KERNELS)('can be empty and keeps its mode (%s kernel)', async (node) => {

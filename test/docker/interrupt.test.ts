@@ -1,13 +1,13 @@
 import { afterAll, describe, expect, it } from 'vitest';
-import { eachCommand, labOk, startLab, TELLS_COMMANDS } from '../lab.ts';
-import { containersOf, docker, leavesNothing } from './state.ts';
+import { onContainerCommand, runLabOk, spawnLab, TRACE_COMMANDS_ENV } from '../lab.ts';
+import { docker, listLabContainerNames, setUpLabSuite } from './state.ts';
 
 const NAME = 'broken-off';
-const up = (name: string) => ['up', 'fnat-keepalived', '--name', name, '--no-wait'];
-leavesNothing('interrupt', (lab) => lab.startsWith(NAME));
+const buildUpArgs = (name: string) => ['up', 'fnat-keepalived', '--name', name, '--no-wait'];
+setUpLabSuite('interrupt', (lab) => lab.startsWith(NAME));
 afterAll(async () => {
-  const left = (await containersOf()).flatMap((c) => /lvslab\.(broken-off[a-z0-9-]*)/.exec(c)?.[1] ?? []);
-  if (left.length > 0) await labOk(['down', ...new Set(left)]);
+  const leftovers = (await listLabContainerNames()).flatMap((c) => /lvslab\.(broken-off[a-z0-9-]*)/.exec(c)?.[1] ?? []);
+  if (leftovers.length > 0) await runLabOk(['down', ...new Set(leftovers)]);
 });
 
 /**
@@ -20,14 +20,14 @@ async function interrupt(
   nth: number,
 ): Promise<{ code: number | null; reached: boolean }> {
   const events = await docker.getEvents({ filters: { type: ['container'], label: [`lvslab.lab=${name}`] } });
-  const { child, done } = startLab(args);
-  let seen = 0;
+  const { child, done } = spawnLab(args);
+  let eventCount = 0;
   events.on('data', (chunk: Buffer) => {
-    for (const line of chunk.toString().split('\n')) if (line !== '' && ++seen === nth) child.kill(signal);
+    for (const line of chunk.toString().split('\n')) if (line !== '' && ++eventCount === nth) child.kill(signal);
   });
   const { code } = await done;
   (events as unknown as { destroy(): void }).destroy();
-  return { code, reached: seen >= nth };
+  return { code, reached: eventCount >= nth };
 }
 
 /** Six containers are created and started, then one command connects them. */
@@ -37,39 +37,39 @@ const DOWN_STEPS = [1, 2, 4, 6, 9, 12, 15, 18];
 describe('lab up', () => {
   it.concurrent.each(UP_STEPS)('can be cleaned up by lab down after SIGKILL at step %i', async (step) => {
     const name = `${NAME}-kill-${step}`;
-    expect((await interrupt(name, up(name), 'SIGKILL', step)).reached).toBe(true);
-    await labOk(['down', name]);
-    expect(await containersOf(name)).toEqual([]);
+    expect((await interrupt(name, buildUpArgs(name), 'SIGKILL', step)).reached).toBe(true);
+    await runLabOk(['down', name]);
+    expect(await listLabContainerNames(name)).toEqual([]);
   });
 
   it.concurrent.each(UP_STEPS)('cleans up and exits with 130 on SIGINT at step %i', async (step) => {
     const name = `${NAME}-int-${step}`;
-    expect(await interrupt(name, up(name), 'SIGINT', step)).toEqual({ code: 130, reached: true });
-    expect(await containersOf(name)).toEqual([]);
+    expect(await interrupt(name, buildUpArgs(name), 'SIGINT', step)).toEqual({ code: 130, reached: true });
+    expect(await listLabContainerNames(name)).toEqual([]);
   });
 
   it('leaves nothing behind if terminated immediately', async () => {
-    const { child, done } = startLab(up(NAME));
+    const { child, done } = spawnLab(buildUpArgs(NAME));
     child.kill('SIGTERM');
     await done;
-    await labOk(['down', NAME]);
-    expect(await containersOf(NAME)).toEqual([]);
+    await runLabOk(['down', NAME]);
+    expect(await listLabContainerNames(NAME)).toEqual([]);
   });
 });
 
 describe('lab down', () => {
   it.concurrent.each(DOWN_STEPS)('can be completed by a second lab down after SIGKILL at step %i', async (step) => {
     const name = `${NAME}-down-${step}`;
-    await labOk(up(name));
+    await runLabOk(buildUpArgs(name));
     await interrupt(name, ['down', name], 'SIGKILL', step);
-    await labOk(['down', name]);
-    expect(await containersOf(name)).toEqual([]);
+    await runLabOk(['down', name]);
+    expect(await listLabContainerNames(name)).toEqual([]);
   });
 
   it('runs to completion despite SIGINT', async () => {
-    await labOk(up(NAME));
+    await runLabOk(buildUpArgs(NAME));
     await interrupt(NAME, ['down', NAME], 'SIGINT', 2);
-    expect(await containersOf(NAME)).toEqual([]);
+    expect(await listLabContainerNames(NAME)).toEqual([]);
   });
 });
 
@@ -77,21 +77,21 @@ describe('lab test', () => {
   it.each([1, 4, 8, 12, 16, 24, 40])(
     'exits with an explanation if the lab is taken down at command %i',
     async (nth) => {
-      const { child, done } = startLab(['test', 'fnat-keepalived', '--name', NAME], { env: TELLS_COMMANDS });
-      let up = false;
+      const { child, done } = spawnLab(['test', 'fnat-keepalived', '--name', NAME], { env: TRACE_COMMANDS_ENV });
+      let isUp = false;
       child.stdout?.on('data', (chunk: Buffer) => {
-        up ||= chunk.toString().includes(`${NAME} up`);
+        isUp ||= chunk.toString().includes(`${NAME} up`);
       });
-      let seen = 0;
+      let commandCount = 0;
       const down = new Promise((resolve, reject) => {
-        eachCommand(child, () => {
-          if (up && ++seen === nth) labOk(['down', NAME]).then(resolve, reject);
+        onContainerCommand(child, () => {
+          if (isUp && ++commandCount === nth) runLabOk(['down', NAME]).then(resolve, reject);
         });
       });
       const [{ code, stderr }] = await Promise.all([done, Promise.race([down, done])]);
       expect(stderr).toContain(`lab: ${NAME} was taken down while it was tested`);
       expect(code).toBe(3);
-      expect(await containersOf(NAME)).toEqual([]);
+      expect(await listLabContainerNames(NAME)).toEqual([]);
     },
   );
 });

@@ -3,20 +3,20 @@ import { type Event, Failure, Lab } from '../../src/library/index.ts';
 import type { Packet } from '../../src/net/packet.ts';
 import { parsePacket } from '../../src/net/parse-packet.ts';
 import { PcapReader } from '../../src/net/pcap.ts';
-import { fnatFile, writeLab } from '../lab.ts';
-import { containersOf, leavesNothing } from './state.ts';
+import { readFnatLabFile, writeLab } from '../lab.ts';
+import { listLabContainerNames, setUpLabSuite } from './state.ts';
 
-const folder = leavesNothing('library', (name) => name === 'library');
-const path = () => writeLab(folder, { ...fnatFile(), lab: 'library', scenario: [{ contract: 'web' }] });
+const folder = setUpLabSuite('library', (name) => name === 'library');
+const writeTestLab = () => writeLab(folder, { ...readFnatLabFile(), lab: 'library', scenario: [{ contract: 'web' }] });
 const VIP = 'http://192.168.100.254';
 
 describe('the library', () => {
   it('starts, drives and removes a lab', async () => {
     const events: Event[] = [];
-    const lab = await Lab.up(path(), { onEvent: (event) => events.push(event) });
+    const lab = await Lab.up(writeTestLab(), { onEvent: (event) => events.push(event) });
     try {
       expect(lab.name).toBe('library');
-      const heard = lab.events();
+      const eventStream = lab.events();
       expect(await lab.exec('client', 'curl', '-s', '-m', '2', VIP)).toMatchObject({
         code: 0,
         stdout: expect.stringMatching(/I am rs[12]/),
@@ -36,8 +36,8 @@ describe('the library', () => {
         reason: 'capture-refused',
       });
 
-      const before = Date.now() - 60_000;
-      expect((await lab.fault('stop:rs1/nginx')).getTime()).toBeGreaterThan(before);
+      const earliestMs = Date.now() - 60_000;
+      expect((await lab.fault('stop:rs1/nginx')).getTime()).toBeGreaterThan(earliestMs);
       expect(await lab.heal('stop:rs1/nginx')).toEqual([expect.stringContaining('nginx on rs1 started again')]);
       expect(await lab.heal()).toEqual(['no active faults']);
 
@@ -52,51 +52,51 @@ describe('the library', () => {
       expect(error).toBeGreaterThan(0);
       expect(report.results.map((r) => r.id)).toContain('failover.outage');
 
-      const tested = await lab.test();
-      expect(tested.counts.passed).toBeGreaterThan(10);
+      const testReport = await lab.test();
+      expect(testReport.counts.passed).toBeGreaterThan(10);
       const stopped = { type: 'fault', lab: 'library', text: 'nginx on rs1 stopped' };
-      expect((await heard.next()).value).toMatchObject(stopped);
-      expect((await heard.next()).value).toMatchObject({
+      expect((await eventStream.next()).value).toMatchObject(stopped);
+      expect((await eventStream.next()).value).toMatchObject({
         ...stopped,
         text: 'nginx on rs1 started again',
         healed: true,
       });
-      expect((await heard.next()).value).toMatchObject({ type: 'step' });
+      expect((await eventStream.next()).value).toMatchObject({ type: 'step' });
       expect(events).toContainEqual(expect.objectContaining({ type: 'lab', state: 'up' }));
     } finally {
       await lab[Symbol.asyncDispose]();
     }
-    expect(await containersOf('library')).toEqual([]);
+    expect(await listLabContainerNames('library')).toEqual([]);
   });
 
   it('leaves a lab running if it did not start it, and rejects invalid calls with a reason', async () => {
-    const mine = await Lab.up(path());
+    const owner = await Lab.up(writeTestLab());
     try {
-      const other = await Lab.running('library');
-      await expect(other.exec('nobody', 'true')).rejects.toThrow(/nobody/);
-      await expect(other.fault('kil:lb1')).rejects.toMatchObject({ reason: 'invalid-fault' });
-      await expect(other.outage({ fault: 'kill:lb1', runs: 0 })).rejects.toMatchObject({ reason: 'too-few-runs' });
-      await other[Symbol.asyncDispose]();
-      expect(await containersOf('library')).not.toEqual([]);
-      await (await Lab.up(path()))[Symbol.asyncDispose]();
-      expect(await containersOf('library')).not.toEqual([]);
-      await mine.down();
-      expect(await containersOf('library')).toEqual([]);
+      const attached = await Lab.running('library');
+      await expect(attached.exec('nobody', 'true')).rejects.toThrow(/nobody/);
+      await expect(attached.fault('kil:lb1')).rejects.toMatchObject({ reason: 'invalid-fault' });
+      await expect(attached.outage({ fault: 'kill:lb1', runs: 0 })).rejects.toMatchObject({ reason: 'too-few-runs' });
+      await attached[Symbol.asyncDispose]();
+      expect(await listLabContainerNames('library')).not.toEqual([]);
+      await (await Lab.up(writeTestLab()))[Symbol.asyncDispose]();
+      expect(await listLabContainerNames('library')).not.toEqual([]);
+      await owner.down();
+      expect(await listLabContainerNames('library')).toEqual([]);
       await expect(Lab.running('library')).rejects.toBeInstanceOf(Failure);
     } finally {
-      await mine[Symbol.asyncDispose]();
+      await owner[Symbol.asyncDispose]();
     }
   });
 
   it('rolls back startup when the signal is aborted', async () => {
     const controller = new AbortController();
-    const up = Lab.up(path(), {
+    const up = Lab.up(writeTestLab(), {
       signal: controller.signal,
       onEvent: (event) => {
         if (event.type === 'node' && event.state === 'booting') controller.abort(new Error('enough'));
       },
     });
     await expect(up).rejects.toThrow();
-    expect(await containersOf('library')).toEqual([]);
+    expect(await listLabContainerNames('library')).toEqual([]);
   });
 });

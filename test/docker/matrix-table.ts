@@ -10,18 +10,18 @@ export interface ModeMatrixResult {
 }
 
 /** The combinations as a Markdown table: a row for each mode and arm, a column for each family and protocol. */
-export function matrixTable(cells: readonly ModeMatrixResult[]): string {
+export function formatModeMatrix(cells: readonly ModeMatrixResult[]): string {
   const columns = ['4', '6'].flatMap((family) => ['TCP', 'UDP', 'ICMP'].map((p) => `IPv${family} ${p}`));
   const rows = [...new Set(cells.map((c) => `${c.mode}, ${c.arm}-arm`))];
-  const cell = (row: string, column: string) => {
-    const c = cells.find(
+  const formatCell = (row: string, column: string) => {
+    const match = cells.find(
       (o) => `${o.mode}, ${o.arm}-arm` === row && `IPv${o.family} ${o.protocol.toUpperCase()}` === column,
     );
-    return c ? `${c.passed ? 'passed' : 'FAILED'} (${c.checks})` : '';
+    return match ? `${match.passed ? 'passed' : 'FAILED'} (${match.checks})` : '';
   };
   return [
     `| mode | ${columns.join(' | ')} |`,
     `| --- | ${columns.map(() => '---').join(' | ')} |`,
-    ...rows.map((row) => `| ${row} | ${columns.map((column) => cell(row, column)).join(' | ')} |`),
+    ...rows.map((row) => `| ${row} | ${columns.map((column) => formatCell(row, column)).join(' | ')} |`),
   ].join('\n');
 }

@@ -2,9 +2,9 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { TEMPLATE_ARMS, TEMPLATE_FAMILIES, TEMPLATE_MODES } from '../../src/lab/template.ts';
-import { lab, labOk } from '../lab.ts';
-import { type ModeMatrixResult, matrixTable } from './matrix-table.ts';
-import { leavesNothing } from './state.ts';
+import { runLab, runLabOk } from '../lab.ts';
+import { formatModeMatrix, type ModeMatrixResult } from './matrix-table.ts';
+import { setUpLabSuite } from './state.ts';
 
 /** One lab from `lab init` for each mode, arm and address family, each with TCP and UDP. */
 const LABS = TEMPLATE_MODES.flatMap((mode) =>
@@ -19,17 +19,30 @@ interface Report {
   results: { id: string; subject: string; verdict: string; actual: string }[];
 }
 
-const folder = leavesNothing('matrix', (lab) => lab.startsWith('mx-'));
+const folder = setUpLabSuite('matrix', (lab) => lab.startsWith('mx-'));
 let reports: Report[] = [];
 
 beforeAll(async () => {
   const files: string[] = [];
   for (const { mode, arm, family, name } of LABS) {
     const dir = join(folder, name);
-    await labOk(['init', name, '--mode', mode, '--arm', arm, '--family', family, '--protocol', 'both', '--dir', dir]);
+    await runLabOk([
+      'init',
+      name,
+      '--mode',
+      mode,
+      '--arm',
+      arm,
+      '--family',
+      family,
+      '--protocol',
+      'both',
+      '--dir',
+      dir,
+    ]);
     files.push(join(dir, 'lab.yaml'));
   }
-  const { stdout, stderr } = await lab([
+  const { stdout, stderr } = await runLab([
     'test',
     ...files,
     '--retries',
@@ -43,7 +56,7 @@ beforeAll(async () => {
 }, 400_000);
 
 /** Returns the protocols that a lab tests, each with a filter for its check results. */
-function cells({
+function listProtocolCases({
   mode,
 }: (typeof LABS)[number]): readonly { protocol: string; mine: (r: Report['results'][number]) => boolean }[] {
   if (mode === 'snat')
@@ -59,18 +72,23 @@ function cells({
 
 describe('mode × family × protocol × arm', () => {
   const table: ModeMatrixResult[] = [];
-  for (const of of LABS)
-    for (const { protocol, mine } of cells(of))
-      it(`${of.arm}-arm ${of.mode} passes its contract for ${protocol} over IPv${of.family}`, () => {
-        const report = reports.find((r) => r.lab === of.name);
-        const results = report?.results.filter(mine) ?? [];
-        const wrong = results.filter((r) => r.verdict !== 'passed').map((r) => `${r.id}: ${r.actual}`);
-        table.push({ ...of, protocol, checks: results.length, passed: wrong.length === 0 && results.length > 0 });
-        expect([report?.error, ...wrong]).toEqual([undefined]);
+  for (const variant of LABS)
+    for (const { protocol, mine: isRelevant } of listProtocolCases(variant))
+      it(`${variant.arm}-arm ${variant.mode} passes its contract for ${protocol} over IPv${variant.family}`, () => {
+        const report = reports.find((r) => r.lab === variant.name);
+        const results = report?.results.filter(isRelevant) ?? [];
+        const failures = results.filter((r) => r.verdict !== 'passed').map((r) => `${r.id}: ${r.actual}`);
+        table.push({
+          ...variant,
+          protocol,
+          checks: results.length,
+          passed: failures.length === 0 && results.length > 0,
+        });
+        expect([report?.error, ...failures]).toEqual([undefined]);
         expect(results.length).toBeGreaterThan(0);
       });
 
   it('matches the table in docs/measured.md', () => {
-    expect(readFileSync('docs/measured.md', 'utf8'), matrixTable(table)).toContain(matrixTable(table));
+    expect(readFileSync('docs/measured.md', 'utf8'), formatModeMatrix(table)).toContain(formatModeMatrix(table));
   });
 });

@@ -1,15 +1,22 @@
 import { readFileSync } from 'node:fs';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { DIALECT } from '../../src/drivers/ipvs/dialect.ts';
-import { keepalivedConf } from '../../src/drivers/keepalived-conf.ts';
+import { IPVS_DIALECT } from '../../src/drivers/ipvs/dialect.ts';
+import { renderKeepalivedConf } from '../../src/drivers/keepalived-conf.ts';
 import { readLab } from '../../src/lab/read.ts';
-import { nodeOf } from '../../src/model/lookup.ts';
-import { type LabFile, lab, writeLab } from '../lab.ts';
-import { broken, itIsCaught, type NegativeTest, type ReportedCheck, results, TRIALS_MS } from './broken.ts';
-import { leavesNothing } from './state.ts';
+import { getNode } from '../../src/model/lookup.ts';
+import { type LabFile, runLab, writeLab } from '../lab.ts';
+import {
+  defineNegativeTests,
+  NEGATIVE_TEST_TIMEOUT_MS,
+  type NegativeTest,
+  type ReportedCheck,
+  runAndCollectChecks,
+  writeBrokenLab,
+} from './broken.ts';
+import { setUpLabSuite } from './state.ts';
 
-const CONTROLS: readonly NegativeTest[] = [
+const NEGATIVE_TESTS: readonly NegativeTest[] = [
   // Multi-port services and per-server forwarding modes
   {
     lab: 'fwmark',
@@ -797,14 +804,14 @@ ip link set dpdk0.100 up`,
 ];
 
 const PREFIX = 'no-';
-const folder = leavesNothing('mode-controls', (lab) => lab.startsWith(PREFIX));
+const folder = setUpLabSuite('mode-controls', (lab) => lab.startsWith(PREFIX));
 
-describe('a broken lab', () => itIsCaught(folder, PREFIX, CONTROLS));
+describe('a broken lab', () => defineNegativeTests(folder, PREFIX, NEGATIVE_TESTS));
 
 describe('a misconfigured scheduler', () => {
   // With a single client, sh always picks the same server and rr rotates. Each replacement violates the behaviour
   // expected of the original scheduler.
-  const instead: Readonly<Record<string, string>> = {
+  const replacements: Readonly<Record<string, string>> = {
     rr: 'sh',
     wrr: 'sh',
     lc: 'sh',
@@ -819,56 +826,59 @@ describe('a misconfigured scheduler', () => {
     ovf: 'rr',
     mh: 'rr',
   };
-  let seen: readonly ReportedCheck[] = [];
+  let checks: readonly ReportedCheck[] = [];
   beforeAll(async () => {
-    const made = readLab('labs/schedulers/lab.yaml');
-    if (!made.ok) throw new Error('labs/schedulers is invalid');
+    const loaded = readLab('labs/schedulers/lab.yaml');
+    if (!loaded.ok) throw new Error('labs/schedulers is invalid');
     const file = parse(readFileSync('labs/schedulers/lab.yaml', 'utf8')) as LabFile;
     file.lab = 'no-schedulers';
     (file.nodes['lb'] as Record<string, unknown>)['keepalived'] = './keepalived.conf';
-    const conf = keepalivedConf(made.value, nodeOf(made.value, 'lb'), DIALECT).replace(
+    const conf = renderKeepalivedConf(loaded.value, getNode(loaded.value, 'lb'), IPVS_DIALECT).replace(
       /lb_algo (\w+)/g,
-      (_, name: string) => `lb_algo ${instead[name]}`,
+      (_, name: string) => `lb_algo ${replacements[name]}`,
     );
-    seen = (await results(writeLab(folder, file, { 'keepalived.conf': conf }), [])).results;
+    checks = (await runAndCollectChecks(writeLab(folder, file, { 'keepalived.conf': conf }), [])).results;
   });
 
-  it.each(Object.entries(instead))(
+  it.each(Object.entries(replacements))(
     'replacing %s with %s fails both the scheduler check and the table check',
-    (name, other) => {
-      const of = (id: string) => seen.find((r) => r.id === id && r.subject === name);
-      expect(of('table.scheduler')).toMatchObject({ verdict: 'failed', actual: expect.stringContaining(other) });
-      expect(of(`scheduler.${name}`)?.verdict).toBe('failed');
+    (name, replacement) => {
+      const findResult = (id: string) => checks.find((r) => r.id === id && r.subject === name);
+      expect(findResult('table.scheduler')).toMatchObject({
+        verdict: 'failed',
+        actual: expect.stringContaining(replacement),
+      });
+      expect(findResult(`scheduler.${name}`)?.verdict).toBe('failed');
     },
   );
 });
 
 describe('service.reach', () => {
   // These schedulers never send a single client to some servers, because they choose by source, destination or load.
-  const keeping = ['sh', 'dh', 'mh', 'fo', 'ovf', 'sed', 'nq', 'lblc', 'lblcr'];
-  let seen: readonly ReportedCheck[] = [];
+  const stickySchedulers = ['sh', 'dh', 'mh', 'fo', 'ovf', 'sed', 'nq', 'lblc', 'lblcr'];
+  let checks: readonly ReportedCheck[] = [];
   beforeAll(async () => {
-    const made = readLab('labs/schedulers/lab.yaml');
-    if (!made.ok) throw new Error('labs/schedulers is invalid');
+    const loaded = readLab('labs/schedulers/lab.yaml');
+    if (!loaded.ok) throw new Error('labs/schedulers is invalid');
     const file = parse(readFileSync('labs/schedulers/lab.yaml', 'utf8')) as LabFile;
     file.lab = 'no-answer';
     const stop = { run: { on: 'rs3', command: 'svc stop nginx' } };
-    file.scenario = [stop, ...[...keeping, 'wrr'].map((contract) => ({ contract }))];
+    file.scenario = [stop, ...[...stickySchedulers, 'wrr'].map((contract) => ({ contract }))];
     Object.assign(file.nodes['lb'] as object, { keepalived: './keepalived.conf' });
     const services = file['services'] as Record<string, { reals: { rs1: { weight: number } } }>;
     Object.assign(services['wrr']?.reals.rs1 ?? {}, { weight: 0 });
-    const beside = {
-      'keepalived.conf': keepalivedConf(made.value, nodeOf(made.value, 'lb'), DIALECT),
+    const extraFiles = {
+      'keepalived.conf': renderKeepalivedConf(loaded.value, getNode(loaded.value, 'lb'), IPVS_DIALECT),
     };
-    seen = (await results(writeLab(folder, file, beside), [])).results;
-  }, TRIALS_MS);
+    checks = (await runAndCollectChecks(writeLab(folder, file, extraFiles), [])).results;
+  }, NEGATIVE_TEST_TIMEOUT_MS);
 
-  it.each(keeping)('detects an unresponsive server with the %s scheduler', (name) => {
-    const of = (id: string) => seen.find((r) => r.id === id && r.subject === name);
-    expect(of('service.servers')).toMatchObject({ verdict: 'failed', actual: expect.stringContaining('rs1') });
+  it.each(stickySchedulers)('detects an unresponsive server with the %s scheduler', (name) => {
+    const findResult = (id: string) => checks.find((r) => r.id === id && r.subject === name);
+    expect(findResult('service.servers')).toMatchObject({ verdict: 'failed', actual: expect.stringContaining('rs1') });
   });
   it('detects traffic to a server that should have weight 0', () => {
-    const reach = seen.find((r) => r.id === 'service.servers' && r.subject === 'wrr');
+    const reach = checks.find((r) => r.id === 'service.servers' && r.subject === 'wrr');
     expect(reach).toMatchObject({ verdict: 'failed', actual: expect.stringContaining('rs1 was reached') });
   });
 });
@@ -878,32 +888,33 @@ describe('lab test --bail', () => {
     'stops after the first step with a failed check',
     async () => {
       const scenario = ['true', 'false', 'true'].map((command) => ({ run: { on: 'pc', command } }));
-      const control = { lab: 'arp-problem', broken: '', caughtBy: 'run', seen: /./, scenario };
-      const path = broken(folder, control, 'no-bail');
-      const verdicts = async (...more: string[]) => {
-        const { stdout } = await lab(['test', path, '--json', ...more]);
+      const testCase = { lab: 'arp-problem', broken: '', caughtBy: 'run', seen: /./, scenario };
+      const path = writeBrokenLab(folder, testCase, 'no-bail');
+      const getVerdicts = async (...extraArgs: string[]) => {
+        const { stdout } = await runLab(['test', path, '--json', ...extraArgs]);
         return (JSON.parse(stdout) as { results: ReportedCheck[] }).results.map((r) => r.verdict);
       };
-      expect(await verdicts()).toEqual(['passed', 'failed', 'passed']);
-      expect(await verdicts('--bail')).toEqual(['passed', 'failed']);
+      expect(await getVerdicts()).toEqual(['passed', 'failed', 'passed']);
+      expect(await getVerdicts('--bail')).toEqual(['passed', 'failed']);
     },
-    TRIALS_MS,
+    NEGATIVE_TEST_TIMEOUT_MS,
   );
 });
 
 /** Starts a catalogue lab, runs commands in its nodes, tests it and returns the results of the checks in `ids`. */
-async function changed(
+async function testAfterChanges(
   name: string,
-  of: string,
+  baseLab: string,
   ids: readonly string[],
   commands: readonly (readonly [node: string, ...command: string[]])[],
 ): Promise<readonly (ReportedCheck | undefined)[]> {
-  const path = broken(folder, { lab: of, caughtBy: '', broken: '', seen: /./ }, name);
-  expect((await lab(['up', path])).code).toBe(0);
-  for (const [node, ...command] of commands) expect((await lab(['exec', name, node, '--', ...command])).code).toBe(0);
-  const { results: seen } = await results(path, ids);
-  expect((await lab(['down', name])).code).toBe(0);
-  return ids.map((id) => seen.find((r) => r.id === id));
+  const path = writeBrokenLab(folder, { lab: baseLab, caughtBy: '', broken: '', seen: /./ }, name);
+  expect((await runLab(['up', path])).code).toBe(0);
+  for (const [node, ...command] of commands)
+    expect((await runLab(['exec', name, node, '--', ...command])).code).toBe(0);
+  const { results: checks } = await runAndCollectChecks(path, ids);
+  expect((await runLab(['down', name])).code).toBe(0);
+  return ids.map((id) => checks.find((r) => r.id === id));
 }
 
 describe('manual changes to a node', () => {
@@ -923,32 +934,32 @@ describe('manual changes to a node', () => {
         ['rs1', 'killall -STOP nginx', 'rs1: nginx is paused'],
       ] as const;
       const commands = changes.map(([node, command]) => [node, ...command.split(' ')] as const);
-      const [stands] = await changed('no-hand', 'dr-two-arm', ['nodes.config'], commands);
-      expect(stands?.verdict).toBe('failed');
-      for (const [, , words] of changes) expect(stands?.actual).toContain(words);
+      const [nodeCheck] = await testAfterChanges('no-hand', 'dr-two-arm', ['nodes.config'], commands);
+      expect(nodeCheck?.verdict).toBe('failed');
+      for (const [, , message] of changes) expect(nodeCheck?.actual).toContain(message);
     },
-    TRIALS_MS,
+    NEGATIVE_TEST_TIMEOUT_MS,
   );
 
   it(
     'are reported by the timer checks if made only in running routing daemons',
     async () => {
-      const told = (node: string, ...lines: readonly string[]) =>
+      const buildVtyshCommand = (node: string, ...lines: readonly string[]) =>
         [node, 'vtysh', ...['conf t', ...lines].flatMap((line) => ['-c', line])] as const;
-      const bgp = await changed(
+      const bgp = await testAfterChanges(
         'no-bgp-timers',
         'dr-bgp',
         ['bgp.bfd', 'bgp.pace'],
         [
-          told('lb1', 'bfd', 'profile wan', 'detect-multiplier 50'),
-          told('lb2', 'router bgp 64512', 'neighbor 172.20.0.5 advertisement-interval 30'),
+          buildVtyshCommand('lb1', 'bfd', 'profile wan', 'detect-multiplier 50'),
+          buildVtyshCommand('lb2', 'router bgp 64512', 'neighbor 172.20.0.5 advertisement-interval 30'),
         ],
       );
-      const ospf = await changed(
+      const ospf = await testAfterChanges(
         'no-ospf-timers',
         'fnat-ospf-bfd',
         ['ospf.pace'],
-        [told('switch', 'router ospf', 'timers throttle spf 3000 5000 5000')],
+        [buildVtyshCommand('switch', 'router ospf', 'timers throttle spf 3000 5000 5000')],
       );
       expect([...bgp, ...ospf].map((check) => [check?.verdict, check?.actual])).toEqual([
         ['failed', expect.stringContaining('lb1: every 600 ms, 50 misses')],
@@ -956,6 +967,6 @@ describe('manual changes to a node', () => {
         ['failed', expect.stringContaining('switch: 5.00 s')],
       ]);
     },
-    TRIALS_MS,
+    NEGATIVE_TEST_TIMEOUT_MS,
   );
 });

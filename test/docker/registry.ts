@@ -1,8 +1,8 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { eventually } from '../../src/eventually.ts';
-import { freePort } from '../port.ts';
+import { pollUntil } from '../../src/eventually.ts';
+import { findFreePort } from '../port.ts';
 
 /** The Debian package is unpacked here because installing it would start a system service. */
 const FOLDER = resolve('node_modules/.cache/docker-registry');
@@ -10,9 +10,9 @@ const PROGRAM = `${FOLDER}/usr/bin/docker-registry`;
 const UNPACK = 'mkdir -p "$0" && cd "$0" && apt-get download -q docker-registry && dpkg-deb -x docker-registry_*.deb .';
 
 /** Why a registry cannot be started on this machine, or undefined if it can. */
-export const noRegistry = whyNot();
+export const registrySkipReason = tryInstallRegistry();
 
-function whyNot(): string | undefined {
+function tryInstallRegistry(): string | undefined {
   if (existsSync(PROGRAM)) return undefined;
   const { status, error, stderr } = spawnSync('sh', ['-c', UNPACK, FOLDER], { encoding: 'utf8', timeout: 60_000 });
   return status === 0 ? undefined : `cannot download Debian's docker-registry: ${error?.message ?? stderr.trim()}`;
@@ -31,31 +31,32 @@ interface RegistryLocation {
  */
 export async function startRegistry(
   folder: string,
-  place?: RegistryLocation,
+  location?: RegistryLocation,
 ): Promise<{ readonly name: string; stop(): Promise<void> }> {
-  const port = place?.port ?? (await freePort());
-  const name = `${place?.address ?? '127.0.0.1'}:${port}`;
-  const inside = (...command: string[]) => (place ? ['ip', 'netns', 'exec', place.network, ...command] : command);
-  const files = join(folder, 'registry');
-  mkdirSync(files, { recursive: true });
+  const port = location?.port ?? (await findFreePort());
+  const name = `${location?.address ?? '127.0.0.1'}:${port}`;
+  const wrapInNamespace = (...command: string[]) =>
+    location ? ['ip', 'netns', 'exec', location.network, ...command] : command;
+  const storageDir = join(folder, 'registry');
+  mkdirSync(storageDir, { recursive: true });
   const conf = join(folder, `registry-${port}.yml`);
   const settings = {
     version: 0.1,
     log: { level: 'error' },
-    storage: { filesystem: { rootdirectory: files } },
+    storage: { filesystem: { rootdirectory: storageDir } },
     http: { addr: name },
   };
   writeFileSync(conf, JSON.stringify(settings));
-  const [program = '', ...words] = inside(PROGRAM, 'serve', conf);
-  const child: ChildProcess = spawn(program, words, { stdio: 'ignore' });
-  const ended = new Promise<void>((resolve) => child.once('close', () => resolve()));
-  const ask = `fetch('http://${name}/v2/').then((r) => process.exit(r.ok ? 0 : 1), () => process.exit(1))`;
-  const [node = '', ...asks] = inside(process.execPath, '-e', ask);
-  const answers = await eventually(() => (spawnSync(node, asks).status === 0 ? true : undefined), {
+  const [program = '', ...args] = wrapInNamespace(PROGRAM, 'serve', conf);
+  const child: ChildProcess = spawn(program, args, { stdio: 'ignore' });
+  const closed = new Promise<void>((resolve) => child.once('close', () => resolve()));
+  const pingScript = `fetch('http://${name}/v2/').then((r) => process.exit(r.ok ? 0 : 1), () => process.exit(1))`;
+  const [node = '', ...pingArgs] = wrapInNamespace(process.execPath, '-e', pingScript);
+  const isReady = await pollUntil(() => (spawnSync(node, pingArgs).status === 0 ? true : undefined), {
     within: 30_000,
     every: 100,
   });
-  if (!answers) {
+  if (!isReady) {
     child.kill();
     throw new Error(`the registry at ${name} did not respond`);
   }
@@ -63,7 +64,7 @@ export async function startRegistry(
     name,
     stop: async () => {
       child.kill();
-      await ended;
+      await closed;
     },
   };
 }

@@ -2,22 +2,22 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { fnatFile, type LabFile, lab, labOk, writeLab } from '../lab.ts';
-import { leavesNothing } from './state.ts';
+import { type LabFile, readFnatLabFile, runLab, runLabOk, writeLab } from '../lab.ts';
+import { setUpLabSuite } from './state.ts';
 
 const NAME = 'again-vrrp';
 const FLAKY = 'again-flaky';
-const folder = leavesNothing('repeat', (name) => [NAME, FLAKY].includes(name));
+const folder = setUpLabSuite('repeat', (name) => [NAME, FLAKY].includes(name));
 
 /** Runs the given steps and then a fault in labs/vrrp. Returns the ID and subject of each check in the fault step. */
-async function tested(before: readonly unknown[]): Promise<readonly string[]> {
+async function listFaultChecks(precedingSteps: readonly unknown[]): Promise<readonly string[]> {
   const file = parse(readFileSync('labs/vrrp/lab.yaml', 'utf8'), { merge: true }) as LabFile;
   const path = writeLab(folder, {
     ...file,
     lab: NAME,
-    scenario: [...before, { fault: { inject: 'kill:lb1', service: 'stays' } }],
+    scenario: [...precedingSteps, { fault: { inject: 'kill:lb1', service: 'stays' } }],
   });
-  const { stdout, stderr } = await lab(['test', path, '--retries', '2', '--json']);
+  const { stdout, stderr } = await runLab(['test', path, '--retries', '2', '--json']);
   const { results } = JSON.parse(stdout || '{"results":[]}') as {
     results: { id: string; subject: string; step: string; verdict: string; actual: string }[];
   };
@@ -29,9 +29,9 @@ async function tested(before: readonly unknown[]): Promise<readonly string[]> {
 }
 
 it('a fault runs the same checks whichever director was master before, even with nopreempt', async () => {
-  const best = await tested([{ check: { master: 'lb1', instance: 'QUICK', for: '1s' } }]);
+  const checksFromLb1 = await listFaultChecks([{ check: { master: 'lb1', instance: 'QUICK', for: '1s' } }]);
   // Restarting keepalived on lb1 moves the STAYS instance to lb2, where it remains.
-  const other = await tested([
+  const checksFromLb2 = await listFaultChecks([
     { check: { master: 'lb1', instance: 'QUICK', for: '1s' } },
     { run: { on: 'lb1', command: 'svc stop keepalived' } },
     { check: { master: 'lb2', instance: 'STAYS' } },
@@ -39,40 +39,40 @@ it('a fault runs the same checks whichever director was master before, even with
     { check: { master: 'lb1', instance: 'QUICK' } },
     { check: { master: 'lb2', instance: 'STAYS', for: '1s' } },
   ]);
-  expect(other).toEqual(best);
-  expect(best).toContain('failover.master STAYS');
+  expect(checksFromLb2).toEqual(checksFromLb1);
+  expect(checksFromLb1).toContain('failover.master STAYS');
 }, 300_000);
 
 it('reports a lab that passes and then fails as flaky, and stops there with --until-failure or --fail-fast', async () => {
-  const { nodes, segments } = fnatFile();
-  const once = { on: 'client', command: 'test ! -e /run/seen && touch /run/seen' };
+  const { nodes, segments } = readFnatLabFile();
+  const passesOnce = { on: 'client', command: 'test ! -e /run/seen && touch /run/seen' };
   const path = writeLab(folder, {
     lab: FLAKY,
     segments,
     nodes: { client: nodes['client'] ?? {} },
     services: {},
     vrrp: {},
-    scenario: [{ run: once }],
+    scenario: [{ run: passesOnce }],
   });
   const env = { XDG_STATE_HOME: join(folder, 'state') };
   const report = join(folder, 'report');
-  await labOk(['up', path]);
+  await runLabOk(['up', path]);
   try {
-    const outcome = await lab(['test', path, '--until-failure', '--report', report], { env });
+    const outcome = await runLab(['test', path, '--until-failure', '--report', report], { env });
     expect(outcome.code, outcome.stderr).toBe(1);
     expect(outcome.stdout).toContain(`${FLAKY}: run 2\n`);
     expect(outcome.stdout).toContain(`${FLAKY} is flaky: it passed in 1 of 2 runs (passed, failed)\n`);
-    const last = JSON.parse(readFileSync(join(report, 'run-2', 'results.json'), 'utf8'));
-    expect(last).toMatchObject({ run: 2, history: { runs: ['passed', 'failed'], flaky: true } });
+    const lastReport = JSON.parse(readFileSync(join(report, 'run-2', 'results.json'), 'utf8'));
+    expect(lastReport).toMatchObject({ run: 2, history: { runs: ['passed', 'failed'], flaky: true } });
     expect(existsSync(join(report, 'run-3'))).toBe(false);
     expect(readFileSync(join(report, 'junit.xml'), 'utf8')).toContain('message="flaky, passed in 1 of 2 runs: ');
     // --last-failed reruns the lab, and --fail-fast stops after the first run.
-    const again = await lab(['test', '--last-failed', '--repeat', '3', '--fail-fast', '--json'], { env });
-    expect([again.code, JSON.parse(again.stdout)]).toEqual([1, [expect.objectContaining({ run: 1 })]]);
+    const rerun = await runLab(['test', '--last-failed', '--repeat', '3', '--fail-fast', '--json'], { env });
+    expect([rerun.code, JSON.parse(rerun.stdout)]).toEqual([1, [expect.objectContaining({ run: 1 })]]);
     // On GitHub Actions, the failed step is annotated and no other output is treated as a workflow command.
     const summary = join(folder, 'summary.md');
-    const job = { ...env, GITHUB_ACTIONS: 'true', GITHUB_STEP_SUMMARY: summary, GITHUB_WORKSPACE: folder };
-    const { stdout } = await lab(['test', path], { env: job });
+    const githubEnv = { ...env, GITHUB_ACTIONS: 'true', GITHUB_STEP_SUMMARY: summary, GITHUB_WORKSPACE: folder };
+    const { stdout } = await runLab(['test', path], { env: githubEnv });
     const token = /^::stop-commands::(\S+)\n/.exec(stdout)?.[1];
     const commands = stdout.split('\n').filter((line) => line.startsWith('::'));
     expect(commands).toEqual([
@@ -84,6 +84,6 @@ it('reports a lab that passes and then fails as flaky, and stops there with --un
     ]);
     expect(readFileSync(summary, 'utf8')).toContain('### 0 of 1 lab passed');
   } finally {
-    await labOk(['down', FLAKY]);
+    await runLabOk(['down', FLAKY]);
   }
 });

@@ -3,9 +3,9 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pack } from 'tar-stream';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { dockerEngine } from '../../src/engine/docker.ts';
+import { createDockerEngine } from '../../src/engine/docker.ts';
 import { BASE_TAG } from '../../src/engine/images.ts';
-import { RECORDED } from '../recorded.ts';
+import { RECORDINGS_FOLDER } from '../recorded.ts';
 import { docker } from './state.ts';
 
 const TAG = 'lvslab-test/shellcheck';
@@ -15,20 +15,20 @@ RUN apt-get -o Acquire::Check-Valid-Until=false update -q && apt-get install -yq
 `;
 
 /** Returns the paths of all shell scripts under the given folders. */
-function below(folders: readonly string[]): readonly string[] {
+function findShellScripts(folders: readonly string[]): readonly string[] {
   return folders
     .flatMap((folder) => readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((file) => join(folder, file)))
     .filter((file) => file.endsWith('.sh'));
 }
 
-const own = below(['images', 'test/docker', 'test/fuzz', 'scripts', 'bench']);
+const projectScripts = findShellScripts(['images', 'test/docker', 'test/fuzz', 'scripts', 'bench']);
 /** Lab setup scripts have no shebang and are run by bash. */
-const ofLabs = below(['labs', RECORDED]);
+const labScripts = findShellScripts(['labs', RECORDINGS_FOLDER]);
 
-const engine = dockerEngine();
+const engine = createDockerEngine();
 let container: string;
 
-function tarOf(files: Readonly<Record<string, string | Buffer>>): NodeJS.ReadableStream {
+function packFiles(files: Readonly<Record<string, string | Buffer>>): NodeJS.ReadableStream {
   const tar = pack();
   for (const [name, content] of Object.entries(files)) tar.entry({ name }, content);
   tar.finalize();
@@ -36,24 +36,26 @@ function tarOf(files: Readonly<Record<string, string | Buffer>>): NodeJS.Readabl
 }
 
 beforeAll(async () => {
-  const built = await docker.buildImage(tarOf({ Dockerfile: DOCKERFILE }), {
+  const buildStream = await docker.buildImage(packFiles({ Dockerfile: DOCKERFILE }), {
     t: TAG,
     networkmode: 'host',
     rm: true,
     forcerm: true,
   });
   await new Promise<void>((resolve, reject) =>
-    docker.modem.followProgress(built, (error) => (error ? reject(error) : resolve())),
+    docker.modem.followProgress(buildStream, (error) => (error ? reject(error) : resolve())),
   );
-  const made = await docker.createContainer({
+  const created = await docker.createContainer({
     Image: TAG,
     Cmd: ['sleep', 'infinity'],
     HostConfig: { NetworkMode: 'none', Init: true },
   });
-  container = made.id;
-  const files = Object.fromEntries([...own, ...ofLabs].map((file) => [join('src', file), readFileSync(file)]));
-  await made.putArchive(tarOf(files), { path: '/' });
-  await made.start();
+  container = created.id;
+  const files = Object.fromEntries(
+    [...projectScripts, ...labScripts].map((file) => [join('src', file), readFileSync(file)]),
+  );
+  await created.putArchive(packFiles(files), { path: '/' });
+  await created.start();
 }, 300_000);
 
 afterAll(async () => {
@@ -62,9 +64,9 @@ afterAll(async () => {
 });
 
 it.each([
-  ['project', own, []],
-  ['lab', ofLabs, ['--shell=bash']],
-])('shellcheck passes on all %s scripts', async (_whose, files, flags) => {
+  ['project', projectScripts, []],
+  ['lab', labScripts, ['--shell=bash']],
+])('shellcheck passes on all %s scripts', async (_group, files, flags) => {
   expect(files.length).toBeGreaterThan(5);
   const { code, stdout, stderr } = await engine.exec(container, [
     'shellcheck',
@@ -76,8 +78,8 @@ it.each([
 });
 
 it('shellcheck detects an unquoted variable', async () => {
-  const bad = 'printf "#!/bin/sh\\nrm -r \\$1\\n" > /tmp/bad.sh; shellcheck --format=gcc /tmp/bad.sh';
-  const { code, stdout } = await engine.exec(container, ['sh', '-c', bad]);
+  const command = 'printf "#!/bin/sh\\nrm -r \\$1\\n" > /tmp/bad.sh; shellcheck --format=gcc /tmp/bad.sh';
+  const { code, stdout } = await engine.exec(container, ['sh', '-c', command]);
   expect(stdout).toContain('SC2086');
   expect(code).toBe(1);
 });

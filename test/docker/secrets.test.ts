@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { expect, it, onTestFinished } from 'vitest';
-import { lab, labOk } from '../lab.ts';
+import { runLab, runLabOk } from '../lab.ts';
 
 const NAME = `secrets-${process.pid}`;
 const LAB = `lab: ${NAME}
@@ -26,7 +26,7 @@ scenario:
 it('keeps secrets out of the output and the report without changing verdicts', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'lvslab-secrets-'));
   onTestFinished(async () => {
-    await lab(['down', NAME]);
+    await runLab(['down', NAME]);
     rmSync(folder, { recursive: true });
   });
   writeFileSync(join(folder, 'lab.yaml'), LAB, { mode: 0o600 });
@@ -35,9 +35,9 @@ it('keeps secrets out of the output and the report without changing verdicts', a
   const report = join(folder, 'report');
   const leak = /Zq7x|auth_pass web|web\0{5}/;
 
-  const test = await labOk(['test', folder, '--keep', '--json', '--report', report]);
-  const logs = await labOk(['logs', NAME]);
-  const inspection = await labOk(['inspect', NAME, '--json']);
+  const test = await runLabOk(['test', folder, '--keep', '--json', '--report', report]);
+  const logs = await runLabOk(['logs', NAME]);
+  const inspection = await runLabOk(['inspect', NAME, '--json']);
   for (const { stdout, stderr } of [test, logs, inspection]) expect(stdout + stderr).not.toMatch(leak);
   expect(logs.stdout).toContain('$PW=********');
   expect(test.stdout).toContain('"subject": "web"');
@@ -52,7 +52,7 @@ it('keeps secrets out of the output and the report without changing verdicts', a
   expect(pageData).not.toMatch(leak);
 
   const input = readFileSync(join(report, 'lan.pcap'));
-  const decoded = await labOk(['exec', NAME, 'client', '--', 'tcpdump', '-Z', 'root', '-nvvr', '-'], { input });
+  const decoded = await runLabOk(['exec', NAME, 'client', '--', 'tcpdump', '-Z', 'root', '-nvvr', '-'], { input });
   expect(decoded.stdout).toContain('authtype simple');
   expect(decoded.stdout).not.toContain('bad vrrp cksum');
   expect(decoded.stdout).toMatch(/\(correct\).*\n\s*GET \/\?\*{8} /);

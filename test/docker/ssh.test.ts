@@ -3,22 +3,22 @@ import { createHash } from 'node:crypto';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { imageTag, NODE } from '../../src/engine/images.ts';
-import { eventually } from '../../src/eventually.ts';
-import { lab, writeLab } from '../lab.ts';
-import { containersOf, docker, leavesNothing } from './state.ts';
+import { getImageTag, NODE_IMAGE } from '../../src/engine/images.ts';
+import { pollUntil } from '../../src/eventually.ts';
+import { runLab, writeLab } from '../lab.ts';
+import { docker, listLabContainerNames, setUpLabSuite } from './state.ts';
 
-const folder = leavesNothing('ssh', (name) => name === 'ssh');
+const folder = setUpLabSuite('ssh', (name) => name === 'ssh');
 
 /** Starts an SSH server that accepts a key for root. Its container has the local engine's socket mounted. */
-const MACHINE = `mkdir -p /root/.ssh /etc/dropbear
+const SSH_SERVER_SCRIPT = `mkdir -p /root/.ssh /etc/dropbear
 echo "$1" > /root/.ssh/authorized_keys
 chmod 700 /root /root/.ssh
 exec dropbear -F -E -R -p 22`;
 
 let id = '';
 let address = '';
-const env = () => ({
+const getEnv = () => ({
   DOCKER_HOST: '',
   DOCKER_CONTEXT: 'far',
   DOCKER_CONFIG: folder,
@@ -32,8 +32,8 @@ beforeAll(async () => {
   mkdirSync(join(folder, 'bin'));
   writeFileSync(join(folder, 'bin', 'ssh'), `#!/bin/sh\nexec /usr/bin/ssh ${options} "$@"\n`, { mode: 0o755 });
   const machine = await docker.createContainer({
-    Image: imageTag(NODE),
-    Cmd: ['sh', '-ec', MACHINE, 'sh', readFileSync(`${key}.pub`, 'utf8').trim()],
+    Image: getImageTag(NODE_IMAGE),
+    Cmd: ['sh', '-ec', SSH_SERVER_SCRIPT, 'sh', readFileSync(`${key}.pub`, 'utf8').trim()],
     HostConfig: { Binds: ['/var/run/docker.sock:/var/run/docker.sock'] },
   });
   id = machine.id;
@@ -42,8 +42,8 @@ beforeAll(async () => {
   const meta = join(folder, 'contexts', 'meta', createHash('sha256').update('far').digest('hex'));
   mkdirSync(meta, { recursive: true });
   writeFileSync(join(meta, 'meta.json'), JSON.stringify({ Endpoints: { docker: { Host: `ssh://root@${address}` } } }));
-  const listens = async () => ((await lab(['ls'], { env: env() })).code === 0 ? true : undefined);
-  expect(await eventually(listens, { within: 60_000, every: 200 })).toBe(true);
+  const isReachable = async () => ((await runLab(['ls'], { env: getEnv() })).code === 0 ? true : undefined);
+  expect(await pollUntil(isReachable, { within: 60_000, every: 200 })).toBe(true);
 });
 afterAll(() => docker.getContainer(id).remove({ force: true, v: true }));
 
@@ -53,15 +53,15 @@ describe('an engine reached over SSH through a Docker context', () => {
       ...{ lab: 'ssh', segments: { lan: '10.5.0.0/24' }, services: {}, vrrp: {}, scenario: [] },
       nodes: { one: { kind: 'host', lan: '10.5.0.1' }, two: { kind: 'host', lan: '10.5.0.2' } },
     });
-    expect(await lab(['up', path], { env: env() })).toMatchObject({ code: 0 });
-    const ping = await lab(['exec', 'ssh', 'one', '--', 'ping', '-c', '1', '10.5.0.2'], { env: env() });
+    expect(await runLab(['up', path], { env: getEnv() })).toMatchObject({ code: 0 });
+    const ping = await runLab(['exec', 'ssh', 'one', '--', 'ping', '-c', '1', '10.5.0.2'], { env: getEnv() });
     expect(ping.stdout).toContain('1 received');
-    expect(await lab(['down', 'ssh'], { env: env() })).toMatchObject({ code: 0 });
-    expect(await containersOf('ssh')).toEqual([]);
+    expect(await runLab(['down', 'ssh'], { env: getEnv() })).toMatchObject({ code: 0 });
+    expect(await listLabContainerNames('ssh')).toEqual([]);
   });
 
   it('reports the address and the ssh error if login is denied', async () => {
-    const refused = await lab(['ls'], { env: { ...env(), DOCKER_HOST: `ssh://nobody@${address}` } });
+    const refused = await runLab(['ls'], { env: { ...getEnv(), DOCKER_HOST: `ssh://nobody@${address}` } });
     expect(refused).toMatchObject({
       code: 3,
       stderr: expect.stringMatching(/ssh does not reach the engine at ssh:\/\/nobody@.*denied/),

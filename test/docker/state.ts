@@ -5,21 +5,21 @@ import { PassThrough } from 'node:stream';
 import Docker from 'dockerode';
 import { afterAll, beforeAll, expect, type RunnerTask } from 'vitest';
 import { LABEL } from '../../src/model/docker-labels.ts';
-import { labOk } from '../lab.ts';
+import { runLabOk } from '../lab.ts';
 
 export const docker = new Docker();
 
 /** Names of the containers of a lab, or of all labs. */
-export async function containersOf(lab?: string): Promise<string[]> {
-  const all = await docker.listContainers({
+export async function listLabContainerNames(lab?: string): Promise<string[]> {
+  const containers = await docker.listContainers({
     all: true,
     filters: { label: [lab === undefined ? LABEL.lab : `${LABEL.lab}=${lab}`] },
   });
-  return all.map((c) => c.Names[0] ?? '').sort();
+  return containers.map((c) => c.Names[0] ?? '').sort();
 }
 
 /** Runs a command in a named container directly through the engine, bypassing the CLI. */
-export async function execIn(name: string, command: string[]): Promise<{ code: number; stdout: string }> {
+export async function dockerExec(name: string, command: string[]): Promise<{ code: number; stdout: string }> {
   const exec = await docker.getContainer(name).exec({ Cmd: command, AttachStdout: true, AttachStderr: true });
   const stream = await exec.start({});
   const out = new PassThrough();
@@ -43,22 +43,23 @@ function hasFailed(task: Readonly<RunnerTask>): boolean {
  * checks the host as a whole at the end. If a test fails, the folder is retained with its reports and captures (see
  * temporary.ts).
  */
-export function leavesNothing(name: string, isLeft: (lab: string, runs: boolean) => boolean): string {
+export function setUpLabSuite(name: string, ownsLab: (lab: string, isRunning: boolean) => boolean): string {
   const folder = mkdtempSync(join(tmpdir(), `lvslab-${name}-`));
-  const own = async () => (await containersOf()).filter((c) => isLeft(c.split('.')[1] ?? '', false));
-  let before: readonly string[];
+  const listOwnContainers = async () =>
+    (await listLabContainerNames()).filter((c) => ownsLab(c.split('.')[1] ?? '', false));
+  let containersBefore: readonly string[];
   beforeAll(async () => {
-    const there = await docker.listContainers({ all: true, filters: { label: [LABEL.lab] } });
-    const names = [...new Set(there.map((c) => c.Labels[LABEL.lab] ?? ''))];
-    const runs = (lab: string) => there.some((c) => c.Labels[LABEL.lab] === lab && c.State === 'running');
-    const left = names.filter((lab) => isLeft(lab, runs(lab)));
-    if (left.length > 0) await labOk(['down', ...left]);
-    before = await own();
+    const containers = await docker.listContainers({ all: true, filters: { label: [LABEL.lab] } });
+    const names = [...new Set(containers.map((c) => c.Labels[LABEL.lab] ?? ''))];
+    const isRunning = (lab: string) => containers.some((c) => c.Labels[LABEL.lab] === lab && c.State === 'running');
+    const leftovers = names.filter((lab) => ownsLab(lab, isRunning(lab)));
+    if (leftovers.length > 0) await runLabOk(['down', ...leftovers]);
+    containersBefore = await listOwnContainers();
   });
   // biome-ignore lint/correctness/noEmptyPattern: vitest parses this pattern to find fixtures, and none are needed
   afterAll(async ({}, file) => {
     if (!hasFailed(file)) rmSync(folder, { recursive: true, force: true });
-    expect(await own()).toEqual(before);
+    expect(await listOwnContainers()).toEqual(containersBefore);
   });
   return folder;
 }

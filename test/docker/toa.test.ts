@@ -5,20 +5,20 @@
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { type LabFile, lab, labOk, writeLab } from '../lab.ts';
-import { leavesNothing } from './state.ts';
+import { type LabFile, runLab, runLabOk, writeLab } from '../lab.ts';
+import { setUpLabSuite } from './state.ts';
 
 const NAME = 'toa';
-const folder = leavesNothing(NAME, (name) => name === NAME);
+const folder = setUpLabSuite(NAME, (name) => name === NAME);
 const CLIENT = '10.0.0.48:40000';
 
 /**
  * Kind 254, length 8, port 40000, address 10.0.0.48, and four NOPs to fill the 12 bytes of the padded timestamp option.
  */
 const TOA = ['0xfe089c40', '0x0a000030', '0x01010101'];
-const WRITES = TOA.map((word, i) => `munge offset ${40 + 4 * i} u32 set ${word}`).join(' ');
+const PEDIT_ARGS = TOA.map((word, i) => `munge offset ${40 + 4 * i} u32 set ${word}`).join(' ');
 const SETUP = `tc qdisc add dev eth0 clsact
-tc filter add dev eth0 ingress protocol ip flower ip_proto tcp dst_ip 10.0.0.100 dst_port 80 tcp_flags 0x10/0x12 action pedit ${WRITES} pipe action csum ip4h and tcp
+tc filter add dev eth0 ingress protocol ip flower ip_proto tcp dst_ip 10.0.0.100 dst_port 80 tcp_flags 0x10/0x12 action pedit ${PEDIT_ARGS} pipe action csum ip4h and tcp
 `;
 
 const file = parse(readFileSync('labs/fnat-two-arm/lab.yaml', 'utf8')) as LabFile;
@@ -30,10 +30,11 @@ const path = writeLab(folder, {
   services: { web, dns: { ...web, port: 53, protocol: 'udp' } },
 });
 
-const asked = async () => (await labOk(['exec', NAME, 'client', '--', 'curl', '-s', 'http://10.0.0.100/'])).stdout;
+const requestVip = async () =>
+  (await runLabOk(['exec', NAME, 'client', '--', 'curl', '-s', 'http://10.0.0.100/'])).stdout;
 /** Returns the client address that each real server read from TOA, as reported to the checks. */
-const told = async () =>
-  (await labOk(['exec', NAME, 'client', '--', 'request', '-n', '4', '10.0.0.100', '80'])).stdout
+const getToaClients = async () =>
+  (await runLabOk(['exec', NAME, 'client', '--', 'request', '-n', '4', '10.0.0.100', '80'])).stdout
     .trim()
     .split('\n')
     .map((line) => JSON.parse((JSON.parse(line) as { answer: string }).answer) as { server: string; toa: string })
@@ -41,22 +42,22 @@ const told = async () =>
     .sort();
 
 describe('real servers that read TOA', () => {
-  beforeAll(() => labOk(['up', path]).then(() => undefined));
-  afterAll(() => labOk(['down', NAME]).then(() => undefined));
+  beforeAll(() => runLabOk(['up', path]).then(() => undefined));
+  afterAll(() => runLabOk(['down', NAME]).then(() => undefined));
 
   it('pass the contract and report no TOA if the director does not insert it', async () => {
-    expect(await lab(['test', path, '--retries', '2'])).toMatchObject({ code: 0 });
-    expect(await asked()).toMatch(
+    expect(await runLab(['test', path, '--retries', '2'])).toMatchObject({ code: 0 });
+    expect(await requestVip()).toMatch(
       /^Your ip:port : (192\.168\.100\.200:\d+)\nremote_addr : \1\ntoa_remote_addr : none\nI am rs[12], asked at 192\.168\.100\.[23]:80\n$/,
     );
-    expect(await told()).toEqual(['rs1 none', 'rs1 none', 'rs2 none', 'rs2 none']);
+    expect(await getToaClients()).toEqual(['rs1 none', 'rs1 none', 'rs2 none', 'rs2 none']);
   });
 
   it('report the original client address if the director inserts TOA', async () => {
-    await labOk(['exec', NAME, 'lb', '--', 'sh', '-ec', SETUP]);
-    expect(await asked()).toMatch(
+    await runLabOk(['exec', NAME, 'lb', '--', 'sh', '-ec', SETUP]);
+    expect(await requestVip()).toMatch(
       new RegExp(`^Your ip:port : ${CLIENT}\nremote_addr : 192.168.100.200:\\d+\ntoa_remote_addr : ${CLIENT}\nI am rs`),
     );
-    expect(await told()).toEqual(['rs1', 'rs1', 'rs2', 'rs2'].map((server) => `${server} ${CLIENT}`));
+    expect(await getToaClients()).toEqual(['rs1', 'rs1', 'rs2', 'rs2'].map((server) => `${server} ${CLIENT}`));
   });
 });

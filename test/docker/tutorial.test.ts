@@ -2,12 +2,12 @@ import { spawn } from 'node:child_process';
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { leavesNothing } from './state.ts';
+import { setUpLabSuite } from './state.ts';
 
-const folder = leavesNothing('tutorial', (name) => name === 'first');
+const folder = setUpLabSuite('tutorial', (name) => name === 'first');
 
 /** Output that someone following the tutorial must see, in order. */
-const SEEN = [
+const EXPECTED_OUTPUT = [
   'fnat-keepalived up',
   'VIP 192.168.100.100',
   'proved by vip.arp',
@@ -23,7 +23,7 @@ const SEEN = [
 ];
 
 /** Nodes can stall on a busy machine, so `test` retries and `measure` may be inconclusive. */
-const BUSY = `lab() {
+const STALL_TOLERANT_WRAPPER = `lab() {
   case $1 in
     test) command lab "$@" --retries 2 ;;
     measure) command lab "$@" || [ $? = 3 ] ;;
@@ -37,15 +37,17 @@ it('all tutorial commands work when run in order', { timeout: 600_000 }, async (
   const commands = [...text.matchAll(/^```sh\n([\s\S]*?)^```/gm)].map(([, block]) => block).join('');
   const home = join(folder, 'home');
   mkdirSync(home);
-  const child = spawn('bash', ['-exc', BUSY + commands], { env: { ...process.env, HOME: home, NO_COLOR: '1' } });
-  let said = '';
-  for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk: Buffer) => (said += String(chunk)));
-  const code = await new Promise((ended) => child.once('close', ended));
-  expect(code, said).toBe(0);
-  let at = 0;
-  for (const words of SEEN) {
-    const next = said.indexOf(words, at);
-    expect(next, `"${words}" in:\n${said.slice(at)}`).toBeGreaterThanOrEqual(0);
-    at = next + words.length;
+  const child = spawn('bash', ['-exc', STALL_TOLERANT_WRAPPER + commands], {
+    env: { ...process.env, HOME: home, NO_COLOR: '1' },
+  });
+  let output = '';
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk: Buffer) => (output += String(chunk)));
+  const code = await new Promise((resolve) => child.once('close', resolve));
+  expect(code, output).toBe(0);
+  let offset = 0;
+  for (const fragment of EXPECTED_OUTPUT) {
+    const next = output.indexOf(fragment, offset);
+    expect(next, `"${fragment}" in:\n${output.slice(offset)}`).toBeGreaterThanOrEqual(0);
+    offset = next + fragment.length;
   }
 });

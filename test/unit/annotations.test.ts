@@ -1,30 +1,33 @@
 import { describe, expect, it } from 'vitest';
 import { type CheckResult, countResults, type Verdict } from '../../src/events.ts';
-import { annotations } from '../../src/report/annotations.ts';
+import { buildGithubAnnotations } from '../../src/report/annotations.ts';
 import type { Report } from '../../src/report/report-types.ts';
-import { summaryMarkdown } from '../../src/report/summary.ts';
+import { formatMarkdownSummary } from '../../src/report/summary.ts';
 
-function result(verdict: Verdict, seen: string, subject = 'web'): CheckResult {
-  const fixed = { id: 'dr.source', step: 'web, fulfils: it', expected: '100 %', evidence: [], ms: 1 };
-  return { ...fixed, subject, verdict, actual: seen };
+function makeResult(verdict: Verdict, actual: string, subject = 'web'): CheckResult {
+  const defaults = { id: 'dr.source', step: 'web, fulfils: it', expected: '100 %', evidence: [], ms: 1 };
+  return { ...defaults, subject, verdict, actual };
 }
 
-function report(lab: string, results: readonly CheckResult[], more: Partial<Report> = {}): Report {
+function makeReport(lab: string, results: readonly CheckResult[], overrides: Partial<Report> = {}): Report {
   const engine = { version: '1', apiVersion: '1', kernel: '1', address: '' };
-  const fixed = { lab, file: lab, source: '', started: '', ms: 1500, interrupted: false, engine };
-  const none = { nodes: [], software: [], retryReasons: [], cleanupFailures: [] };
-  return { ...fixed, ...none, results, counts: countResults(results), ...more };
+  const defaults = { lab, file: lab, source: '', started: '', ms: 1500, interrupted: false, engine };
+  const emptyLists = { nodes: [], software: [], retryReasons: [], cleanupFailures: [] };
+  return { ...defaults, ...emptyLists, results, counts: countResults(results), ...overrides };
 }
-const at = (of: Report, step: string | undefined) => ({ file: `labs/${of.lab},x:y/lab.yaml`, line: step ? 7 : 1 });
+const locateStep = (labReport: Report, step: string | undefined) => ({
+  file: `labs/${labReport.lab},x:y/lab.yaml`,
+  line: step ? 7 : 1,
+});
 
 describe('GitHub annotations', () => {
   it('annotates the steps of failed and inconclusive checks, errors first, escaped for the runner', () => {
     const results = [
-      result('inconclusive', 'a stall', 'dns'),
-      result('failed', 'lines\r\n::error::of 50 %'),
-      result('passed', ''),
+      makeResult('inconclusive', 'a stall', 'dns'),
+      makeResult('failed', 'lines\r\n::error::of 50 %'),
+      makeResult('passed', ''),
     ];
-    expect(annotations([report('x', results)], at)).toEqual([
+    expect(buildGithubAnnotations([makeReport('x', results)], locateStep)).toEqual([
       '::error file=labs/x%2Cx%3Ay/lab.yaml,line=7,title=x%3A dr.source web::web, fulfils: it%0Apromised: 100 %25%0Aseen: lines%0D%0A::error::of 50 %25',
       '::warning file=labs/x%2Cx%3Ay/lab.yaml,line=7,title=x%3A dr.source dns::inconclusive: web, fulfils: it%0Apromised: 100 %25%0Aseen: a stall',
     ]);
@@ -32,25 +35,25 @@ describe('GitHub annotations', () => {
 
   it('annotates aborted and flaky labs, and each check only once across runs', () => {
     const runs = [
-      report('x', [result('failed', 'a')], { run: 1 }),
-      report('x', [result('failed', 'b')], { run: 2 }),
-      report('x', [result('passed', 'c')], { run: 3 }),
+      makeReport('x', [makeResult('failed', 'a')], { run: 1 }),
+      makeReport('x', [makeResult('failed', 'b')], { run: 2 }),
+      makeReport('x', [makeResult('passed', 'c')], { run: 3 }),
     ];
-    const early = report('y', [], { error: 'no engine' });
-    expect(annotations([...runs, early], () => undefined)).toEqual([
+    const early = makeReport('y', [], { error: 'no engine' });
+    expect(buildGithubAnnotations([...runs, early], () => undefined)).toEqual([
       expect.stringMatching(/^::error title=x%3A dr\.source web::.*seen: a$/),
       '::error title=y ended early::no engine',
       '::warning title=x is flaky::runs: failed, failed, passed',
     ]);
-    expect(annotations([report('z', [result('passed', '')])], at)).toEqual([]);
+    expect(buildGithubAnnotations([makeReport('z', [makeResult('passed', '')])], locateStep)).toEqual([]);
   });
 });
 
 describe('job summary', () => {
   it('has a row per lab and details of checks that did not pass', () => {
-    const text = summaryMarkdown([
-      report('x', [result('passed', ''), result('failed', 'nothing', 'dns')]),
-      report('y', [result('passed', '')]),
+    const text = formatMarkdownSummary([
+      makeReport('x', [makeResult('passed', ''), makeResult('failed', 'nothing', 'dns')]),
+      makeReport('y', [makeResult('passed', '')]),
     ]);
     expect(text).toContain('### 1 of 2 labs passed\n\n2 checks passed, 1 failed\n');
     expect(text).toContain('| ❌ | x | 1 / 2 | 1.50 s |  |');
@@ -60,17 +63,17 @@ describe('job summary', () => {
 
   it('escapes Markdown and HTML in node output', () => {
     const evil = '</details><script>alert(1)</script>\n# big | a [link](http://x) `code` **bold** @name \u202e ![i](j)';
-    const hostile = report('x', [result('failed', evil, evil)], { error: evil });
-    const text = summaryMarkdown([hostile]);
-    const own = text.replaceAll(/<\/?(?:details|summary|b|br)>/g, '');
-    expect(own).not.toMatch(/[<>[\]`@\u202e]|\*\*|\n# /);
+    const hostile = makeReport('x', [makeResult('failed', evil, evil)], { error: evil });
+    const text = formatMarkdownSummary([hostile]);
+    const withoutOwnTags = text.replaceAll(/<\/?(?:details|summary|b|br)>/g, '');
+    expect(withoutOwnTags).not.toMatch(/[<>[\]`@\u202e]|\*\*|\n# /);
     expect(text.match(/<\/details>/g)).toHaveLength(1);
     for (const row of text.split('\n').filter((line) => line.startsWith('|'))) expect(row.split('|')).toHaveLength(7);
   });
 
   it("stays within GitHub's size limit for a step", () => {
-    const many = Array.from({ length: 5000 }, (_, i) => result('failed', '<'.repeat(5000), `s${i}`));
-    const text = summaryMarkdown([report('x', many)]);
+    const failures = Array.from({ length: 5000 }, (_, i) => makeResult('failed', '<'.repeat(5000), `s${i}`));
+    const text = formatMarkdownSummary([makeReport('x', failures)]);
     expect(text).toContain('and 4900 more');
     expect(Buffer.byteLength(text)).toBeLessThan(1024 * 1024);
   });

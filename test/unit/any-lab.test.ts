@@ -2,52 +2,52 @@ import { readdirSync, readFileSync } from 'node:fs';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { parse, stringify } from 'yaml';
-import { linkBatch } from '../../src/fabric/wiring.ts';
-import { graphOf } from '../../src/graph/graph.ts';
-import { graphText } from '../../src/graph/text.ts';
+import { buildLinkBatch } from '../../src/fabric/wiring.ts';
+import { buildGraph } from '../../src/graph/graph.ts';
+import { renderGraphText } from '../../src/graph/text.ts';
 import { kernels } from '../../src/kernels/index.ts';
 import type { Diagnostic } from '../../src/lab/diagnostic.ts';
 import { formatDiagnostic } from '../../src/lab/diagnostic.ts';
-import { checkLab } from '../../src/lab/resolve.ts';
-import { labFile } from '../../src/lab/schema.ts';
-import { readSource } from '../../src/lab/source.ts';
-import { nodeFiles } from '../../src/layout/files.ts';
+import { resolveLab } from '../../src/lab/resolve.ts';
+import { labFileSchema } from '../../src/lab/schema.ts';
+import { parseLabSource } from '../../src/lab/source.ts';
+import { buildNodeFiles } from '../../src/layout/files.ts';
 import type { Lab } from '../../src/model/lab.ts';
 import { ok, type Result } from '../../src/result.ts';
-import { altered, shaped } from './lab-arbitrary.ts';
+import { arbitraryFromSchema, arbitraryMutation } from './lab-arbitrary.ts';
 
 /** The last entry of a truncated error list. It has no location. */
-const MORE = /^\d+ more mistakes?, not shown$/;
+const TRUNCATION_NOTICE = /^\d+ more mistakes?, not shown$/;
 
 /** Parses a lab file as if every file that it references existed. */
-function read(text: string): Result<Lab, readonly Diagnostic[]> {
-  const source = readSource('lab.yaml', Buffer.from(text));
-  return source.ok ? checkLab(source.value, () => ok({ bytes: Buffer.from('x\n'), mode: 0o644 })) : source;
+function parseLabText(text: string): Result<Lab, readonly Diagnostic[]> {
+  const source = parseLabSource('lab.yaml', Buffer.from(text));
+  return source.ok ? resolveLab(source.value, () => ok({ bytes: Buffer.from('x\n'), mode: 0o644 })) : source;
 }
 
 /**
  * Asserts that a lab file is either rejected with error locations or can be fully rendered. Returns whether it is
  * valid.
  */
-function holds(value: unknown): boolean {
+function checkInvariants(value: unknown): boolean {
   const text = stringify(value, { aliasDuplicateObjects: false });
-  const lab = read(text);
+  const lab = parseLabText(text);
   if (!lab.ok) {
     const lines = text.split('\n').length;
-    const mistakes = lab.error.filter((d) => !MORE.test(d.message));
-    expect(mistakes).not.toEqual([]);
-    for (const d of mistakes) {
-      expect(d.message).not.toBe('');
-      expect(d.place, formatDiagnostic(d)).toBeDefined();
-      expect(d.place?.line).toBeLessThanOrEqual(lines);
+    const diagnostics = lab.error.filter((diagnostic) => !TRUNCATION_NOTICE.test(diagnostic.message));
+    expect(diagnostics).not.toEqual([]);
+    for (const diagnostic of diagnostics) {
+      expect(diagnostic.message).not.toBe('');
+      expect(diagnostic.place, formatDiagnostic(diagnostic)).toBeDefined();
+      expect(diagnostic.place?.line).toBeLessThanOrEqual(lines);
     }
     return false;
   }
   for (const node of lab.value.nodes)
     for (const kernel of Object.values(kernels))
-      expect(Object.keys(nodeFiles(lab.value, node, kernel))).not.toEqual([]);
-  expect(linkBatch(lab.value, [], { bridges: true })).toBeDefined();
-  expect(graphText(graphOf(lab.value))).toContain(lab.value.name);
+      expect(Object.keys(buildNodeFiles(lab.value, node, kernel))).not.toEqual([]);
+  expect(buildLinkBatch(lab.value, [], { bridges: true })).toBeDefined();
+  expect(renderGraphText(buildGraph(lab.value))).toContain(lab.value.name);
   expect(JSON.parse(JSON.stringify(lab.value))).toEqual(lab.value);
   return true;
 }
@@ -60,21 +60,21 @@ const SEED = Number(process.env['LAB_SEED'] ?? 1);
 describe('lab file fuzzing', () => {
   it('renders a lab generated from the schema, or rejects it with error locations', () => {
     fc.assert(
-      fc.property(shaped(labFile), (value) => void holds(value)),
+      fc.property(arbitraryFromSchema(labFileSchema), (value) => void checkInvariants(value)),
       { numRuns: 100, seed: SEED },
     );
   });
 
   it('renders some mutated catalogue labs and rejects the rest with error locations', () => {
-    let right = 0;
+    let validCount = 0;
     const runs = 200;
     fc.assert(
-      fc.property(altered(fc.constantFrom(...catalogue), labFile), (value) => {
-        right += Number(holds(value));
+      fc.property(arbitraryMutation(fc.constantFrom(...catalogue), labFileSchema), (value) => {
+        validCount += Number(checkInvariants(value));
       }),
       { numRuns: runs, seed: SEED },
     );
-    expect(right).toBeGreaterThan(runs / 50);
-    expect(right).toBeLessThan(runs);
+    expect(validCount).toBeGreaterThan(runs / 50);
+    expect(validCount).toBeLessThan(runs);
   });
 });

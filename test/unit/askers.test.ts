@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import type { Testbed } from '../../src/checks/bed.ts';
 import type { Expectation } from '../../src/model/step.ts';
-import { expectationCheck } from '../../src/scenario/expect.ts';
-import { labOf, mistakesOf } from './lab.ts';
+import { buildExpectationCheck } from '../../src/scenario/expect.ts';
+import { collectLabErrors, labFromYaml } from './lab.ts';
 
 const yaml = (ops: string, step: string) => `lab: asked
 segments: { lan: 10.0.0.0/24 }
@@ -19,12 +19,12 @@ scenario:
 `;
 
 /** Observes a service whose requests go to `servers` in turn. Returns the observation and the client command. */
-async function looked(step: string, servers: readonly string[], ops = '', file = yaml(ops, step)) {
-  const lab = labOf(file);
+async function observeService(step: string, servers: readonly string[], ops = '', file = yaml(ops, step)) {
+  const lab = labFromYaml(file);
   const [first] = lab.scenario;
   const expectation = (first?.kind === 'check' ? first.expect : undefined) as Expectation;
   let command: readonly string[] = [];
-  const bed = {
+  const testbed = {
     lab,
     changes: { during: (_: unknown, __: unknown, work: () => unknown) => work() },
     run: async (_: string, argv: readonly string[]) => {
@@ -39,41 +39,46 @@ async function looked(step: string, servers: readonly string[], ops = '', file =
       }).join('\n');
     },
   } as unknown as Testbed;
-  const check = expectationCheck(lab, expectation, 'x');
-  return { ...(await check.look(bed)), promise: check.promise, command: command.join(' ') };
+  const check = buildExpectationCheck(lab, expectation, 'x');
+  return { ...(await check.look(testbed)), promise: check.promise, command: command.join(' ') };
 }
 
 describe('request sources', () => {
   it('expects datagrams from a fixed source port to reach a single real server', async () => {
-    const kept = '{ responds: log, from: one-port }';
-    expect(await looked(kept, ['rs1'])).toMatchObject({
+    const onePortStep = '{ responds: log, from: one-port }';
+    expect(await observeService(onePortStep, ['rs1'])).toMatchObject({
       ok: true,
       command: expect.stringContaining(' -o '),
       promise: expect.stringContaining('from one port, all of them by one real server'),
     });
-    expect(await looked(kept, ['rs1', 'rs2'])).toMatchObject({ ok: false });
-    expect(await looked(kept, ['rs1', 'rs2'], ', ops: true')).toMatchObject({ ok: true });
+    expect(await observeService(onePortStep, ['rs1', 'rs2'])).toMatchObject({ ok: false });
+    expect(await observeService(onePortStep, ['rs1', 'rs2'], ', ops: true')).toMatchObject({ ok: true });
   });
 
   it('uses the given number of client addresses', async () => {
-    const many = await looked('{ responds: web, from: 12 }', ['rs1', 'rs2']);
-    expect(many).toMatchObject({ ok: true, promise: expect.stringContaining('web answers 12 client addresses') });
-    expect(many.command.match(/ -s 10\.0\.0\.\d+/g)).toHaveLength(12);
-    expect(await looked('{ responds: web, from: 12, by: rs1 }', ['rs1', 'rs2'])).toMatchObject({ ok: false });
+    const observation = await observeService('{ responds: web, from: 12 }', ['rs1', 'rs2']);
+    expect(observation).toMatchObject({
+      ok: true,
+      promise: expect.stringContaining('web answers 12 client addresses'),
+    });
+    expect(observation.command.match(/ -s 10\.0\.0\.\d+/g)).toHaveLength(12);
+    expect(await observeService('{ responds: web, from: 12, by: rs1 }', ['rs1', 'rs2'])).toMatchObject({ ok: false });
   });
 
   it('explains that a real server received no connections because its weight is 0', async () => {
     const step = '{ responds: web, by: rs2 }';
-    const idle = yaml('', step).replaceAll('rs2: 1', 'rs2: 0');
-    expect((await looked(step, ['rs1'], '', idle)).seen).toMatch(
+    const zeroWeightLab = yaml('', step).replaceAll('rs2: 1', 'rs2: 0');
+    expect((await observeService(step, ['rs1'], '', zeroWeightLab)).seen).toMatch(
       /^rs1 ×6 of 6 asked; rs2 has weight 0 in the lab file/,
     );
-    expect((await looked(step, ['rs1'])).seen).toBe('rs1 ×6 of 6 asked');
+    expect((await observeService(step, ['rs1'])).seen).toBe('rs1 ×6 of 6 asked');
   });
 
   it.each([
     ['{ responds: web, from: one-port }', '"web" is no UDP service'],
     ['{ responds: web, from: 1 }', 'expected a whole number from 2 to 32, not 1'],
     ['{ unreachable: web, from: 2 }', '"from" belongs to responds'],
-  ])('rejects an invalid source: %s', (step, why) => expect(mistakesOf(yaml('', step)).join('\n')).toContain(why));
+  ])('rejects an invalid source: %s', (step, reason) =>
+    expect(collectLabErrors(yaml('', step)).join('\n')).toContain(reason),
+  );
 });

@@ -1,14 +1,14 @@
 import { describe, expect, it } from 'vitest';
 import type { Testbed } from '../../src/checks/bed.ts';
-import { bfdChecks } from '../../src/checks/routes.ts';
+import { buildBfdChecks } from '../../src/checks/routes.ts';
 import { readLab } from '../../src/lab/read.ts';
-import { nodeOf } from '../../src/model/lookup.ts';
-import { routing } from '../../src/nodes/frr-conf.ts';
+import { getNode } from '../../src/model/lookup.ts';
+import { buildRoutingConfig } from '../../src/nodes/frr-conf.ts';
 
 describe('BFD with BGP', () => {
-  const read = readLab('labs/dr-bgp/lab.yaml');
-  if (!read.ok) throw new Error('labs/dr-bgp is invalid');
-  const files = (node: string) => routing(read.value, nodeOf(read.value, node), 'addresses').files;
+  const parsed = readLab('labs/dr-bgp/lab.yaml');
+  if (!parsed.ok) throw new Error('labs/dr-bgp is invalid');
+  const files = (node: string) => buildRoutingConfig(parsed.value, getNode(parsed.value, node), 'addresses').files;
 
   it('configures static bfdd sessions on a director, so that bgpd does not recreate them', () => {
     const { '/etc/frr/bfdd.conf': bfdd, '/etc/frr/bgpd.conf': bgpd } = files('lb1');
@@ -23,18 +23,28 @@ describe('BFD with BGP', () => {
   });
 
   it("fails if a router's receive interval is longer than in the lab file", async () => {
-    const [domain] = read.value.bgp ?? [];
+    const [domain] = parsed.value.bgp ?? [];
     if (!domain) throw new Error('labs/dr-bgp has no BGP');
-    const of = (receive: number) => async () => {
-      const timers = { 'receive-interval': receive, 'remote-transmit-interval': 600, 'remote-detect-multiplier': 2 };
+    const fakeRun = (receiveIntervalMs: number) => async () => {
+      const timers = {
+        'receive-interval': receiveIntervalMs,
+        'remote-transmit-interval': 600,
+        'remote-detect-multiplier': 2,
+      };
       return JSON.stringify(['172.20.0.2', '172.20.0.6'].map((peer) => ({ peer, status: 'up', ...timers })));
     };
-    const look = (receive: number) =>
-      bfdChecks(read.value, domain)[0]?.look({ lab: read.value, run: of(receive) } as unknown as Testbed);
-    expect(await look(600)).toMatchObject({
+    const observeBfd = (receiveIntervalMs: number) =>
+      buildBfdChecks(parsed.value, domain)[0]?.look({
+        lab: parsed.value,
+        run: fakeRun(receiveIntervalMs),
+      } as unknown as Testbed);
+    expect(await observeBfd(600)).toMatchObject({
       ok: true,
       seen: 'lb1: every 600 ms, 2 misses; lb2: every 600 ms, 2 misses',
     });
-    expect(await look(2400)).toMatchObject({ ok: false, seen: expect.stringContaining('lb1: every 2.40 s, 2 misses') });
+    expect(await observeBfd(2400)).toMatchObject({
+      ok: false,
+      seen: expect.stringContaining('lb1: every 2.40 s, 2 misses'),
+    });
   });
 });

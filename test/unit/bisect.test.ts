@@ -3,10 +3,10 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { judgedBy, upTo } from '../../src/commands/bisect.ts';
-import { endOf, GitRepository } from '../../src/commands/git.ts';
+import { classifyCommit, truncateScenario } from '../../src/commands/bisect.ts';
+import { GitRepository, parseBisectOutcome } from '../../src/commands/git.ts';
 import type { CheckResult, Verdict } from '../../src/events.ts';
-import { runsOwn } from '../../src/plan/choose-kernels.ts';
+import { usesCustomBuild } from '../../src/plan/choose-kernels.ts';
 import { fnatLab } from './lab.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-git-'));
@@ -14,30 +14,34 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 const git = (...args: readonly string[]) =>
   execFileSync('git', ['-c', 'user.name=a', '-c', 'user.email=a@b', '-C', folder, ...args], { encoding: 'utf8' });
 
-const result = (id: string, verdict: Verdict) => ({ id, verdict, subject: 'web', actual: 'so' }) as CheckResult;
+const makeResult = (id: string, verdict: Verdict) => ({ id, verdict, subject: 'web', actual: 'so' }) as CheckResult;
 
 describe('commit classification', () => {
   it('is good if every instance of the check passed, and bad if any failed', () => {
-    expect(judgedBy({ results: [result('a', 'passed'), result('b', 'failed')] }, 'a').verdict).toBe('good');
-    expect(judgedBy({ results: [result('a', 'passed'), result('a', 'failed')] }, 'a')).toEqual({
+    expect(classifyCommit({ results: [makeResult('a', 'passed'), makeResult('b', 'failed')] }, 'a').verdict).toBe(
+      'good',
+    );
+    expect(classifyCommit({ results: [makeResult('a', 'passed'), makeResult('a', 'failed')] }, 'a')).toEqual({
       verdict: 'bad',
       why: 'web: so',
     });
   });
   it('skips a commit if the check was inconclusive or not reached', () => {
-    expect(judgedBy({ results: [result('a', 'passed'), result('a', 'inconclusive')] }, 'a')).toEqual({
+    expect(classifyCommit({ results: [makeResult('a', 'passed'), makeResult('a', 'inconclusive')] }, 'a')).toEqual({
       verdict: 'skip',
       why: 'a is inconclusive: so',
     });
-    expect(judgedBy({ results: [], error: 'lb did not come up\nand more' }, 'a')).toEqual({
+    expect(classifyCommit({ results: [], error: 'lb did not come up\nand more' }, 'a')).toEqual({
       verdict: 'skip',
       why: 'the lab did not come to a: lb did not come up',
     });
   });
   it('for `up`, is bad if the lab failed to start and skips on an environment error', () => {
-    expect(judgedBy({ results: [] }, 'up').verdict).toBe('good');
-    expect(judgedBy({ results: [], error: 'lb did not come up', errorKind: 'failed' }, 'up').verdict).toBe('bad');
-    expect(judgedBy({ results: [], error: 'the disk is full', errorKind: 'environment' }, 'up').verdict).toBe('skip');
+    expect(classifyCommit({ results: [] }, 'up').verdict).toBe('good');
+    expect(classifyCommit({ results: [], error: 'lb did not come up', errorKind: 'failed' }, 'up').verdict).toBe('bad');
+    expect(classifyCommit({ results: [], error: 'the disk is full', errorKind: 'environment' }, 'up').verdict).toBe(
+      'skip',
+    );
   });
 });
 
@@ -45,18 +49,18 @@ describe('lab used for bisecting', () => {
   const lab = fnatLab();
   it('stops after the last step that contains the check', () => {
     expect(lab.scenario.length).toBeGreaterThan(1);
-    expect(upTo(lab, 'fnat.source').scenario).toEqual(lab.scenario.slice(0, 1));
-    expect(upTo(lab, 'up').scenario).toEqual([]);
+    expect(truncateScenario(lab, 'fnat.source').scenario).toEqual(lab.scenario.slice(0, 1));
+    expect(truncateScenario(lab, 'up').scenario).toEqual([]);
   });
   it('rejects an unknown check', () => {
-    expect(() => upTo(lab, 'vrrp.mastr')).toThrow(
+    expect(() => truncateScenario(lab, 'vrrp.mastr')).toThrow(
       /no step of fnat-keepalived has check vrrp\.mastr; did you mean vrrp\.master\?/,
     );
   });
   it('detects a custom build even before it exists', () => {
-    expect(runsOwn(lab)).toBe(false);
-    expect(runsOwn({ ...lab, builds: { keepalived: '2.2.7' } })).toBe(false);
-    expect(runsOwn({ ...lab, builds: { keepalived: join(folder, 'not-yet') } })).toBe(true);
+    expect(usesCustomBuild(lab)).toBe(false);
+    expect(usesCustomBuild({ ...lab, builds: { keepalived: '2.2.7' } })).toBe(false);
+    expect(usesCustomBuild({ ...lab, builds: { keepalived: join(folder, 'not-yet') } })).toBe(true);
   });
 });
 
@@ -69,24 +73,24 @@ describe('Repository', () => {
       git('commit', '-q', '-m', `number ${i}`);
     }
     const repository = new GitRepository(folder);
-    let printed = repository.start('HEAD~7', 'main');
+    let output = repository.start('HEAD~7', 'main');
     const tried: string[] = [];
-    for (let end = endOf(printed); !end; end = endOf(printed)) {
+    for (let end = parseBisectOutcome(output); !end; end = parseBisectOutcome(output)) {
       const number = Number(/number (\d)$/.exec(repository.describe('HEAD'))?.[1]);
       tried.push(String(number));
       writeFileSync(join(folder, 'number'), 'changed by the build\n');
-      printed = repository.say(number === 4 ? 'skip' : number >= 6 ? 'bad' : 'good');
+      output = repository.say(number === 4 ? 'skip' : number >= 6 ? 'bad' : 'good');
     }
-    expect(repository.describe(endOf(printed)?.first ?? '')).toMatch(/ number 6$/);
+    expect(repository.describe(parseBisectOutcome(output)?.first ?? '')).toMatch(/ number 6$/);
     expect(tried).toContain('4');
     repository.reset();
     expect(git('rev-parse', '--abbrev-ref', 'HEAD')).toBe('main\n');
   });
   it('finishes when only skipped commits remain', () => {
     const repository = new GitRepository(folder);
-    let printed = repository.start('HEAD~3', 'main');
-    while (!endOf(printed)) printed = repository.say('skip');
-    expect(endOf(printed)).toEqual({ first: undefined });
+    let output = repository.start('HEAD~3', 'main');
+    while (!parseBisectOutcome(output)) output = repository.say('skip');
+    expect(parseBisectOutcome(output)).toEqual({ first: undefined });
     repository.reset();
   });
   it('rejects an unknown revision, uncommitted changes and a missing repository', () => {

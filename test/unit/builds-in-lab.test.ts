@@ -11,12 +11,12 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, it } from 'vitest';
-import { LACKS, NODE } from '../../src/engine/images.ts';
+import { LIBRARY_CHECK_FILES, NODE_IMAGE } from '../../src/engine/images.ts';
 import { formatDiagnostic } from '../../src/lab/diagnostic.ts';
 import { readLab } from '../../src/lab/read.ts';
 import type { Lab } from '../../src/model/lab.ts';
-import { imageOfNode } from '../../src/plan/choose-kernels.ts';
-import { keptLab } from '../../src/report/kept-lab.ts';
+import { getNodeImage } from '../../src/plan/choose-kernels.ts';
+import { redactLab } from '../../src/report/kept-lab.ts';
 
 const outside = realpathSync(mkdtempSync(join(tmpdir(), 'lvslab-builds-')));
 const folder = join(outside, 'lab');
@@ -35,7 +35,7 @@ afterEach(() => {
 });
 
 /** Reads a lab file that contains the given extra lines. */
-function read(lines: string, options = {}) {
+function readWith(lines: string, options = {}) {
   const file = join(folder, 'lab.yaml');
   writeFileSync(
     file,
@@ -53,82 +53,88 @@ services:
   return readLab(file, options);
 }
 
-function lab(lines: string, options = {}): Lab {
-  const result = read(lines, options);
+function labWith(lines: string, options = {}): Lab {
+  const result = readWith(lines, options);
   if (!result.ok) throw new Error(result.error.map(formatDiagnostic).join('\n'));
   return result.value;
 }
 
-function mistakes(lines: string): string {
-  const result = read(lines);
+function errorsWith(lines: string): string {
+  const result = readWith(lines);
   return result.ok ? '' : result.error.map(formatDiagnostic).join('\n');
 }
 
-const director = (of: Lab) => of.nodes.filter((n) => n.kind === 'director').map((n) => imageOfNode(of, n, 'qemu'))[0];
+const directorImage = (lab: Lab) =>
+  lab.nodes.filter((n) => n.kind === 'director').map((n) => getNodeImage(lab, n, 'qemu'))[0];
 
 describe('custom kernels and builds in a lab file', () => {
   it('runs the nodes under QEMU with the given kernel version', () => {
-    const one = lab('kernel: { qemu: 6.1 }');
-    expect(one.nodes.map((n) => n.kernel)).toEqual(['qemu', 'qemu', 'qemu']);
-    expect(director(one)).toEqual({ name: 'qemu', on: NODE, arguments: { KERNEL: '6.1' } });
-    expect(director(lab('kernel: { qemu: "5.10" }'))?.arguments).toEqual({ KERNEL: '5.10' });
-    expect(director(lab('kernel: qemu'))).toEqual({ name: 'qemu', on: NODE });
+    const lab = labWith('kernel: { qemu: 6.1 }');
+    expect(lab.nodes.map((n) => n.kernel)).toEqual(['qemu', 'qemu', 'qemu']);
+    expect(directorImage(lab)).toEqual({ name: 'qemu', on: NODE_IMAGE, arguments: { KERNEL: '6.1' } });
+    expect(directorImage(labWith('kernel: { qemu: "5.10" }'))?.arguments).toEqual({ KERNEL: '5.10' });
+    expect(directorImage(labWith('kernel: qemu'))).toEqual({ name: 'qemu', on: NODE_IMAGE });
   });
 
   it('applies a custom kernel folder and program to this lab only', () => {
-    const one = lab('kernel: { qemu: ./kernel }\nbuilds: { keepalived: ./keepalived }');
-    expect(director(one)).toEqual({
+    const lab = labWith('kernel: { qemu: ./kernel }\nbuilds: { keepalived: ./keepalived }');
+    expect(directorImage(lab)).toEqual({
       name: 'keepalived',
-      on: { name: 'qemu', on: NODE, arguments: { KERNEL: 'brought' }, brings: join(folder, 'kernel') },
+      on: { name: 'qemu', on: NODE_IMAGE, arguments: { KERNEL: 'brought' }, brings: join(folder, 'kernel') },
       brings: { keepalived: join(folder, 'keepalived') },
-      holds: LACKS,
+      holds: LIBRARY_CHECK_FILES,
     });
-    expect(director(lab('kernel: qemu'))).toEqual({ name: 'qemu', on: NODE });
-    expect(keptLab(one)).not.toHaveProperty('builds');
+    expect(directorImage(labWith('kernel: qemu'))).toEqual({ name: 'qemu', on: NODE_IMAGE });
+    expect(redactLab(lab)).not.toHaveProperty('builds');
   });
 
   it('lets the command line override them, even with the image default', () => {
     process.env['LAB_QEMU'] = '6.12';
     process.env['LAB_KEEPALIVED'] = '';
-    expect(director(lab('kernel: { qemu: 6.1 }\nbuilds: { keepalived: ./keepalived }'))).toEqual({
+    expect(directorImage(labWith('kernel: { qemu: 6.1 }\nbuilds: { keepalived: ./keepalived }'))).toEqual({
       name: 'qemu',
-      on: NODE,
+      on: NODE_IMAGE,
       arguments: { KERNEL: '6.12' },
     });
   });
 
   it('requires paths and symlink targets to be inside the lab folder', () => {
-    expect(mistakes('builds: { keepalived: ../secret }')).toMatch(
+    expect(errorsWith('builds: { keepalived: ../secret }')).toMatch(
       /:2:23 "..\/secret" is outside the lab's folder, at /,
     );
-    expect(mistakes('kernel: { qemu: ./leaky }')).toMatch(
+    expect(errorsWith('kernel: { qemu: ./leaky }')).toMatch(
       /has a link that leads outside the lab's folder, .*bzImage; /,
     );
-    expect(mistakes('builds: { frr: ./none }')).toContain('"./none" does not exist');
-    const one = lab('builds: { keepalived: ../secret }', { allowOutside: true });
-    expect(one.builds).toEqual({ keepalived: join(outside, 'secret') });
+    expect(errorsWith('builds: { frr: ./none }')).toContain('"./none" does not exist');
+    const lab = labWith('builds: { keepalived: ../secret }', { allowOutside: true });
+    expect(lab.builds).toEqual({ keepalived: join(outside, 'secret') });
   });
 
   it('rejects an invalid or oversized build and reports its location', () => {
-    expect(mistakes('kernel: { qemu: "5.9" }')).toContain(':2:17 no Debian release is known to carry kernel 5.9');
-    expect(mistakes('builds: { keepalived: /dev/null }')).toContain('is outside the lab');
-    expect(lab('builds: { keepalived: ./kernel }').builds).toEqual({ keepalived: join(folder, 'kernel') });
-    expect(mistakes('builds: { frr: ./keepalived }')).toContain(':2:16 "./keepalived" is a file, not a folder');
-    expect(mistakes('kernel: { qemu: ./keepalived }')).toContain(':2:17 "./keepalived" is a file, not a folder');
+    expect(errorsWith('kernel: { qemu: "5.9" }')).toContain(':2:17 no Debian release is known to carry kernel 5.9');
+    expect(errorsWith('builds: { keepalived: /dev/null }')).toContain('is outside the lab');
+    expect(labWith('builds: { keepalived: ./kernel }').builds).toEqual({ keepalived: join(folder, 'kernel') });
+    expect(errorsWith('builds: { frr: ./keepalived }')).toContain(':2:16 "./keepalived" is a file, not a folder');
+    expect(errorsWith('kernel: { qemu: ./keepalived }')).toContain(':2:17 "./keepalived" is a file, not a folder');
     writeFileSync(join(folder, 'kernel/large.ko'), '');
     truncateSync(join(folder, 'kernel/large.ko'), 5 * 1024 ** 3);
-    expect(mistakes('kernel: { qemu: ./kernel }')).toContain('"./kernel" has more than 4096 MB, the limit for a build');
+    expect(errorsWith('kernel: { qemu: ./kernel }')).toContain(
+      '"./kernel" has more than 4096 MB, the limit for a build',
+    );
     rmSync(join(folder, 'kernel/large.ko'));
   });
 
   it('accepts keepalived and FRR versions packaged by Debian', () => {
-    const one = lab('builds: { keepalived: 2.2.7, frr: "10.3" }');
-    expect(one.builds).toEqual({ keepalived: '2.2.7', frr: '10.3' });
-    expect(director(one)?.on).toMatchObject({ name: 'debian', arguments: { PROGRAM: 'keepalived', VERSION: '2.2.7' } });
+    const lab = labWith('builds: { keepalived: 2.2.7, frr: "10.3" }');
+    expect(lab.builds).toEqual({ keepalived: '2.2.7', frr: '10.3' });
+    expect(directorImage(lab)?.on).toMatchObject({
+      name: 'debian',
+      arguments: { PROGRAM: 'keepalived', VERSION: '2.2.7' },
+    });
   });
 
   it('rejects an unquoted version that YAML truncates as a number', () => {
-    expect(mistakes('builds: { frr: 10.10 }')).toContain('in quotation marks a version');
-    expect(mistakes('kernel: { qemu: 5.10 }')).toContain('"5.10" (in quotation marks)');
+    expect(errorsWith('builds: { frr: 10.10 }')).toContain('in quotation marks a version');
+    expect(errorsWith('kernel: { qemu: 5.10 }')).toContain('"5.10" (in quotation marks)');
   });
 });

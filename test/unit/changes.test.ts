@@ -1,30 +1,30 @@
 import { describe, expect, it } from 'vitest';
 import type { Engine, ExecOptions } from '../../src/engine/engine.ts';
 import { Failure } from '../../src/failure.ts';
-import { byCommand, notPutBack } from '../../src/plan/changes.ts';
+import { createCommandChange, createUndoFailure } from '../../src/plan/changes.ts';
 import { LabExecutor, type LabExecutorOptions } from '../../src/plan/hand.ts';
-import { lineOf, noted } from '../../src/plan/journal.ts';
+import { readJournal, serializeJournalEntry } from '../../src/plan/journal.ts';
 import type { RunningLab } from '../../src/plan/lab-state.ts';
 
 /** Creates a one-node lab with an in-memory journal and an ordered log of operations. */
-function bench(options: LabExecutorOptions = {}) {
+function createFixture(options: LabExecutorOptions = {}) {
   const journal: string[] = [];
   const done: string[] = [];
   const broken = new Set<string>();
   const run = new AbortController();
   const exec = async (container: string, command: readonly string[], { signal }: ExecOptions = {}) => {
     signal?.throwIfAborted();
-    const at = command.findIndex((w) => w.endsWith('/journal.sh'));
-    const [what, lines] = [at < 0 ? undefined : command[at + 1], command.slice(at + 2)];
-    const word = command.at(-1) ?? '';
-    if (what === 'add') {
+    const scriptIndex = command.findIndex((w) => w.endsWith('/journal.sh'));
+    const [operation, lines] = [scriptIndex < 0 ? undefined : command[scriptIndex + 1], command.slice(scriptIndex + 2)];
+    const lastArg = command.at(-1) ?? '';
+    if (operation === 'add') {
       journal.push(...lines.filter((l) => !journal.includes(l)));
       if (lines.length > 0) done.push('noted');
-    } else if (what === 'remove') {
+    } else if (operation === 'remove') {
       journal.splice(0, journal.length, ...journal.filter((l) => !lines.includes(l)));
       done.push('struck off');
-    } else done.push(`${container}: ${word}`);
-    const code = broken.has(word) ? 1 : 0;
+    } else done.push(`${container}: ${lastArg}`);
+    const code = broken.has(lastArg) ? 1 : 0;
     return { code, stdout: journal.join('\n'), stderr: code ? 'no way' : '' };
   };
   const running = {
@@ -32,102 +32,113 @@ function bench(options: LabExecutorOptions = {}) {
     fabric: { id: 'fabric' },
     nodes: new Map([['n', { id: 'node' }]]),
   } as unknown as RunningLab;
-  const hand = new LabExecutor({ exec } as unknown as Engine, running, run.signal, options);
-  return { journal, done, broken, run, hand };
+  const executor = new LabExecutor({ exec } as unknown as Engine, running, run.signal, options);
+  return { journal, done, broken, run, hand: executor };
 }
 
-const change = (name: string) => byCommand(`${name} done`, 'n', [`undo-${name}`]);
+const makeChange = (name: string) => createCommandChange(`${name} done`, 'n', [`undo-${name}`]);
 
 describe('changes to a running lab', () => {
   it('journals a change before applying it, then undoes it and removes the entry', async () => {
-    const { hand, done, journal } = bench();
-    const [a, b] = [change('a'), change('b')];
-    const make = async (steady: LabExecutor) => {
-      await steady.run('n', ['make']);
+    const { hand: executor, done, journal } = createFixture();
+    const [a, b] = [makeChange('a'), makeChange('b')];
+    const make = async (uninterruptible: LabExecutor) => {
+      await uninterruptible.run('n', ['make']);
     };
     const work = async () => {
-      expect((await noted(hand)).map(lineOf)).toEqual([lineOf(a.change), lineOf(b.change)]);
+      expect((await readJournal(executor)).map(serializeJournalEntry)).toEqual([
+        serializeJournalEntry(a.change),
+        serializeJournalEntry(b.change),
+      ]);
       done.push('work');
     };
-    await hand.changes.during([a, b], make, work);
+    await executor.changes.during([a, b], make, work);
     expect(done).toEqual(['noted', 'node: make', 'work', 'node: undo-b', 'node: undo-a', 'struck off']);
     expect(journal).toEqual([]);
-    expect(await hand.changes.undoAll()).toEqual([]);
+    expect(await executor.changes.undoAll()).toEqual([]);
   });
 
   it('undoes a change immediately if applying it fails', async () => {
-    const { hand, done, broken, journal } = bench();
+    const { hand: executor, done, broken, journal } = createFixture();
     broken.add('make');
-    await expect(hand.changes.make([change('a')], (steady) => steady.run('n', ['make']))).rejects.toThrow('no way');
+    await expect(
+      executor.changes.make([makeChange('a')], (uninterruptible) => uninterruptible.run('n', ['make'])),
+    ).rejects.toThrow('no way');
     expect(done.slice(-2)).toEqual(['node: undo-a', 'struck off']);
     expect(journal).toEqual([]);
   });
 
   it("keeps another invocation's change if reapplying it fails", async () => {
-    const { hand, done, broken, journal } = bench();
-    journal.push(lineOf(change('a').change));
+    const { hand: executor, done, broken, journal } = createFixture();
+    journal.push(serializeJournalEntry(makeChange('a').change));
     broken.add('make');
-    await expect(hand.changes.make([change('a')], (steady) => steady.run('n', ['make']))).rejects.toThrow('no way');
+    await expect(
+      executor.changes.make([makeChange('a')], (uninterruptible) => uninterruptible.run('n', ['make'])),
+    ).rejects.toThrow('no way');
     expect(done).not.toContain('node: undo-a');
-    expect(journal).toEqual([lineOf(change('a').change)]);
-    expect(await hand.changes.undoAll()).toEqual([]);
+    expect(journal).toEqual([serializeJournalEntry(makeChange('a').change)]);
+    expect(await executor.changes.undoAll()).toEqual([]);
     expect(done).not.toContain('node: undo-a');
   });
 
   it('finishes applying a change and undoes it when the run is aborted', async () => {
-    const { hand, done, run, journal } = bench();
-    const work = hand.changes.make([change('a')], async (steady) => {
+    const { hand: executor, done, run, journal } = createFixture();
+    const work = executor.changes.make([makeChange('a')], async (uninterruptible) => {
       run.abort(new Failure('interrupted', {}));
-      await steady.run('n', ['make']);
+      await uninterruptible.run('n', ['make']);
     });
     await work;
-    expect(hand.changes.standing).toEqual(['a done']);
-    await expect(hand.run('n', ['more'])).rejects.toThrow('interrupted');
-    expect(await hand.changes.undoAll()).toEqual([]);
+    expect(executor.changes.standing).toEqual(['a done']);
+    await expect(executor.run('n', ['more'])).rejects.toThrow('interrupted');
+    expect(await executor.changes.undoAll()).toEqual([]);
     expect(done).toEqual(['noted', 'node: make', 'node: undo-a', 'struck off']);
     expect(journal).toEqual([]);
-    await expect(hand.changes.make([change('b')], async () => undefined)).rejects.toThrow('interrupted');
+    await expect(executor.changes.make([makeChange('b')], async () => undefined)).rejects.toThrow('interrupted');
   });
 
   it('reports a failed undo, keeps it in the journal and undoes the other changes', async () => {
-    const { hand, broken, journal } = bench();
-    const [a, b, c] = [change('a'), change('b'), change('c')];
-    await hand.changes.make([a, b, c], async () => undefined);
+    const { hand: executor, broken, journal } = createFixture();
+    const [a, b, c] = [makeChange('a'), makeChange('b'), makeChange('c')];
+    await executor.changes.make([a, b, c], async () => undefined);
     broken.add('undo-b');
-    expect(await hand.changes.undoAll()).toEqual([
+    expect(await executor.changes.undoAll()).toEqual([
       expect.stringMatching(/^b done \(n: `undo-b` ended with 1: no way\)$/),
     ]);
-    expect(journal).toEqual([lineOf(b.change)]);
+    expect(journal).toEqual([serializeJournalEntry(b.change)]);
     broken.clear();
-    expect(await hand.changes.undoAll()).toEqual([]);
+    expect(await executor.changes.undoAll()).toEqual([]);
     expect(journal).toEqual([]);
   });
 
   it('abandons an undo that times out', async () => {
-    const { hand } = bench({ undoWithin: 20 });
+    const { hand: executor } = createFixture({ undoWithin: 20 });
     const stuck = {
-      ...change('a'),
-      undo: (late: LabExecutor) => new Promise((_, no) => late.signal.addEventListener('abort', no)),
+      ...makeChange('a'),
+      undo: (undoExecutor: LabExecutor) =>
+        new Promise((_, reject) => undoExecutor.signal.addEventListener('abort', reject)),
     };
-    await hand.changes.make([stuck], async () => undefined);
-    expect(await hand.changes.undoAll()).toEqual(['a done (a done could not be undone in time)']);
+    await executor.changes.make([stuck], async () => undefined);
+    expect(await executor.changes.undoAll()).toEqual(['a done (a done could not be undone in time)']);
   });
 
   it('skips the undo if the lab no longer exists', async () => {
     const gone = new AbortController();
-    const { hand, done } = bench({ gone: gone.signal });
-    await hand.changes.make([change('a')], async () => undefined);
+    const { hand: executor, done } = createFixture({ gone: gone.signal });
+    await executor.changes.make([makeChange('a')], async () => undefined);
     gone.abort();
-    expect(await hand.changes.undoAll()).toEqual([]);
+    expect(await executor.changes.undoAll()).toEqual([]);
     expect(done).toEqual(['noted']);
   });
 });
 
 describe('changes that could not be undone', () => {
   it('are appended to the original error, keeping its exit code', () => {
-    const left = ['cut:lb1 (no way)'];
-    expect(notPutBack('x', left)).toMatchObject({ exitCode: 3, message: 'not undone in x: cut:lb1 (no way)' });
-    expect(notPutBack('x', left, new Failure('interrupted', {}))).toMatchObject({
+    const remaining = ['cut:lb1 (no way)'];
+    expect(createUndoFailure('x', remaining)).toMatchObject({
+      exitCode: 3,
+      message: 'not undone in x: cut:lb1 (no way)',
+    });
+    expect(createUndoFailure('x', remaining, new Failure('interrupted', {}))).toMatchObject({
       exitCode: 130,
       message: 'interrupted; not undone in x: cut:lb1 (no way)',
       hint: '`lab heal x` undoes it; `lab fault x` lists it',

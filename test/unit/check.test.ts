@@ -6,56 +6,64 @@ import type { Observation } from '../../src/checks/observation.ts';
 import { MissedObservationError, ObservationError } from '../../src/plan/hand.ts';
 
 /** The number of captured packets. Late packets are read before the verdict is decided. */
-let packets = 0;
-const bed = {
+let packetCount = 0;
+const testbed = {
   signal: new AbortController().signal,
-  newestPacket: async () => ++packets,
+  newestPacket: async () => ++packetCount,
 } as Partial<Testbed> as Testbed;
 
 /** Runs a check whose polls return `outcomes` in order, repeating the last one. */
-async function judged(within: number, takes: number, seen: readonly (boolean | 'nothing' | 'late' | 'final')[]) {
+async function runScriptedCheck(
+  timeoutMs: number,
+  pollDurationMs: number,
+  outcomes: readonly (boolean | 'nothing' | 'late' | 'final')[],
+) {
   let looks = 0;
-  const look = async (): Promise<Observation> => {
-    const given = seen[Math.min(looks++, seen.length - 1)];
-    await delay(takes);
-    if (given === 'nothing') throw new ObservationError('the node is gone');
-    if (given === 'late') throw new MissedObservationError('the look took too long');
-    return { ok: given === true, seen: `look ${looks}`, ...(given === 'final' ? { final: true } : {}) };
+  const observe = async (): Promise<Observation> => {
+    const outcome = outcomes[Math.min(looks++, outcomes.length - 1)];
+    await delay(pollDurationMs);
+    if (outcome === 'nothing') throw new ObservationError('the node is gone');
+    if (outcome === 'late') throw new MissedObservationError('the look took too long');
+    return { ok: outcome === true, seen: `look ${looks}`, ...(outcome === 'final' ? { final: true } : {}) };
   };
-  const spec = { id: 'it', subject: 'web', promise: 'it holds', within, every: 10, look };
-  const { verdict, actual: words, stalled } = await runCheck(spec, bed, 'a step');
+  const spec = { id: 'it', subject: 'web', promise: 'it holds', within: timeoutMs, every: 10, look: observe };
+  const { verdict, actual: words, stalled } = await runCheck(spec, testbed, 'a step');
   return { verdict, words, looks, ...(stalled ? { stalled } : {}) };
 }
 
 describe('runCheck', () => {
   it('polls once when there is no timeout', async () => {
-    expect(await judged(0, 1, [false])).toEqual({ verdict: 'failed', words: 'look 1', looks: 1 });
+    expect(await runScriptedCheck(0, 1, [false])).toEqual({ verdict: 'failed', words: 'look 1', looks: 1 });
   });
   it('passes as soon as the expectation is met', async () => {
-    expect(await judged(60_000, 1, [false, 'nothing', true])).toEqual({ verdict: 'passed', words: 'look 3', looks: 3 });
+    expect(await runScriptedCheck(60_000, 1, [false, 'nothing', true])).toEqual({
+      verdict: 'passed',
+      words: 'look 3',
+      looks: 3,
+    });
   });
   it('polls again if a poll spans the deadline, because its result is stale', async () => {
-    expect(await judged(20, 40, [false, true])).toEqual({ verdict: 'passed', words: 'look 2', looks: 2 });
-    expect(await judged(20, 40, [false])).toEqual({ verdict: 'failed', words: 'look 2', looks: 2 });
+    expect(await runScriptedCheck(20, 40, [false, true])).toEqual({ verdict: 'passed', words: 'look 2', looks: 2 });
+    expect(await runScriptedCheck(20, 40, [false])).toEqual({ verdict: 'failed', words: 'look 2', looks: 2 });
   });
   it('considers all packets that arrived before the deadline', async () => {
-    packets = 0;
-    const look = async () => ({ ok: packets > 0, seen: `${packets} packets` });
-    const spec = { id: 'it', subject: 'web', promise: 'it holds', within: 20, every: 5, look };
-    expect(await runCheck(spec, bed, 'a step')).toMatchObject({ verdict: 'passed', actual: '1 packets' });
+    packetCount = 0;
+    const observe = async () => ({ ok: packetCount > 0, seen: `${packetCount} packets` });
+    const spec = { id: 'it', subject: 'web', promise: 'it holds', within: 20, every: 5, look: observe };
+    expect(await runCheck(spec, testbed, 'a step')).toMatchObject({ verdict: 'passed', actual: '1 packets' });
   });
   it('stops immediately on a final observation', async () => {
-    expect(await judged(60_000, 1, ['final'])).toEqual({ verdict: 'failed', words: 'look 1', looks: 1 });
+    expect(await runScriptedCheck(60_000, 1, ['final'])).toEqual({ verdict: 'failed', words: 'look 1', looks: 1 });
   });
   it('is inconclusive and stalled when observing takes too long', async () => {
-    expect(await judged(20, 1, [false, 'late'])).toMatchObject({
+    expect(await runScriptedCheck(20, 1, [false, 'late'])).toMatchObject({
       verdict: 'inconclusive',
       words: 'cannot be observed: the look took too long',
       stalled: true,
     });
   });
   it('is inconclusive when it cannot observe', async () => {
-    expect(await judged(20, 1, ['nothing'])).toMatchObject({
+    expect(await runScriptedCheck(20, 1, ['nothing'])).toMatchObject({
       verdict: 'inconclusive',
       words: 'cannot be observed: the node is gone',
     });

@@ -1,9 +1,9 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { checklistItems, checklistTable, coversOfLabs, withCounts } from '../checklist.ts';
+import { findCoveringSteps, readChecklistItems, renderChecklist, updateChecklistCounts } from '../checklist.ts';
 
-const items = checklistItems();
-const covers = coversOfLabs();
+const items = readChecklistItems();
+const covers = findCoveringSteps();
 
 describe('DPVS release checklist', () => {
   it('has 142 items with unique IDs', () =>
@@ -17,13 +17,15 @@ describe('DPVS release checklist', () => {
   it('counts only steps that produce results', () => expect(covers.filter((c) => c.checks === 0)).toEqual([]));
 
   it('does not mark a covered item as open', () => {
-    const shown = new Set(covers.flatMap((c) => c.covers));
-    expect(items.filter((i) => i.open !== undefined && shown.has(i.id))).toEqual([]);
+    const coveredIds = new Set(covers.flatMap((c) => c.covers));
+    expect(items.filter((i) => i.open !== undefined && coveredIds.has(i.id))).toEqual([]);
   });
 
   it('matches docs/dpvs-checklist.md (update with -u)', () =>
-    expect(checklistTable(items, covers)).toMatchFileSnapshot('../../docs/dpvs-checklist.md'));
+    expect(renderChecklist(items, covers)).toMatchFileSnapshot('../../docs/dpvs-checklist.md'));
 
   it('matches the counts in the README (update with -u)', () =>
-    expect(withCounts(readFileSync('README.md', 'utf8'), items, covers)).toMatchFileSnapshot('../../README.md'));
+    expect(updateChecklistCounts(readFileSync('README.md', 'utf8'), items, covers)).toMatchFileSnapshot(
+      '../../README.md',
+    ));
 });

@@ -7,7 +7,7 @@ import { parse } from 'yaml';
 import { z } from 'zod';
 import { readLab } from '../../src/lab/read.ts';
 import { parseShard } from '../../src/report/shards.ts';
-import { stepLines } from '../../src/scenario/step-lines.ts';
+import { findStepLines } from '../../src/scenario/step-lines.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-ci-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -24,7 +24,7 @@ const action = parse(readFileSync('action.yml', 'utf8')) as {
 const recipes = [...readFileSync('docs/ci.md', 'utf8').matchAll(/```yaml\n([\s\S]*?)```/g)].map((m) => m[1] ?? '');
 
 /** Runs a CI script with a stub `lab` that prints its arguments, one per line. */
-function argumentsOf(script: string, env: Readonly<Record<string, string>>): readonly string[] {
+function captureLabArgs(script: string, env: Readonly<Record<string, string>>): readonly string[] {
   mkdirSync(join(folder, 'bin'), { recursive: true });
   writeFileSync(join(folder, 'bin', 'lab'), '#!/bin/sh\nprintf "%s\\n" "$@"\n', { mode: 0o755 });
   const options = { env: { PATH: process.env['PATH'] ?? '', ...env }, encoding: 'utf8' } as const;
@@ -52,13 +52,13 @@ describe('action.yml', () => {
     [{ LABS: 'a\nb', ARGS: '--retries 2' }, ['test', 'a', 'b', '--report', 'report', '--retries', '2']],
     [{ LABS: '$(id) `id`;id' }, ['test', '$(id)', '`id`;id', '--report', 'report']],
   ])('passes the right arguments to lab for %j', (env, expected) => {
-    const given = { LABS: '', SHARD: '', ARGS: '', REPORT: 'report', ACTION: folder, ...env };
-    expect(argumentsOf(script, given)).toEqual(expected);
+    const inputs = { LABS: '', SHARD: '', ARGS: '', REPORT: 'report', ACTION: folder, ...env };
+    expect(captureLabArgs(script, inputs)).toEqual(expected);
   });
 });
 
 /** Strict schemas for a Kubernetes Indexed Job (batch/v1). */
-const container = z.strictObject({
+const containerSchema = z.strictObject({
   name: z.string().regex(/^[a-z0-9-]+$/),
   image: z.string(),
   restartPolicy: z.literal('Always').optional(),
@@ -75,7 +75,7 @@ const container = z.strictObject({
     .optional(),
   volumeMounts: z.array(z.strictObject({ name: z.string(), mountPath: z.string() })).optional(),
 });
-const job = z.strictObject({
+const jobSchema = z.strictObject({
   apiVersion: z.literal('batch/v1'),
   kind: z.literal('Job'),
   metadata: z.strictObject({ name: z.string().regex(/^[a-z0-9-]+$/) }),
@@ -87,8 +87,8 @@ const job = z.strictObject({
     template: z.strictObject({
       spec: z.strictObject({
         restartPolicy: z.enum(['Never', 'OnFailure']),
-        initContainers: z.array(container),
-        containers: z.array(container.omit({ restartPolicy: true })).min(1),
+        initContainers: z.array(containerSchema),
+        containers: z.array(containerSchema.omit({ restartPolicy: true })).min(1),
         volumes: z.array(
           z.strictObject({ name: z.string(), persistentVolumeClaim: z.strictObject({ claimName: z.string() }) }),
         ),
@@ -102,15 +102,15 @@ describe('docs/ci.md', () => {
     expect(recipes).toHaveLength(3);
     const [github, gitlab] = recipes.map((recipe) => parse(recipe));
     expect(github.jobs.test.strategy.matrix.shard).toEqual([1, 2, 3, 4]);
-    const given = github.jobs.test.steps[1].with;
-    for (const name of Object.keys(given)) expect(action.inputs).toHaveProperty(name);
-    expect(given.shard).toContain('{ matrix.shard }}/4');
+    const inputs = github.jobs.test.steps[1].with;
+    for (const name of Object.keys(inputs)) expect(action.inputs).toHaveProperty(name);
+    expect(inputs.shard).toContain('{ matrix.shard }}/4');
     expect(gitlab.labs.parallel).toBe(4);
     expect(gitlab.labs.script[0]).toContain('--shard "$CI_NODE_INDEX/$CI_NODE_TOTAL"');
   });
 
   it('has a Kubernetes Job that runs each shard exactly once', () => {
-    const { spec } = job.parse(parse(recipes[2] ?? ''));
+    const { spec } = jobSchema.parse(parse(recipes[2] ?? ''));
     const pod = spec.template.spec;
     const [test] = pod.containers;
     const volumes = pod.volumes.map((v) => v.name);
@@ -118,8 +118,8 @@ describe('docs/ci.md', () => {
     const script = (test?.args?.[0] ?? '').replaceAll('/opt/lvslab', folder);
     const env = Object.fromEntries(test?.env?.map(({ name, value }) => [name, value]) ?? []);
     const shards = Array.from({ length: spec.completions }, (_, index) => {
-      const called = argumentsOf(script, { ...env, JOB_COMPLETION_INDEX: String(index) });
-      return parseShard(called[called.indexOf('--shard') + 1] ?? '');
+      const args = captureLabArgs(script, { ...env, JOB_COMPLETION_INDEX: String(index) });
+      return parseShard(args[args.indexOf('--shard') + 1] ?? '');
     });
     expect(shards).toEqual([1, 2, 3, 4].map((index) => ({ index, of: 4 })));
   });
@@ -131,14 +131,17 @@ describe('step line numbers', () => {
     const lab = readLab(file);
     if (!lab.ok) throw new Error('the lab is invalid');
     const text = readFileSync(file, 'utf8').split('\n');
-    const lines = [...stepLines(file, lab.value).values()];
+    const lines = [...findStepLines(file, lab.value).values()];
     expect(lines.length).toBeGreaterThan(2);
     for (const line of lines) expect(text[line - 1]).toMatch(/^ {2}- /);
-    const bare = join(folder, 'lab.yaml');
-    writeFileSync(bare, readFileSync('labs/dr-one-arm/lab.yaml', 'utf8').replace(/^scenario:[\s\S]*/m, ''));
-    const read = readLab(bare);
-    if (!read.ok) throw new Error('the lab is invalid');
-    const [line] = stepLines(bare, read.value).values();
-    expect(readFileSync(bare, 'utf8').split('\n')[(line ?? 0) - 1]).toMatch(/^ {2}web: /);
+    const fileWithoutScenario = join(folder, 'lab.yaml');
+    writeFileSync(
+      fileWithoutScenario,
+      readFileSync('labs/dr-one-arm/lab.yaml', 'utf8').replace(/^scenario:[\s\S]*/m, ''),
+    );
+    const parsed = readLab(fileWithoutScenario);
+    if (!parsed.ok) throw new Error('the lab is invalid');
+    const [line] = findStepLines(fileWithoutScenario, parsed.value).values();
+    expect(readFileSync(fileWithoutScenario, 'utf8').split('\n')[(line ?? 0) - 1]).toMatch(/^ {2}web: /);
   });
 });

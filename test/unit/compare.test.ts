@@ -1,50 +1,57 @@
 import { describe, expect, it } from 'vitest';
 import type { CheckResult, Verdict } from '../../src/events.ts';
-import { compare } from '../../src/report/compare.ts';
-import { leastRankSum, rankSum } from '../../src/report/rank-sum.ts';
+import { compareReports } from '../../src/report/compare.ts';
+import { minRankSumPValue, rankSumPValue } from '../../src/report/rank-sum.ts';
 import type { Report } from '../../src/report/report-types.ts';
 
-const upTo = (n: number, from = 1) => Array.from({ length: n }, (_, i) => from + i);
+const sequence = (n: number, from = 1) => Array.from({ length: n }, (_, i) => from + i);
 
 describe('rank-sum test', () => {
   // Computed by hand: 2 of the 252 ways to choose 5 of 10 are this extreme, or 2 × (1 + 1) after one swap.
   it.each([
-    [upTo(5), upTo(5, 6), 2 / 252],
+    [sequence(5), sequence(5, 6), 2 / 252],
     [[1, 2, 3, 4, 6], [5, 7, 8, 9, 10], 4 / 252],
     [[1, 2], [3, 4], 2 / 6],
     [[7, 7, 7], [7, 7, 7], 1],
     [[1], [], 1],
   ])('computes the exact p-value for %j and %j', (a, b, p) => {
-    expect(rankSum(a, b)).toBeCloseTo(p, 12);
-    expect(rankSum(b, a)).toBeCloseTo(p, 12);
+    expect(rankSumPValue(a, b)).toBeCloseTo(p, 12);
+    expect(rankSumPValue(b, a)).toBeCloseTo(p, 12);
   });
 
   it('gives tied values the mean of their ranks', () => {
     // Ranks 1.5 1.5 3.5 | 3.5 5 6 give a sum of 6.5, against an expected 10.5. Four of the 20 combinations are as
     // extreme: {1,2,3}, {1,2,4}, {4,5,6}, {3,5,6}.
-    expect(rankSum([1, 1, 2], [2, 3, 4])).toBeCloseTo(4 / 20, 12);
+    expect(rankSumPValue([1, 1, 2], [2, 3, 4])).toBeCloseTo(4 / 20, 12);
   });
 
   it('closely approximates the exact p-value for large samples', () => {
-    const [a, b] = [upTo(30), upTo(30, 9)];
-    expect(Math.abs(rankSum(a, b) - rankSum(a, [...b, 20]))).toBeLessThan(0.02);
-    expect(rankSum(upTo(100), upTo(100))).toBe(1);
-    expect(rankSum(upTo(100), upTo(100, 60))).toBeLessThan(1e-6);
+    const [a, b] = [sequence(30), sequence(30, 9)];
+    expect(Math.abs(rankSumPValue(a, b) - rankSumPValue(a, [...b, 20]))).toBeLessThan(0.02);
+    expect(rankSumPValue(sequence(100), sequence(100))).toBe(1);
+    expect(rankSumPValue(sequence(100), sequence(100, 60))).toBeLessThan(1e-6);
   });
 
   it('has a minimum p-value set by the number of combinations', () => {
-    expect(leastRankSum(5, 5)).toBeCloseTo(2 / 252, 12);
-    expect(leastRankSum(1, 1)).toBe(1);
-    expect(rankSum(upTo(4), upTo(4, 5))).toBeCloseTo(leastRankSum(4, 4), 12);
+    expect(minRankSumPValue(5, 5)).toBeCloseTo(2 / 252, 12);
+    expect(minRankSumPValue(1, 1)).toBe(1);
+    expect(rankSumPValue(sequence(4), sequence(4, 5))).toBeCloseTo(minRankSumPValue(4, 4), 12);
   });
 });
 
-function result(verdict: Verdict, figures?: Record<string, number>): CheckResult {
-  const fixed = { id: 'fault.outage', subject: 'web', step: 'lb1 is killed', expected: 'little', evidence: [], ms: 1 };
-  return { ...fixed, verdict, actual: `it ${verdict}`, ...(figures ? { metrics: figures } : {}) };
+function makeResult(verdict: Verdict, figures?: Record<string, number>): CheckResult {
+  const defaults = {
+    id: 'fault.outage',
+    subject: 'web',
+    step: 'lb1 is killed',
+    expected: 'little',
+    evidence: [],
+    ms: 1,
+  };
+  return { ...defaults, verdict, actual: `it ${verdict}`, ...(figures ? { metrics: figures } : {}) };
 }
 
-function report(results: readonly CheckResult[], software = 'keepalived 2.2.7'): Report {
+function makeReport(results: readonly CheckResult[], software = 'keepalived 2.2.7'): Report {
   return {
     lab: 'vrrp',
     engine: { version: '20.10' },
@@ -54,8 +61,8 @@ function report(results: readonly CheckResult[], software = 'keepalived 2.2.7'):
   } as unknown as Report;
 }
 
-const outages = (all: readonly number[]) => [
-  report(all.map((outage) => result('passed', { outageMs: outage, maxLagMs: 5 }))),
+const outageReports = (outagesMs: readonly number[]) => [
+  makeReport(outagesMs.map((outage) => makeResult('passed', { outageMs: outage, maxLagMs: 5 }))),
 ];
 
 describe('report comparison', () => {
@@ -67,64 +74,80 @@ describe('report comparison', () => {
     ['skipped', 'inconclusive', 'other'],
     ['inconclusive', 'failed', 'worse'],
     ['failed', 'inconclusive', 'other'],
-  ] as const)('classifies a change from %s to %s as %s', (before, after, way) => {
-    const { changes, unchanged: same } = compare([report([result(before)])], [report([result(after)])], 25);
+  ] as const)('classifies a change from %s to %s as %s', (before, after, direction) => {
+    const { changes, unchanged: same } = compareReports(
+      [makeReport([makeResult(before)])],
+      [makeReport([makeResult(after)])],
+      25,
+    );
     expect(changes).toEqual([
-      expect.objectContaining({ kind: 'verdict', direction: way, before, after, actual: `it ${after}` }),
+      expect.objectContaining({ kind: 'verdict', direction, before, after, actual: `it ${after}` }),
     ]);
     expect(same).toBe(0);
   });
 
   it('treats a removed passing check as worse and a new one as better', () => {
-    const [none, one] = [[report([])], [report([result('passed')])]];
-    expect(compare(one, none, 25).changes).toMatchObject([{ direction: 'worse', before: 'passed', after: undefined }]);
-    expect(compare(none, one, 25).changes).toMatchObject([{ direction: 'better', before: undefined, after: 'passed' }]);
+    const [withoutCheck, withCheck] = [[makeReport([])], [makeReport([makeResult('passed')])]];
+    expect(compareReports(withCheck, withoutCheck, 25).changes).toMatchObject([
+      { direction: 'worse', before: 'passed', after: undefined },
+    ]);
+    expect(compareReports(withoutCheck, withCheck, 25).changes).toMatchObject([
+      { direction: 'better', before: undefined, after: 'passed' },
+    ]);
   });
 
   it('matches differently named copies of the same lab', () => {
-    const cell = (lab: string, verdict: Verdict): Report => ({ ...report([result(verdict)]), lab, file: 'vrrp' });
-    const { changes, unchanged: same } = compare([cell('vrrp-1', 'passed')], [cell('vrrp-2', 'failed')], 25);
+    const cell = (lab: string, verdict: Verdict): Report => ({
+      ...makeReport([makeResult(verdict)]),
+      lab,
+      file: 'vrrp',
+    });
+    const { changes, unchanged: same } = compareReports([cell('vrrp-1', 'passed')], [cell('vrrp-2', 'failed')], 25);
     expect([changes, same]).toEqual([
       [expect.objectContaining({ lab: 'vrrp-1', direction: 'worse', after: 'failed' })],
       0,
     ]);
     const matrix = [cell('vrrp-1', 'passed'), cell('vrrp-2', 'failed')];
-    expect(compare(matrix, matrix, 25)).toMatchObject({ changes: [], unchanged: 2 });
+    expect(compareReports(matrix, matrix, 25)).toMatchObject({ changes: [], unchanged: 2 });
   });
 
   it('reports a lab without results once, with the reason', () => {
-    const tested = report([result('passed'), { ...result('passed'), id: 'other' }]);
-    const ended = (more: Partial<Report>): Report => ({ ...report([]), ...more });
-    const now = (of: readonly Report[]) => compare([tested], of, 25);
+    const tested = makeReport([makeResult('passed'), { ...makeResult('passed'), id: 'other' }]);
+    const abortedReport = (overrides: Partial<Report>): Report => ({ ...makeReport([]), ...overrides });
+    const compareWith = (reports: readonly Report[]) => compareReports([tested], reports, 25);
     const change = { kind: 'lab', lab: 'vrrp', before: undefined };
-    expect(now([]).changes).toEqual([{ ...change, direction: 'other', after: 'not tested' }]);
-    expect(now([ended({ error: 'lb1 did not come up\nand more', errorKind: 'failed' })]).changes).toEqual([
-      { ...change, direction: 'worse', after: 'lb1 did not come up' },
-    ]);
-    expect(now([ended({ error: 'the disk is full', errorKind: 'environment' })]).changes).toEqual([
+    expect(compareWith([]).changes).toEqual([{ ...change, direction: 'other', after: 'not tested' }]);
+    expect(
+      compareWith([abortedReport({ error: 'lb1 did not come up\nand more', errorKind: 'failed' })]).changes,
+    ).toEqual([{ ...change, direction: 'worse', after: 'lb1 did not come up' }]);
+    expect(compareWith([abortedReport({ error: 'the disk is full', errorKind: 'environment' })]).changes).toEqual([
       { ...change, direction: 'other', after: 'the disk is full' },
     ]);
-    expect(compare([], [tested], 25).changes).toMatchObject([
+    expect(compareReports([], [tested], 25).changes).toMatchObject([
       { kind: 'lab', direction: 'other', before: 'not tested' },
     ]);
   });
 
   it('does not treat checks missed by an interrupted run as worse', () => {
-    const after = { ...report([{ ...result('passed'), id: 'first' }]), interrupted: true };
-    const before = report([{ ...result('passed'), id: 'first' }, result('passed')]);
-    expect(compare([before], [after], 25).changes).toMatchObject([
+    const after = { ...makeReport([{ ...makeResult('passed'), id: 'first' }]), interrupted: true };
+    const before = makeReport([{ ...makeResult('passed'), id: 'first' }, makeResult('passed')]);
+    expect(compareReports([before], [after], 25).changes).toMatchObject([
       { kind: 'verdict', direction: 'other', after: undefined },
     ]);
   });
 
   it('treats a check as failed if it failed in any run', () => {
-    const before = [report([result('passed')]), report([result('passed')])];
-    const after = [report([result('passed')]), report([result('failed')])];
-    expect(compare(before, after, 25).changes).toMatchObject([{ direction: 'worse', after: 'failed' }]);
+    const before = [makeReport([makeResult('passed')]), makeReport([makeResult('passed')])];
+    const after = [makeReport([makeResult('passed')]), makeReport([makeResult('failed')])];
+    expect(compareReports(before, after, 25).changes).toMatchObject([{ direction: 'worse', after: 'failed' }]);
   });
 
   it('reports a consistent outage change that exceeds the probe resolution', () => {
-    const { changes, metricsCompared: judged } = compare(outages(upTo(8, 3000)), outages(upTo(8, 3200)), 25);
+    const { changes, metricsCompared: judged } = compareReports(
+      outageReports(sequence(8, 3000)),
+      outageReports(sequence(8, 3200)),
+      25,
+    );
     expect(changes).toEqual([
       expect.objectContaining({
         kind: 'metric',
@@ -136,27 +159,29 @@ describe('report comparison', () => {
       }),
     ]);
     expect(judged).toBe(1);
-    expect(compare(outages(upTo(8, 3200)), outages(upTo(8, 3000)), 25).changes).toMatchObject([
-      { direction: 'better' },
-    ]);
+    expect(
+      compareReports(outageReports(sequence(8, 3200)), outageReports(sequence(8, 3000)), 25).changes,
+    ).toMatchObject([{ direction: 'better' }]);
   });
 
   it('ignores an outage change that is insignificant or below the probe resolution', () => {
-    expect(compare(outages([3000, 3400, 3100]), outages([3300, 3500, 3200]), 25)).toMatchObject({
+    expect(compareReports(outageReports([3000, 3400, 3100]), outageReports([3300, 3500, 3200]), 25)).toMatchObject({
       changes: [],
       unchanged: 1,
       metricsCompared: 0,
       metricsSkipped: 1,
     });
-    expect(compare(outages(upTo(8, 3000)), outages(upTo(8, 3020)), 25).changes).toEqual([]);
-    expect(compare(outages(upTo(8, 3000)), outages(upTo(8, 3000)), 25)).toMatchObject({
+    expect(compareReports(outageReports(sequence(8, 3000)), outageReports(sequence(8, 3020)), 25).changes).toEqual([]);
+    expect(compareReports(outageReports(sequence(8, 3000)), outageReports(sequence(8, 3000)), 25)).toMatchObject({
       changes: [],
       metricsCompared: 1,
     });
   });
 
   it('reports differences in the environment', () => {
-    const after = report([result('passed')], 'keepalived 2.3.3');
-    expect(compare([report([result('passed')])], [after], 25).setup).toEqual(['keepalived: 2.2.7, now 2.3.3']);
+    const after = makeReport([makeResult('passed')], 'keepalived 2.3.3');
+    expect(compareReports([makeReport([makeResult('passed')])], [after], 25).setup).toEqual([
+      'keepalived: 2.2.7, now 2.3.3',
+    ]);
   });
 });

@@ -3,18 +3,18 @@ import { parseFault } from '../../src/faults/parse.ts';
 import { kernels } from '../../src/kernels/index.ts';
 import { withContainers } from '../../src/lab/containers.ts';
 import { findLabFile, readLab } from '../../src/lab/read.ts';
-import { nodeFiles } from '../../src/layout/files.ts';
-import { nodeOf } from '../../src/model/lookup.ts';
+import { buildNodeFiles } from '../../src/layout/files.ts';
+import { getNode } from '../../src/model/lookup.ts';
 
-function lab(name: string) {
-  const read = readLab(findLabFile(name));
-  if (!read.ok) throw new Error(name);
-  return read.value;
+function loadCatalogueLab(name: string) {
+  const parsed = readLab(findLabFile(name));
+  if (!parsed.ok) throw new Error(name);
+  return parsed.value;
 }
 
 describe('custom container as a node', () => {
-  const placed = withContainers(lab('dr-one-arm'), { rs1: 'id' });
-  const files = nodeFiles(placed, nodeOf(placed, 'rs1'), kernels.host);
+  const customServerLab = withContainers(loadCatalogueLab('dr-one-arm'), { rs1: 'id' });
+  const files = buildNodeFiles(customServerLab, getNode(customServerLab, 'rs1'), kernels.host);
 
   it("gets lab interfaces alongside the engine's, and the VIP that its mode requires", () => {
     expect(files['/lab/ip.batch']).toContain('addr replace 192.168.100.2/24 dev lab0\n');
@@ -24,25 +24,31 @@ describe('custom container as a node', () => {
 
   it('gets no built-in servers, while other real servers keep theirs', () => {
     expect(files['/lab/services']).toBe('');
-    expect(nodeFiles(placed, nodeOf(placed, 'rs2'), kernels.host)['/lab/services']).toContain('nginx');
+    expect(buildNodeFiles(customServerLab, getNode(customServerLab, 'rs2'), kernels.host)['/lab/services']).toContain(
+      'nginx',
+    );
   });
 
   it('keeps its forwarding setting as a client, while built-in clients disable forwarding to drop late replies', () => {
-    const own = withContainers(lab('dr-one-arm'), { client: 'id' });
-    const sysctls = (of: typeof own) => nodeFiles(of, nodeOf(of, 'client'), kernels.host)['/lab/sysctl.conf'];
-    expect(sysctls(own)).not.toContain('ip_forward');
-    expect(sysctls(placed)).toContain('net.ipv4.ip_forward = 0\n');
+    const customClientLab = withContainers(loadCatalogueLab('dr-one-arm'), { client: 'id' });
+    const sysctls = (lab: typeof customClientLab) =>
+      buildNodeFiles(lab, getNode(lab, 'client'), kernels.host)['/lab/sysctl.conf'];
+    expect(sysctls(customClientLab)).not.toContain('ip_forward');
+    expect(sysctls(customServerLab)).toContain('net.ipv4.ip_forward = 0\n');
   });
 
   it('can only replace a node that needs nothing but networking', () => {
-    expect(() => withContainers(lab('dr-one-arm'), { lb: 'id' })).toThrow('it is a director');
-    expect(() => withContainers(lab('dr-one-arm'), { rs3: 'id' })).toThrow('no node "rs3"');
-    expect(() => withContainers(lab('dr-host-route'), { rs1: 'id' })).toThrow();
+    expect(() => withContainers(loadCatalogueLab('dr-one-arm'), { lb: 'id' })).toThrow('it is a director');
+    expect(() => withContainers(loadCatalogueLab('dr-one-arm'), { rs3: 'id' })).toThrow('no node "rs3"');
+    expect(() => withContainers(loadCatalogueLab('dr-host-route'), { rs1: 'id' })).toThrow();
   });
 
   it('rejects faults that target programs', () => {
-    expect(parseFault('kill:rs1', placed)).toMatchObject({ ok: true });
-    expect(parseFault('pause:rs1', placed)).toMatchObject({ ok: false, error: expect.stringContaining('of yours') });
-    expect(parseFault('stop:rs1/nginx', placed)).toMatchObject({ ok: false });
+    expect(parseFault('kill:rs1', customServerLab)).toMatchObject({ ok: true });
+    expect(parseFault('pause:rs1', customServerLab)).toMatchObject({
+      ok: false,
+      error: expect.stringContaining('of yours'),
+    });
+    expect(parseFault('stop:rs1/nginx', customServerLab)).toMatchObject({ ok: false });
   });
 });

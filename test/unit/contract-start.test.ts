@@ -2,11 +2,11 @@ import { expect, it } from 'vitest';
 import type { Testbed } from '../../src/checks/bed.ts';
 import type { CheckSpec } from '../../src/checks/check.ts';
 import type { StepContext } from '../../src/scenario/context.ts';
-import { contract } from '../../src/scenario/contract.ts';
-import { labOf } from './lab.ts';
+import { contractStepHandler } from '../../src/scenario/contract.ts';
+import { labFromYaml } from './lab.ts';
 
 it('a contract waits for routers to peer with the directors before checking routes', async () => {
-  const lab = labOf(`lab: x
+  const lab = labFromYaml(`lab: x
 segments: { net: 10.0.0.0/24, l1: 10.1.0.0/30, l2: 10.2.0.0/30, lan: 172.16.0.0/24 }
 nodes:
   c: { kind: client, net: 10.0.0.9, routes: { default: 10.0.0.1 } }
@@ -19,8 +19,8 @@ services:
 bgp:
   b: { on: [l1, l2], as: 64512, addresses: [web] }
 `);
-  let looks = 0;
-  const bed = {
+  let pollCount = 0;
+  const testbed = {
     lab,
     signal: new AbortController().signal,
     wire: { newest: 0 },
@@ -28,22 +28,22 @@ bgp:
     tryRun: async () => ({ code: 0, stdout: '' }),
     // The second director is late.
     run: async () => {
-      looks++;
-      const gateways = looks < 5 ? ['10.1.0.2'] : ['10.1.0.2', '10.2.0.2'];
+      pollCount++;
+      const gateways = pollCount < 5 ? ['10.1.0.2'] : ['10.1.0.2', '10.2.0.2'];
       return JSON.stringify([{ nexthops: gateways.map((gateway) => ({ gateway })) }]);
     },
   } as unknown as Testbed;
-  const seen: boolean[] = [];
-  const over = new Error('the first checks are enough');
+  const outcomes: boolean[] = [];
+  const stopError = new Error('the first checks are enough');
   const context = {
-    bed,
+    bed: testbed,
     wait: () => undefined,
     check: async (specs: readonly CheckSpec[]) => {
       const routes = specs.find((s) => s.id === 'bgp.nexthops');
-      if (routes) seen.push((await routes.look(bed)).ok);
-      throw over;
+      if (routes) outcomes.push((await routes.look(testbed)).ok);
+      throw stopError;
     },
   } as unknown as StepContext;
-  await expect(contract.run(context, { kind: 'contract', service: 'web' } as never)).rejects.toBe(over);
-  expect(seen).toEqual([true]);
+  await expect(contractStepHandler.run(context, { kind: 'contract', service: 'web' } as never)).rejects.toBe(stopError);
+  expect(outcomes).toEqual([true]);
 });

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, it, vi } from 'vitest';
 import { stringify } from 'yaml';
 import { main } from '../../src/cli.ts';
-import { verbs } from '../../src/commands/verbs.ts';
+import { cliCommands } from '../../src/commands/verbs.ts';
 import {
   DEPRECATIONS,
   describeAliasConflict,
@@ -13,9 +13,9 @@ import {
   upgradeEvent,
   upgradeReport,
 } from '../../src/deprecations.ts';
-import { readSource } from '../../src/lab/source.ts';
+import { parseLabSource } from '../../src/lab/source.ts';
 import { Lab } from '../../src/library/index.ts';
-import { complain, print, printJson } from '../../src/output/print.ts';
+import { print, printError, printJson } from '../../src/output/print.ts';
 import { readReports } from '../../src/report/read.ts';
 
 vi.mock('../../src/output/print.ts');
@@ -35,7 +35,7 @@ const splitPath = (path: string) => (path === '' ? [] : path.split('.'));
 const nest = (path: string, value: unknown) => splitPath(path).reduceRight((child, key) => ({ [key]: child }), value);
 
 function parseLab(value: unknown) {
-  const source = readSource('lab.yaml', Buffer.from(stringify(value)));
+  const source = parseLabSource('lab.yaml', Buffer.from(stringify(value)));
   if (!source.ok) throw new Error('invalid YAML');
   return source.value;
 }
@@ -43,7 +43,7 @@ function parseLab(value: unknown) {
 async function runCli(...args: string[]) {
   vi.clearAllMocks();
   const code = await main(args);
-  return { code, stdout: vi.mocked(print).mock.calls.join('\n'), stderr: vi.mocked(complain).mock.calls.join('\n') };
+  return { code, stdout: vi.mocked(print).mock.calls.join('\n'), stderr: vi.mocked(printError).mock.calls.join('\n') };
 }
 
 interface JsonSchema {
@@ -115,7 +115,7 @@ services:
 
 describe('deprecated arguments', () => {
   it.each(listCases('flag'))('lab %s %s is read as %s', async (name, oldName, newName) => {
-    const definition = verbs.find((v) => v.name === name);
+    const definition = cliCommands.find((v) => v.name === name);
     if (!definition || !('run' in definition)) throw new Error(`no command ${name}`);
     const run = vi.spyOn(definition, 'run').mockResolvedValue(0);
     const required = name === 'bisect' ? ['x', 'make', '--check=up', '--good=a', '--bad=b'] : [];
@@ -147,7 +147,7 @@ describe('deprecated arguments', () => {
 
   it('warns about the library option `start`, and rejects it next to its replacement', async () => {
     await expect(Lab.running('not-running', { start: 1 })).rejects.toThrow();
-    expect(complain).toHaveBeenCalledWith(`warning: ${describeDeprecation('start', 'startTimeoutMs')}`);
+    expect(printError).toHaveBeenCalledWith(`warning: ${describeDeprecation('start', 'startTimeoutMs')}`);
     await expect(Lab.running('not-running', { start: 1, startTimeoutMs: 1 })).rejects.toThrow('deprecated alias');
   });
 });

@@ -1,7 +1,7 @@
 import xterm from '@xterm/headless';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { CheckResult, Event, Verdict } from '../../src/events.ts';
-import { type DisplayOptions, displayOn } from '../../src/output/display.ts';
+import { createDisplay, type DisplayOptions } from '../../src/output/display.ts';
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ['setInterval', 'performance'] });
@@ -14,7 +14,7 @@ afterEach(() => {
 });
 
 /** Creates a stream backed by a terminal emulator, and a function that returns the lines above its cursor. */
-function terminal(isTTY = true) {
+function createFakeTerminal(isTTY = true) {
   const screen = new xterm.Terminal({ cols: 100, rows: 24, convertEol: true, allowProposedApi: true });
   const write = (chunk: string) => screen.write(chunk);
   return {
@@ -27,7 +27,7 @@ function terminal(isTTY = true) {
   };
 }
 
-function result(id: string, verdict: Verdict): CheckResult {
+function makeResult(id: string, verdict: Verdict): CheckResult {
   return { id, subject: 'web', step: 's', verdict, expected: 'much', actual: 'little', evidence: [], ms: 80 };
 }
 const EVENTS: readonly Event[] = [
@@ -35,46 +35,55 @@ const EVENTS: readonly Event[] = [
   { type: 'checking', lab: 'x', id: 'dr.source', subject: 'web', timeoutMs: 3000 },
   { type: 'checking', lab: 'x', id: 'traffic.errors', subject: 'web', timeoutMs: 0 },
 ];
-const FULL = ['       promised  much', '       seen      little'];
+const DETAIL_LINES = ['       promised  much', '       seen      little'];
 
-async function shown(given: DisplayOptions, isTTY = true) {
-  const { stream, shows } = terminal(isTTY);
-  const display = displayOn(stream, given);
+async function renderEvents(options: DisplayOptions, isTTY = true) {
+  const { stream, shows: visibleLines } = createFakeTerminal(isTTY);
+  const display = createDisplay(stream, options);
   for (const event of EVENTS) display.emit(event);
   vi.advanceTimersByTime(1500);
-  const running = await shows();
-  display.emit({ type: 'check', lab: 'x', result: result('dr.source', 'passed') });
-  const first = await shows();
-  display.emit({ type: 'check', lab: 'x', result: result('traffic.errors', 'failed') });
+  const running = await visibleLines();
+  display.emit({ type: 'check', lab: 'x', result: makeResult('dr.source', 'passed') });
+  const first = await visibleLines();
+  display.emit({ type: 'check', lab: 'x', result: makeResult('traffic.errors', 'failed') });
   display.close();
-  return { running, first, all: await shows() };
+  return { running, first, all: await visibleLines() };
 }
 
 it('shows running checks with elapsed time and timeout, then a line per result and details of failures', async () => {
-  const { running, first, all } = await shown({});
+  const { running, first, all } = await renderEvents({});
   expect(running).toEqual(['web works', '  · dr.source web 1.50 s of 3.00 s', '  · traffic.errors web 1.50 s']);
   expect(first).toEqual(['web works', '  pass dr.source web  80 ms', '  · traffic.errors web 1.50 s']);
-  expect(all).toEqual(['web works', '  pass dr.source web  80 ms', '  FAIL traffic.errors web  80 ms', ...FULL]);
+  expect(all).toEqual([
+    'web works',
+    '  pass dr.source web  80 ms',
+    '  FAIL traffic.errors web  80 ms',
+    ...DETAIL_LINES,
+  ]);
 });
 
 it.each([
   [{ verbose: true }, true],
   [{}, false],
-])('shows all details with %j (TTY: %s)', async (given, isTTY) => {
-  expect((await shown(given, isTTY)).all).toEqual([
+])('shows all details with %j (TTY: %s)', async (options, isTTY) => {
+  expect((await renderEvents(options, isTTY)).all).toEqual([
     'web works',
     '  pass dr.source web  80 ms',
-    ...FULL,
+    ...DETAIL_LINES,
     '  FAIL traffic.errors web  80 ms',
-    ...FULL,
+    ...DETAIL_LINES,
   ]);
 });
 
 it.each([true, false])('prints the reason for skipped checks once (TTY: %s)', async (isTTY) => {
-  const { stream, shows } = terminal(isTTY);
-  const display = displayOn(stream);
+  const { stream, shows: visibleLines } = createFakeTerminal(isTTY);
+  const display = createDisplay(stream);
   for (const id of ['dr.source', 'traffic.errors'])
-    display.emit({ type: 'check', lab: 'x', result: result(id, 'skipped') });
+    display.emit({ type: 'check', lab: 'x', result: makeResult(id, 'skipped') });
   display.close();
-  expect(await shows()).toEqual(['  skip dr.source web  80 ms', ...FULL, '  skip traffic.errors web  80 ms']);
+  expect(await visibleLines()).toEqual([
+    '  skip dr.source web  80 ms',
+    ...DETAIL_LINES,
+    '  skip traffic.errors web  80 ms',
+  ]);
 });

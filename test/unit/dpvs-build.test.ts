@@ -3,38 +3,43 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeEach, describe, expect, it } from 'vitest';
-import { exitCode } from '../../src/commands/test.ts';
-import { buildNamed, lookForBuild, PROGRAMS, whyNoBuild } from '../../src/drivers/dpvs/build.ts';
+import { getTestExitCode } from '../../src/commands/test.ts';
+import {
+  checkDpvsBuild,
+  DPVS_PROGRAMS,
+  getConfiguredDpvsBuild,
+  inspectDpvsBuild,
+} from '../../src/drivers/dpvs/build.ts';
 import { dpvs } from '../../src/drivers/dpvs/driver.ts';
-import { availableImages, drivers } from '../../src/drivers/index.ts';
+import { drivers, listAvailableImages } from '../../src/drivers/index.ts';
 import type { Engine } from '../../src/engine/engine.ts';
-import { imageTag, NODE } from '../../src/engine/images.ts';
+import { getImageTag, NODE_IMAGE } from '../../src/engine/images.ts';
 import type { Event } from '../../src/events.ts';
-import { EXIT } from '../../src/failure.ts';
+import { EXIT_CODES } from '../../src/failure.ts';
 import { readLab } from '../../src/lab/read.ts';
 import type { Lab } from '../../src/model/lab.ts';
-import { chooseKernels, imagesOf, UnsupportedLabError } from '../../src/plan/choose-kernels.ts';
-import { promisesOf } from '../../src/scenario/run.ts';
+import { chooseKernels, getLabImages, UnsupportedLabError } from '../../src/plan/choose-kernels.ts';
+import { declareStepChecks } from '../../src/scenario/run.ts';
 import { testLab } from '../../src/scenario/test-lab.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-dpvs-'));
 const build = join(folder, 'bin');
-const before = { LAB_DPVS: process.env['LAB_DPVS'], XDG_CACHE_HOME: process.env['XDG_CACHE_HOME'] };
+const originalEnv = { LAB_DPVS: process.env['LAB_DPVS'], XDG_CACHE_HOME: process.env['XDG_CACHE_HOME'] };
 process.env['XDG_CACHE_HOME'] = join(folder, 'cache');
 beforeEach(() => {
   process.env['LAB_DPVS'] = build;
   rmSync(folder, { recursive: true, force: true });
   mkdirSync(build, { recursive: true });
-  for (const program of PROGRAMS) writeFileSync(join(build, program), `the program ${program}`);
+  for (const program of DPVS_PROGRAMS) writeFileSync(join(build, program), `the program ${program}`);
 });
 afterAll(() => {
-  for (const [name, value] of Object.entries(before))
+  for (const [name, value] of Object.entries(originalEnv))
     if (value === undefined) delete process.env[name];
     else process.env[name] = value;
   rmSync(folder, { recursive: true, force: true });
 });
 
-function labOf(name: string): Lab {
+function loadDpvsLab(name: string): Lab {
   const lab = readLab(`labs/${name}/lab.yaml`, { driver: 'dpvs' });
   if (!lab.ok) throw new Error('the lab file is invalid');
   return lab.value;
@@ -42,17 +47,17 @@ function labOf(name: string): Lab {
 
 describe('DPVS build', () => {
   it('is complete when it has all programs that directors run', () => {
-    expect(PROGRAMS).toEqual(['dpvs', 'dpip', 'ipvsadm', 'keepalived']);
-    expect(whyNoBuild()).toBeUndefined();
+    expect(DPVS_PROGRAMS).toEqual(['dpvs', 'dpip', 'ipvsadm', 'keepalived']);
+    expect(checkDpvsBuild()).toBeUndefined();
     expect(dpvs.missing()).toBeUndefined();
   });
   it('is located through LAB_DPVS and defaults to /opt/dpvs/bin', () => {
-    expect(buildNamed()).toEqual({ kind: 'folder', folder: build });
+    expect(getConfiguredDpvsBuild()).toEqual({ kind: 'folder', folder: build });
     process.env['LAB_DPVS'] = '';
-    expect(buildNamed()).toEqual({ kind: 'folder', folder: '/opt/dpvs/bin' });
+    expect(getConfiguredDpvsBuild()).toEqual({ kind: 'folder', folder: '/opt/dpvs/bin' });
     delete process.env['LAB_DPVS'];
-    expect(buildNamed()).toEqual({ kind: 'folder', folder: '/opt/dpvs/bin' });
-    expect(whyNoBuild({ kind: 'folder', folder: join(folder, 'none') })).toBe(
+    expect(getConfiguredDpvsBuild()).toEqual({ kind: 'folder', folder: '/opt/dpvs/bin' });
+    expect(checkDpvsBuild({ kind: 'folder', folder: join(folder, 'none') })).toBe(
       `there is no build of DPVS: ${folder}/none is no folder; set LAB_DPVS or --dpvs to the bin folder of your own build, or to an image that has it`,
     );
   });
@@ -65,8 +70,8 @@ describe('DPVS build', () => {
         writeFileSync(build, '');
       },
     ],
-  ])('is unavailable if the folder %s', (_what, spoil) => {
-    spoil();
+  ])('is unavailable if the folder %s', (_what, breakBuild) => {
+    breakBuild();
     expect(dpvs.missing()).toBe(
       `there is no build of DPVS: LAB_DPVS or --dpvs names ${build}, which is no folder; set LAB_DPVS or --dpvs to the bin folder of your own build, or to an image that has it`,
     );
@@ -88,13 +93,13 @@ describe('DPVS build', () => {
 
 describe('DPVS director image', () => {
   it('is available only if there is a build', () => {
-    expect(availableImages().map((i) => i.name)).toEqual(['node', 'node', 'dpvs']);
+    expect(listAvailableImages().map((i) => i.name)).toEqual(['node', 'node', 'dpvs']);
     rmSync(join(build, 'dpvs'));
-    expect(availableImages().map((i) => i.name)).toEqual(['node', 'node']);
-    expect(availableImages([drivers.dpvs])).toEqual([NODE]);
+    expect(listAvailableImages().map((i) => i.name)).toEqual(['node', 'node']);
+    expect(listAvailableImages([drivers.dpvs])).toEqual([NODE_IMAGE]);
   });
   it('changes its tag only when the build changes', () => {
-    const tag = () => imageTag(dpvs.image());
+    const tag = () => getImageTag(dpvs.image());
     const first = tag();
     expect(first).toMatch(/^lvslab\/dpvs:[0-9a-f]{12}$/);
     expect(tag()).toBe(first);
@@ -103,7 +108,7 @@ describe('DPVS director image', () => {
     expect(changed).not.toBe(first);
     writeFileSync(join(build, 'libdpvs.so'), 'one more');
     expect(tag()).not.toBe(changed);
-    expect(imageTag(NODE)).not.toBe(imageTag({ ...NODE, brings: build }));
+    expect(getImageTag(NODE_IMAGE)).not.toBe(getImageTag({ ...NODE_IMAGE, brings: build }));
   });
 });
 
@@ -115,86 +120,92 @@ describe('DPVS build from an image', () => {
   });
 
   it('treats a value as an image unless it starts with /, . or ~, or exists on disk', () => {
-    expect(buildNamed()).toEqual({ kind: 'image', reference: 'mine/dpvs:1.10.2' });
+    expect(getConfiguredDpvsBuild()).toEqual({ kind: 'image', reference: 'mine/dpvs:1.10.2' });
     for (const path of ['./mine', '../mine', '~/mine', 'labs']) {
       process.env['LAB_DPVS'] = path;
-      expect(buildNamed().kind).toBe('folder');
+      expect(getConfiguredDpvsBuild().kind).toBe('folder');
     }
   });
   it('suggests a fix if the engine does not have the image', async () => {
-    await lookForBuild(engine(undefined));
+    await inspectDpvsBuild(engine(undefined));
     expect(dpvs.missing()).toBe(
       'there is no build of DPVS: LAB_DPVS or --dpvs names mine/dpvs:1.10.2, which is neither a folder here nor an image of the engine; load the image (docker load, docker pull), or name the bin folder of your own build',
     );
-    expect(availableImages([drivers.dpvs])).toEqual([NODE]);
+    expect(listAvailableImages([drivers.dpvs])).toEqual([NODE_IMAGE]);
   });
   it("searches the image's PATH and the usual build folders", async () => {
-    await lookForBuild(engine(image));
+    await inspectDpvsBuild(engine(image));
     expect(dpvs.missing()).toBeUndefined();
-    const { name, arguments: given } = dpvs.image();
+    const { name, arguments: buildArgs } = dpvs.image();
     expect(name).toBe('dpvs-from-image');
-    expect(given).toMatchObject({ GIVEN: 'mine/dpvs:1.10.2', ID: image.id, PROGRAMS: '/here:/dpvs/bin:/opt/dpvs/bin' });
-    expect(given?.['LIBRARIES']).toMatch(/^\/libs:\/usr\/local\/lib\/x86_64-linux-gnu:/);
-    await lookForBuild(engine({ ...image, env: {} }));
+    expect(buildArgs).toMatchObject({
+      GIVEN: 'mine/dpvs:1.10.2',
+      ID: image.id,
+      PROGRAMS: '/here:/dpvs/bin:/opt/dpvs/bin',
+    });
+    expect(buildArgs?.['LIBRARIES']).toMatch(/^\/libs:\/usr\/local\/lib\/x86_64-linux-gnu:/);
+    await inspectDpvsBuild(engine({ ...image, env: {} }));
     expect(dpvs.image().arguments?.['PROGRAMS']).toMatch(
       /^\/usr\/local\/sbin:.*:\/sbin:\/bin:\/dpvs\/bin:\/opt\/dpvs\/bin$/,
     );
   });
   it("changes the director image tag when the source image's ID changes", async () => {
-    await lookForBuild(engine(image));
-    const first = imageTag(dpvs.image());
+    await inspectDpvsBuild(engine(image));
+    const first = getImageTag(dpvs.image());
     expect(first).toMatch(/^lvslab\/dpvs-from-image:[0-9a-f]{12}$/);
-    await lookForBuild(engine({ ...image, id: `sha256:${'2'.repeat(64)}` }));
-    expect(imageTag(dpvs.image())).not.toBe(first);
+    await inspectDpvsBuild(engine({ ...image, id: `sha256:${'2'.repeat(64)}` }));
+    expect(getImageTag(dpvs.image())).not.toBe(first);
   });
   it('describes an image by name, digest and size, and a folder by its path', async () => {
-    await lookForBuild(engine(image));
+    await inspectDpvsBuild(engine(image));
     expect(dpvs.broughtFrom?.()).toBe('image mine/dpvs:1.10.2 of the engine (sha256:111111111111, 30 MB)');
     process.env['LAB_DPVS'] = build;
     expect(dpvs.broughtFrom?.()).toBe(`folder ${build}`);
   });
   it('does not call the engine for a folder', async () => {
     process.env['LAB_DPVS'] = build;
-    await lookForBuild({} as unknown as Engine);
+    await inspectDpvsBuild({} as unknown as Engine);
     expect(dpvs.missing()).toBeUndefined();
   });
 });
 
 /** Creates an engine that responds to capability probes and records their images, but cannot create containers. */
-function engineWith(works: (image: string, command: string) => boolean): { engine: Engine; tried: string[] } {
-  const tried: string[] = [];
+function createFakeEngine(works: (image: string, command: string) => boolean): { engine: Engine; tried: string[] } {
+  const probes: string[] = [];
   const engine = {
     info: async () => ({ id: 'none', kernel: '1.0', version: '1', apiVersion: '1', address: 'nowhere' }),
     hasImage: async () => true,
     list: async () => [],
     runOnce: async (image: string, command: readonly string[]) => {
-      tried.push(`${image} ${command.join(' ')}`);
+      probes.push(`${image} ${command.join(' ')}`);
       return works(image, command.join(' '))
         ? { code: 0, stdout: '1.0\nDPVS 1.10.2', stderr: '' }
         : { code: 1, stdout: '1.0\nit does not start', stderr: '' };
     },
   };
-  return { engine: engine as unknown as Engine, tried };
+  return { engine: engine as unknown as Engine, tried: probes };
 }
 
 describe('kernel selection with DPVS', () => {
   it('uses the host kernel for the director and guest kernels for tunnel real servers', async () => {
     // The engine's kernel runs DPVS, and has no modules for anything else.
-    const { engine, tried } = engineWith((image, command) => image.includes('/dpvs:') || command.includes('uml'));
-    const chosen = await chooseKernels(engine, labOf('tun-one-arm'));
+    const { engine, tried: probes } = createFakeEngine(
+      (image, command) => image.includes('/dpvs:') || command.includes('uml'),
+    );
+    const chosen = await chooseKernels(engine, loadDpvsLab('tun-one-arm'));
     expect(Object.fromEntries(chosen)).toEqual({ client: 'host', lb: 'host', gw: 'host', rs1: 'uml', rs2: 'uml' });
-    expect(tried.filter((t) => t.includes('/dpvs:'))).toHaveLength(1);
-    expect(tried.filter((t) => t.includes('/dpvs:')).join()).toContain('try-dpvs');
+    expect(probes.filter((t) => t.includes('/dpvs:'))).toHaveLength(1);
+    expect(probes.filter((t) => t.includes('/dpvs:')).join()).toContain('try-dpvs');
   });
   it('uses the host kernel if no node needs modules, without probing the default driver', async () => {
-    const { engine, tried } = engineWith((image) => image.includes('/dpvs:'));
-    const chosen = await chooseKernels(engine, labOf('dr-one-arm'));
+    const { engine, tried: probes } = createFakeEngine((image) => image.includes('/dpvs:'));
+    const chosen = await chooseKernels(engine, loadDpvsLab('dr-one-arm'));
     expect(new Set(chosen.values())).toEqual(new Set(['host']));
-    expect(tried.filter((t) => !t.includes('/dpvs:'))).toEqual([]);
+    expect(probes.filter((t) => !t.includes('/dpvs:'))).toEqual([]);
   });
   it("fails with DPVS's error if DPVS does not start", async () => {
-    const { engine } = engineWith(() => false);
-    const chosen = chooseKernels(engine, labOf('fnat-two-arm'));
+    const { engine } = createFakeEngine(() => false);
+    const chosen = chooseKernels(engine, loadDpvsLab('fnat-two-arm'));
     await expect(chosen).rejects.toThrow(UnsupportedLabError);
     await expect(chosen).rejects.toThrow(/it does not start/);
   });
@@ -204,14 +215,16 @@ describe('lab without a DPVS build', () => {
   beforeEach(() => rmSync(build, { recursive: true }));
 
   it('fails to resolve its images', () => {
-    expect(() => imagesOf(labOf('fnat-two-arm'))).toThrow(UnsupportedLabError);
-    expect(() => imagesOf(labOf('fnat-two-arm'))).toThrow(/driver dpvs is not available: there is no build of DPVS/);
+    expect(() => getLabImages(loadDpvsLab('fnat-two-arm'))).toThrow(UnsupportedLabError);
+    expect(() => getLabImages(loadDpvsLab('fnat-two-arm'))).toThrow(
+      /driver dpvs is not available: there is no build of DPVS/,
+    );
   });
 
   it('skips every check with a reason, without probing or creating anything', async () => {
-    const lab = labOf('fnat-keepalived');
+    const lab = loadDpvsLab('fnat-keepalived');
     // The fake engine has no other methods, so any unexpected call throws.
-    const { engine, tried } = engineWith(() => true);
+    const { engine, tried: probes } = createFakeEngine(() => true);
     const events: Event[] = [];
     const run = {
       lab,
@@ -223,17 +236,17 @@ describe('lab without a DPVS build', () => {
       bootDeadline: 1000,
     };
     const tested = await testLab(engine, run, (event) => events.push(event), new AbortController().signal);
-    const promised = lab.scenario.flatMap((step) => promisesOf(lab, step));
-    expect(promised.length).toBeGreaterThan(0);
-    expect(tested.report.counts).toEqual({ passed: 0, failed: 0, inconclusive: 0, skipped: promised.length });
+    const expectedChecks = lab.scenario.flatMap((step) => declareStepChecks(lab, step));
+    expect(expectedChecks.length).toBeGreaterThan(0);
+    expect(tested.report.counts).toEqual({ passed: 0, failed: 0, inconclusive: 0, skipped: expectedChecks.length });
     for (const { actual: seen } of tested.report.results)
       expect(seen).toBe(
         `driver dpvs is not available: there is no build of DPVS: LAB_DPVS or --dpvs names ${build}, which is no folder; set LAB_DPVS or --dpvs to the bin folder of your own build, or to an image that has it`,
       );
     expect(tested.failure).toBeInstanceOf(UnsupportedLabError);
     expect(tested.failure).toMatchObject({ reason: 'no-driver', hint: expect.stringContaining('lab doctor') });
-    expect(exitCode([tested])).toBe(EXIT.environment);
-    expect(tried).toEqual([]);
-    expect(events.filter((e) => e.type === 'check')).toHaveLength(promised.length);
+    expect(getTestExitCode([tested])).toBe(EXIT_CODES.environment);
+    expect(probes).toEqual([]);
+    expect(events.filter((e) => e.type === 'check')).toHaveLength(expectedChecks.length);
   });
 });

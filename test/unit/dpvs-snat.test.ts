@@ -1,20 +1,20 @@
 import { describe, expect, it } from 'vitest';
-import { setupCommands } from '../../src/drivers/dpvs/commands.ts';
+import { buildDpvsSetupCommands } from '../../src/drivers/dpvs/commands.ts';
 import { dpvs } from '../../src/drivers/dpvs/driver.ts';
 import { ipvs } from '../../src/drivers/ipvs/driver.ts';
-import { parseTable } from '../../src/drivers/ipvsadm.ts';
+import { parseIpvsadmTable } from '../../src/drivers/ipvsadm.ts';
 import { KEEPALIVED_CONF } from '../../src/drivers/keepalived-conf.ts';
 import { formatDiagnostic } from '../../src/lab/diagnostic.ts';
 import { readLab } from '../../src/lab/read.ts';
-import { checkLab } from '../../src/lab/resolve.ts';
-import { readSource } from '../../src/lab/source.ts';
+import { resolveLab } from '../../src/lab/resolve.ts';
+import { parseLabSource } from '../../src/lab/source.ts';
 import type { Lab } from '../../src/model/lab.ts';
-import { nodeOf } from '../../src/model/lookup.ts';
-import { promisesOf } from '../../src/scenario/run.ts';
-import { mistakesOf, NO_FILES } from './lab.ts';
+import { getNode } from '../../src/model/lookup.ts';
+import { declareStepChecks } from '../../src/scenario/run.ts';
+import { collectLabErrors, NO_FILES } from './lab.ts';
 
 /** A lab whose director, lb, has these SNAT rules. */
-function text(rules: string, driver = 'dpvs', more = ''): string {
+function labYaml(rules: string, driver = 'dpvs', extra = ''): string {
   return `lab: x
 driver: ${driver}
 segments: { lan: [192.168.100.0/24, "fd00:1::/64"], wan: [123.1.2.0/24, "fd00:2::/64"], dmz: 10.0.0.0/24 }
@@ -26,24 +26,24 @@ nodes:
   mute: { kind: host, wan: [123.1.2.81, "fd00:2::81"] }
 snat:
 ${rules}
-${more}`;
+${extra}`;
 }
 
-function written(rules: string, driver?: string): Lab {
-  const source = readSource('lab.yaml', Buffer.from(text(rules, driver)));
-  const lab = source.ok ? checkLab(source.value, NO_FILES) : source;
+function buildSnatLab(rules: string, driver?: string): Lab {
+  const source = parseLabSource('lab.yaml', Buffer.from(labYaml(rules, driver)));
+  const lab = source.ok ? resolveLab(source.value, NO_FILES) : source;
   if (!lab.ok) throw new Error(lab.error.map(formatDiagnostic).join('\n'));
   return lab.value;
 }
 
-const mistakesWith = (rules: string, driver?: string, more?: string) =>
-  mistakesOf(text(rules, driver, more)).join('\n');
-const lbOf = (lab: Lab) => nodeOf(lab, 'lb');
-const filesOf = (lab: Lab) => dpvs.director(lab, lbOf(lab)).files;
-const confOf = (lab: Lab) => String(filesOf(lab)[KEEPALIVED_CONF]);
-const commandsOf = (lab: Lab) =>
-  setupCommands(lab, lbOf(lab))
-    .map((words) => words.join(' '))
+const errorsWith = (rules: string, driver?: string, extra?: string) =>
+  collectLabErrors(labYaml(rules, driver, extra)).join('\n');
+const getLb = (lab: Lab) => getNode(lab, 'lb');
+const lbFiles = (lab: Lab) => dpvs.director(lab, getLb(lab)).files;
+const lbConf = (lab: Lab) => String(lbFiles(lab)[KEEPALIVED_CONF]);
+const ipvsadmLines = (lab: Lab) =>
+  buildDpvsSetupCommands(lab, getLb(lab))
+    .map((argv) => argv.join(' '))
     .filter((c) => c.startsWith('ipvsadm'));
 
 const RULE = 'from: 192.168.100.0/24, to: 123.1.2.3, out: wan';
@@ -55,16 +55,16 @@ describe('keepalived.conf for SNAT', () => {
   const lab = snat.value;
 
   it('has one match service per protocol, as in the tutorial, and merges duplicate rules', () => {
-    const service = (name: string, protocol: string, packets: string) => {
-      const [rule, word] = name.split('-');
-      const script = `/lab/scripts/snat.${rule}.${word}`;
+    const service = (name: string, protocol: string, matchLines: string) => {
+      const [rule, suffix] = name.split('-');
+      const script = `/lab/scripts/snat.${rule}.${suffix}`;
       return `virtual_server match ${name} {
     delay_loop 3
     protocol ${protocol}
     lb_algo rr
     lb_kind SNAT
     src-range 192.168.100.1-192.168.100.254
-${packets}    oif dpdk0
+${matchLines}    oif dpdk0
     alpha
     omega
     quorum 1
@@ -82,7 +82,7 @@ ${packets}    oif dpdk0
 }
 `;
     };
-    expect(confOf(lab)).toBe(`global_defs {
+    expect(lbConf(lab)).toBe(`global_defs {
     router_id lb
     script_user root
     enable_script_security
@@ -95,7 +95,7 @@ ${service('out1-tcp', 'TCP', '')}${service('out1-udp', 'UDP', '')}${service(
   });
 
   it("has a script per command, with the rule's address and protocol", () => {
-    const scripts = Object.entries(filesOf(lab)).filter(([path]) => path.startsWith('/lab/scripts/snat.pings'));
+    const scripts = Object.entries(lbFiles(lab)).filter(([path]) => path.startsWith('/lab/scripts/snat.pings'));
     expect(Object.fromEntries(scripts)).toEqual({
       '/lab/scripts/snat.pings.icmp.check.sh': '#!/usr/bin/dash\ntest ! -e /run/aside\n',
       '/lab/scripts/snat.pings.icmp.up.sh':
@@ -106,15 +106,15 @@ ${service('out1-tcp', 'TCP', '')}${service('out1-udp', 'UDP', '')}${service(
   });
 
   it('is loaded by keepalived, on a director without kernel addresses', () => {
-    const part = dpvs.director(lab, lbOf(lab));
+    const part = dpvs.director(lab, getLb(lab));
     expect(part.programs['keepalived']?.ready).toEqual(['/run/keepalived.pid', '/run/checkers.pid']);
-    expect(dpvs.stack(lab, lbOf(lab))).toMatchObject({ addresses: false });
-    expect(commandsOf(lab)).toEqual([]);
+    expect(dpvs.stack(lab, getLb(lab))).toMatchObject({ addresses: false });
+    expect(ipvsadmLines(lab)).toEqual([]);
   });
 
   it('omits keywords that the lab file does not set', () => {
-    const conf = confOf(
-      written(`  o: { ${RULE}, protocols: [tcp], health: { misc: "true", interval: 1s, inhibit: true } }`),
+    const conf = lbConf(
+      buildSnatLab(`  o: { ${RULE}, protocols: [tcp], health: { misc: "true", interval: 1s, inhibit: true } }`),
     );
     expect(conf).not.toMatch(/alpha|omega|quorum|dst-range|iif/);
     expect(conf).toContain('        weight 100\n        inhibit_on_failure\n        MISC_CHECK {\n');
@@ -124,43 +124,47 @@ ${service('out1-tcp', 'TCP', '')}${service('out1-udp', 'UDP', '')}${service(
 
 describe('DPVS SNAT rule', () => {
   it('uses ipvsadm when it has no health check, including ingress and destination matches', () => {
-    expect(commandsOf(written(`  o: { ${RULE}, protocols: [udp], in: lan, destination: 123.1.2.0/24 }`))).toEqual([
+    expect(
+      ipvsadmLines(buildSnatLab(`  o: { ${RULE}, protocols: [udp], in: lan, destination: 123.1.2.0/24 }`)),
+    ).toEqual([
       'ipvsadm -A -s rr -H proto=udp,src-range=192.168.100.1-192.168.100.254,dst-range=123.1.2.1-123.1.2.254,iif=dpdk0,oif=dpdk1',
       'ipvsadm -a -H proto=udp,src-range=192.168.100.1-192.168.100.254,dst-range=123.1.2.1-123.1.2.254,iif=dpdk0,oif=dpdk1 -r 123.1.2.3:0 -w 100 -J',
     ]);
   });
   it('uses ICMPv6 and a bracketed address for IPv6', () => {
-    const lab = written('  o: { from: "fd00:1::/64", to: "fd00:2::3", out: wan, protocols: [icmp] }');
-    expect(commandsOf(lab)).toEqual([
+    const lab = buildSnatLab('  o: { from: "fd00:1::/64", to: "fd00:2::3", out: wan, protocols: [icmp] }');
+    expect(ipvsadmLines(lab)).toEqual([
       'ipvsadm -A -s rr -H proto=icmpv6,src-range=fd00:1::1-fd00:1::ffff:ffff:ffff:fffe,oif=dpdk1',
       'ipvsadm -a -H proto=icmpv6,src-range=fd00:1::1-fd00:1::ffff:ffff:ffff:fffe,oif=dpdk1 -r [fd00:2::3]:0 -w 100 -J',
     ]);
   });
   it('matches the table printed by ipvsadm', () => {
-    const lab = written(`  o: { ${RULE}, protocols: [icmp, tcp], in: lan, destination: 10.0.0.0/24, outside: app }`);
+    const lab = buildSnatLab(
+      `  o: { ${RULE}, protocols: [icmp, tcp], in: lan, destination: 10.0.0.0/24, outside: app }`,
+    );
     const [rule] = lab.snat;
-    const { services } = parseTable(`IP Virtual Server version 1.10.2 (size=0)
+    const { services } = parseIpvsadmTable(`IP Virtual Server version 1.10.2 (size=0)
 MATCH icmp,from=192.168.100.1-192.168.100.254:0-0,to=10.0.0.1-10.0.0.254:0-0,iif=dpdk0,oif=dpdk1 rr
   -> 123.1.2.3:0                  SNAT    100    0          2
 MATCH tcp,from=192.168.100.1-192.168.100.254:0-0,to=10.0.0.1-10.0.0.254:0-0,iif=dpdk0,oif=dpdk1 rr
   -> 123.1.2.3:0                  SNAT    100    0          0
 `);
-    expect(rule && dpvs.showsSnat(lbOf(lab), rule)).toEqual(
-      services.map(({ address, scheduler, reals }) => ({
+    expect(rule && dpvs.showsSnat(getLb(lab), rule)).toEqual(
+      services.map(({ address, scheduler, reals: realServers }) => ({
         address,
         scheduler,
-        reals: reals.map((r) => ({ address: r.address, port: r.port, forward: r.forward, weight: r.weight })),
+        reals: realServers.map((r) => ({ address: r.address, port: r.port, forward: r.forward, weight: r.weight })),
       })),
     );
   });
   it('has table checks with DPVS but not with kernel LVS', () => {
-    const ids = (lab: Lab) => lab.scenario.flatMap((step) => promisesOf(lab, step)).map((p) => p.id);
-    expect(ids(written(`  o: { ${RULE} }`))).toEqual(expect.arrayContaining(['table.snat', 'table.services']));
-    expect(ids(written(`  o: { ${RULE} }`, 'ipvs')).filter((id) => id.startsWith('table'))).toEqual([]);
+    const ids = (lab: Lab) => lab.scenario.flatMap((step) => declareStepChecks(lab, step)).map((p) => p.id);
+    expect(ids(buildSnatLab(`  o: { ${RULE} }`))).toEqual(expect.arrayContaining(['table.snat', 'table.services']));
+    expect(ids(buildSnatLab(`  o: { ${RULE} }`, 'ipvs')).filter((id) => id.startsWith('table'))).toEqual([]);
   });
   it('uses tc with kernel LVS, including ingress and destination matches', () => {
-    const lab = written(`  o: { ${RULE}, protocols: [tcp], in: lan, destination: 123.1.2.0/24 }`, 'ipvs');
-    const { tc } = ipvs.director(lab, lbOf(lab));
+    const lab = buildSnatLab(`  o: { ${RULE}, protocols: [tcp], in: lan, destination: 123.1.2.0/24 }`, 'ipvs');
+    const { tc } = ipvs.director(lab, getLb(lab));
     expect(tc).toContain(
       'filter add dev eth1 egress prio 3 protocol ip flower indev eth0 src_ip 192.168.100.0/24 dst_ip 123.1.2.0/24 ip_proto tcp ct_state -trk action ct commit nat src addr 123.1.2.3 pipe action ok',
     );
@@ -225,16 +229,16 @@ describe('SNAT rule validation', () => {
       `  o: { ${RULE}, ${HEALTH} }\n  p: { ${RULE} }`,
       /rule "o" is for the same packets/,
     ],
-  ])('rejects %s', (_what, rules, words) => expect(mistakesWith(rules)).toMatch(words));
+  ])('rejects %s', (_what, rules, message) => expect(errorsWith(rules)).toMatch(message));
 
   it('accepts identical rules and rules for different packets', () => {
-    expect(mistakesWith(`  o: { ${RULE}, ${HEALTH} }\n  p: { ${RULE}, ${HEALTH} }`)).toBe('');
-    expect(mistakesWith(`  o: { ${RULE}, ${HEALTH} }\n  p: { ${RULE}, destination: 123.1.2.0/24 }`)).toBe('');
-    expect(mistakesWith(`  o: { ${RULE}, protocols: [tcp], ${HEALTH} }\n  p: { ${RULE}, protocols: [udp] }`)).toBe('');
+    expect(errorsWith(`  o: { ${RULE}, ${HEALTH} }\n  p: { ${RULE}, ${HEALTH} }`)).toBe('');
+    expect(errorsWith(`  o: { ${RULE}, ${HEALTH} }\n  p: { ${RULE}, destination: 123.1.2.0/24 }`)).toBe('');
+    expect(errorsWith(`  o: { ${RULE}, protocols: [tcp], ${HEALTH} }\n  p: { ${RULE}, protocols: [udp] }`)).toBe('');
   });
 
   it('rejects a health check with kernel LVS and points to it', () =>
-    expect(mistakesWith(`  o: { ${RULE},\n    ${HEALTH} }`, 'ipvs')).toMatch(
+    expect(errorsWith(`  o: { ${RULE},\n    ${HEALTH} }`, 'ipvs')).toMatch(
       /lab\.yaml:12:5 kernel LVS has no SNAT, so keepalived has no service to check/,
     ));
 });

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { explainStart } from '../../src/drivers/dpvs/start-failures.ts';
+import { explainDpvsStartFailure } from '../../src/drivers/dpvs/start-failures.ts';
 
 describe('DPVS startup failure explanations', () => {
   it.each([
@@ -34,7 +34,8 @@ describe('DPVS startup failure explanations', () => {
     ['dpvs: ended with status 132', /instructions that this CPU does not have/],
     ['init: addresses\ndpvs: ended with signal 11', /before its first line.*rte_srand/],
     ['dpvs: EAL: Detected CPU lcores: 2\ndpvs: ended with signal 11', /while it read dpvs\.conf/],
-  ])('%s', (output, expected) => expect(explainStart(output)).toMatch(expected));
+  ])('%s', (output, expected) => expect(explainDpvsStartFailure(output)).toMatch(expected));
 
-  it('gives none for an unknown failure', () => expect(explainStart('dpvs: ended with status 1')).toBeUndefined());
+  it('gives none for an unknown failure', () =>
+    expect(explainDpvsStartFailure('dpvs: ended with status 1')).toBeUndefined());
 });

@@ -1,27 +1,33 @@
 import { describe, expect, it } from 'vitest';
 import { ObservationError } from '../../src/cannot-observe.ts';
 import {
-  missedPorts,
-  parseAddresses,
-  parseConnections,
+  parseDpvsAddresses,
+  parseDpvsConnections,
+  parseDpvsRoutes,
   parseLips,
-  parseRoutes,
+  sumPortAllocationFailures,
 } from '../../src/drivers/dpvs/tables.ts';
-import { joinTable, parseReals, parseTable, readCounters, readLimits } from '../../src/drivers/ipvsadm.ts';
+import {
+  mergeTableDetails,
+  parseCounterColumns,
+  parseIpvsadmTable,
+  parseRealServerRows,
+  parseThresholdColumns,
+} from '../../src/drivers/ipvsadm.ts';
 
 // These outputs were recorded from DPVS 1.10.2, and tests substitute values as needed. Two lines were not recorded: the
 // IPv6 connection uses the endpoints from the table, and the IPv6 default route comes from `DPVS fullnat mode
 // management`.
 
-const HEAD = `IP Virtual Server version 1.10.2 (size=0)
+const HEADER = `IP Virtual Server version 1.10.2 (size=0)
 Prot LocalAddress:Port Scheduler Flags
   -> RemoteAddress:Port           Forward Weight ActiveConn InActConn
 `;
-const TABLE = `${HEAD}TCP  10.0.0.100:80 rr
+const TABLE = `${HEADER}TCP  10.0.0.100:80 rr
   -> 192.168.100.2:80             FullNat 1      0          2         
   -> 192.168.100.3:80             FullNat 1      0          2         
 `;
-const SNAT = `${HEAD}MATCH icmp,from=192.168.100.1-192.168.100.254:0-0,to=0.0.0.0-255.255.255.255:0-0,iif=dpdk0,oif=dpdk1 wlc
+const SNAT = `${HEADER}MATCH icmp,from=192.168.100.1-192.168.100.254:0-0,to=0.0.0.0-255.255.255.255:0-0,iif=dpdk0,oif=dpdk1 wlc
   -> 123.1.2.3:0                  SNAT    4      0          2         
 MATCH tcp,from=192.168.100.0-192.168.100.254:0-0,oif=dpdk1 rr
 MATCH udp,from=192.168.100.0-192.168.100.254:0-0,oif=dpdk1 wrr
@@ -42,12 +48,12 @@ TCP  10.0.0.100:80 rr
   -> 192.168.100.3:80             0          0          0          2         
 `;
 
-const servicesOf = (output: string) => parseTable(output).services;
+const parseServiceRows = (output: string) => parseIpvsadmTable(output).services;
 
 describe('DPVS ipvsadm -ln', () => {
   it('parses services and their real servers', () => {
-    const real = { port: 80, forward: 'FullNat', weight: 1, activeConnections: 0, inactiveConnections: 2 };
-    expect(servicesOf(TABLE)).toEqual([
+    const realServer = { port: 80, forward: 'FullNat', weight: 1, activeConnections: 0, inactiveConnections: 2 };
+    expect(parseServiceRows(TABLE)).toEqual([
       {
         protocol: 'tcp',
         address: '10.0.0.100',
@@ -55,8 +61,8 @@ describe('DPVS ipvsadm -ln', () => {
         scheduler: 'rr',
         flags: [],
         reals: [
-          { address: '192.168.100.2', ...real },
-          { address: '192.168.100.3', ...real },
+          { address: '192.168.100.2', ...realServer },
+          { address: '192.168.100.3', ...realServer },
         ],
       },
     ]);
@@ -64,7 +70,7 @@ describe('DPVS ipvsadm -ln', () => {
 
   it('parses IPv4, IPv6 and NAT64 services', () =>
     expect(
-      servicesOf(`${HEAD}TCP  10.0.96.202:443 rr
+      parseServiceRows(`${HEADER}TCP  10.0.96.202:443 rr
   -> 192.168.229.1:443            FullNat 100    0          0         
 TCP  [2001::201]:80 rr
   -> 192.168.229.1:80             FullNat 100    0          0         
@@ -76,7 +82,7 @@ TCP  [2001::201]:80 rr
     ]));
 
   it('parses SNAT match services, including one without servers', () =>
-    expect(servicesOf(SNAT)).toEqual([
+    expect(parseServiceRows(SNAT)).toEqual([
       expect.objectContaining({
         protocol: 'match',
         address: 'icmp,from=192.168.100.1-192.168.100.254:0-0,to=0.0.0.0-255.255.255.255:0-0,iif=dpdk0,oif=dpdk1',
@@ -100,16 +106,16 @@ TCP  [2001::201]:80 rr
     ]));
 
   it('parses persistence and the conhash key', () => {
-    const [first] = servicesOf(TABLE.replace('80 rr', '80 rr persistent 5'));
+    const [first] = parseServiceRows(TABLE.replace('80 rr', '80 rr persistent 5'));
     expect(first).toMatchObject({ scheduler: 'rr', persistence: 5, flags: [] });
     expect(first).not.toHaveProperty('mask');
-    const [hashed] = servicesOf(TABLE.replace('80 rr', '80 conhash sip'));
+    const [hashed] = parseServiceRows(TABLE.replace('80 rr', '80 conhash sip'));
     expect(hashed).toMatchObject({ scheduler: 'conhash', flags: ['sip'] });
     expect(hashed).not.toHaveProperty('persistence');
   });
 
   it('parses UDP services', () =>
-    expect(servicesOf(TABLE.replace('TCP  10.0.0.100:80', 'UDP  10.0.0.100:53'))).toMatchObject([
+    expect(parseServiceRows(TABLE.replace('TCP  10.0.0.100:80', 'UDP  10.0.0.100:53'))).toMatchObject([
       { protocol: 'udp', port: 53, reals: [{}, {}] },
     ]));
 
@@ -119,20 +125,20 @@ TCP  [2001::201]:80 rr
     ['connection count', TABLE.replace(/FullNat 1 .*/, 'FullNat 1'), /"" where a whole number/],
     ['timeout', TABLE.replace('80 rr', '80 rr persistent soon'), /"soon" where a whole number/],
   ])('throws on an invalid %s', (_what, output, expected) => {
-    expect(() => parseTable(output)).toThrow(ObservationError);
-    expect(() => parseTable(output)).toThrow(expected);
+    expect(() => parseIpvsadmTable(output)).toThrow(ObservationError);
+    expect(() => parseIpvsadmTable(output)).toThrow(expected);
   });
 
   it('returns no services for empty or header-only output', () => {
-    expect(servicesOf(HEAD)).toEqual([]);
-    expect(servicesOf('')).toEqual([]);
+    expect(parseServiceRows(HEADER)).toEqual([]);
+    expect(parseServiceRows('')).toEqual([]);
   });
 });
 
 describe('ipvsadm statistics and thresholds', () => {
   const counters = { connections: 2, inPackets: 12, outPackets: 8, inBytes: 668, outBytes: 784 };
-  const stats = parseReals(STATS, (words) => ({ stats: readCounters(words) }));
-  const limits = parseReals(THRESHOLDS, readLimits);
+  const stats = parseRealServerRows(STATS, (tokens) => ({ stats: parseCounterColumns(tokens) }));
+  const limits = parseRealServerRows(THRESHOLDS, parseThresholdColumns);
 
   it('parses real server counters and skips the service totals', () =>
     expect(stats).toEqual([[{ stats: counters }, { stats: counters }]]));
@@ -144,7 +150,7 @@ describe('ipvsadm statistics and thresholds', () => {
       ],
     ]));
   it('merges them into the table', () =>
-    expect(joinTable(parseTable(TABLE), [stats, limits]).services).toMatchObject([
+    expect(mergeTableDetails(parseIpvsadmTable(TABLE), [stats, limits]).services).toMatchObject([
       {
         address: '10.0.0.100',
         reals: [
@@ -154,7 +160,7 @@ describe('ipvsadm statistics and thresholds', () => {
       },
     ]));
   it('merges them into SNAT services, including one without servers', () => {
-    const list = parseReals(
+    const list = parseRealServerRows(
       `Prot LocalAddress:Port               Conns   InPkts  OutPkts  InBytes OutBytes
   -> RemoteAddress:Port
 MATCH icmp,from=192.168.100.1-192.168.100.254:0-0,to=0.0.0.0-255.255.255.255:0-0,iif=dpdk0,oif=dpdk1        2        4        4      336      336
@@ -163,25 +169,28 @@ MATCH tcp,from=192.168.100.0-192.168.100.254:0-0,oif=dpdk1        0        0    
 MATCH udp,from=192.168.100.0-192.168.100.254:0-0,oif=dpdk1        2        2        2      118       62
   -> 123.1.2.3:0                         2        2        2      118       62
 `,
-      (words) => ({ stats: readCounters(words) }),
+      (tokens) => ({ stats: parseCounterColumns(tokens) }),
     );
-    const joined = joinTable(parseTable(SNAT), [list]).services;
+    const joined = mergeTableDetails(parseIpvsadmTable(SNAT), [list]).services;
     expect(joined.map((s) => s.reals.map((r) => r.stats?.inBytes))).toEqual([[336], [], [118]]);
   });
   it('omits them if the table changed between commands', () => {
-    const [service] = joinTable(parseTable(TABLE.replace(/ {2}-> 192\.168\.100\.3.*\n/, '')), [stats, limits]).services;
+    const [service] = mergeTableDetails(parseIpvsadmTable(TABLE.replace(/ {2}-> 192\.168\.100\.3.*\n/, '')), [
+      stats,
+      limits,
+    ]).services;
     expect(service?.reals).toHaveLength(1);
     expect(service?.reals[0]).not.toHaveProperty('stats');
     expect(service?.reals[0]).not.toHaveProperty('upper');
   });
   it('throws on a non-numeric value', () =>
-    expect(() => parseReals(STATS.replace('668', '668K'), readCounters)).toThrow(ObservationError));
+    expect(() => parseRealServerRows(STATS.replace('668', '668K'), parseCounterColumns)).toThrow(ObservationError));
 });
 
 describe('DPVS ipvsadm -lnc', () => {
   it('parses the client and VIP of connections for every core and protocol', () =>
     expect(
-      parseConnections(`[1]tcp 7s     TIME_WAIT   10.0.0.48:38094    10.0.0.100:80      192.168.100.200:1026 192.168.100.3:80
+      parseDpvsConnections(`[1]tcp 7s     TIME_WAIT   10.0.0.48:38094    10.0.0.100:80      192.168.100.200:1026 192.168.100.3:80
 [12]udp 300s   NORMAL      [2001::48]:40001   [2001::201]:53     [2407::201]:1025   [2407::1]:53
 [1]icmp 300s   ICMP_NORMAL 203.0.113.80:8     123.1.2.3:777      203.0.113.80:8     10.1.1.2:777
 `),
@@ -191,9 +200,11 @@ describe('DPVS ipvsadm -lnc', () => {
       { client: '203.0.113.80', clientPort: 8, address: '123.1.2.3', port: 777 },
     ]));
   it('ignores headers and empty lines', () =>
-    expect(parseConnections('\nIPVS connection entries\npro expire state source virtual destination\n')).toEqual([]));
+    expect(parseDpvsConnections('\nIPVS connection entries\npro expire state source virtual destination\n')).toEqual(
+      [],
+    ));
   it('throws on an invalid endpoint', () =>
-    expect(() => parseConnections('[1]tcp 7s TIME_WAIT here there')).toThrow(ObservationError));
+    expect(() => parseDpvsConnections('[1]tcp 7s TIME_WAIT here there')).toThrow(ObservationError));
 });
 
 describe('ipvsadm -G', () => {
@@ -219,7 +230,7 @@ describe('ipvsadm -G', () => {
 });
 
 describe('dpip -s addr show', () => {
-  const shown = `inet 10.0.0.100/32 scope global dpdk1
+  const output = `inet 10.0.0.100/32 scope global dpdk1
      valid_lft forever preferred_lft forever
 inet6 fe80::a037:6eff:fe29:ab1a/64 scope link dpdk0
      valid_lft forever preferred_lft forever
@@ -231,7 +242,7 @@ inet 192.168.100.200/32 scope global dpdk0
      valid_lft forever preferred_lft forever sa_used 4 sa_free 1032172 sa_miss 0
 `;
   it('parses addresses and their ports, except link-local addresses', () =>
-    expect(parseAddresses(shown)).toEqual([
+    expect(parseDpvsAddresses(output)).toEqual([
       { port: 'dpdk1', address: '10.0.0.100/32' },
       { port: 'dpdk1', address: '2001::201/128' },
       { port: 'gre1', address: '10.1.1.1/30' },
@@ -240,26 +251,30 @@ inet 192.168.100.200/32 scope global dpdk0
   it('sums port allocation failures over all LIPs', () => {
     const second =
       '192.168.100.201/32 scope global dpdk0\n     valid_lft forever preferred_lft forever sa_used 1 sa_free 0 sa_miss';
-    expect(missedPorts(parseAddresses(shown))).toBe(0);
-    expect(missedPorts(parseAddresses(`${shown.replace('sa_miss 0', 'sa_miss 3')}inet ${second} 4\n`))).toBe(7);
+    expect(sumPortAllocationFailures(parseDpvsAddresses(output))).toBe(0);
+    expect(
+      sumPortAllocationFailures(parseDpvsAddresses(`${output.replace('sa_miss 0', 'sa_miss 3')}inet ${second} 4\n`)),
+    ).toBe(7);
   });
   it('throws instead of returning 0 when no address has a counter', () => {
-    expect(() => missedPorts(parseAddresses(shown.replace(/ sa_used.*/, '')))).toThrow(ObservationError);
-    expect(() => missedPorts(parseAddresses(''))).toThrow(/no LIP/);
+    expect(() => sumPortAllocationFailures(parseDpvsAddresses(output.replace(/ sa_used.*/, '')))).toThrow(
+      ObservationError,
+    );
+    expect(() => sumPortAllocationFailures(parseDpvsAddresses(''))).toThrow(/no LIP/);
   });
   it("does not attribute one address's counter to another", () => {
-    const link = 'inet6 fe80::1/64 scope link dpdk0\n     valid_lft forever preferred_lft forever sa_miss 9\n';
-    const [address] = parseAddresses(`inet 10.0.0.100/32 scope global dpdk1\n     valid_lft forever\n${link}`);
+    const linkLocal = 'inet6 fe80::1/64 scope link dpdk0\n     valid_lft forever preferred_lft forever sa_miss 9\n';
+    const [address] = parseDpvsAddresses(`inet 10.0.0.100/32 scope global dpdk1\n     valid_lft forever\n${linkLocal}`);
     expect(address).toEqual({ port: 'dpdk1', address: '10.0.0.100/32' });
   });
   it('ignores unrecognized lines', () =>
-    expect(parseAddresses('dpip: not exist\ninet\ninet 10.0.0.1/32\n')).toEqual([]));
+    expect(parseDpvsAddresses('dpip: not exist\ninet\ninet 10.0.0.1/32\n')).toEqual([]));
 });
 
 describe('dpip route show', () => {
   it('parses network, gateway, tunnel and default routes', () =>
     expect(
-      parseRoutes(`inet 10.1.1.1/32 via 0.0.0.0 src 0.0.0.0 dev gre1 mtu 1476 tos 0 scope host metric 0 proto auto 
+      parseDpvsRoutes(`inet 10.1.1.1/32 via 0.0.0.0 src 0.0.0.0 dev gre1 mtu 1476 tos 0 scope host metric 0 proto auto 
 inet 123.1.2.3/32 via 0.0.0.0 src 0.0.0.0 dev dpdk0 mtu 1500 tos 0 scope host metric 0 proto auto 
 inet 10.1.1.0/30 via 0.0.0.0 src 10.1.1.1 dev gre1 mtu 1476 tos 0 scope link metric 0 proto auto 
 inet 123.1.2.0/24 via 0.0.0.0 src 123.1.2.3 dev dpdk0 mtu 1500 tos 0 scope link metric 0 proto auto 
@@ -274,7 +289,7 @@ inet 0.0.0.0/0 via 123.1.2.1 src 0.0.0.0 dev dpdk0 mtu 1500 tos 0 scope global m
     ]));
   it('parses IPv6 routes, except local and link-local ones', () =>
     expect(
-      parseRoutes(`inet6 2001::202/128 dev dpdk1 mtu 1500 scope host
+      parseDpvsRoutes(`inet6 2001::202/128 dev dpdk1 mtu 1500 scope host
 inet6 fe80::2807:92ff:fe96:fdff/128 dev dpdk1 mtu 1500 scope host
 inet6 2001::/64 dev dpdk1 mtu 1500 scope link
 inet6 fe80::/64 src fe80::f889:82ff:fe93:9521 dev dpdk0 mtu 1500 scope link
@@ -286,7 +301,7 @@ inet6 default via 2001::1 dev dpdk1 mtu 1500 scope global
     ]));
   it('ignores unrecognized lines', () =>
     expect(
-      parseRoutes(
+      parseDpvsRoutes(
         '[sockopt_msg_recv] errcode set in socket msg#47 header: not exist(-4)\ninet 1.1.1.0/24 via 2.2.2.2 dev\n',
       ),
     ).toEqual([]));

@@ -1,35 +1,35 @@
 import { describe, expect, it } from 'vitest';
-import { setupCommands } from '../../src/drivers/dpvs/commands.ts';
-import { DPVS_CONF, dpvsConf } from '../../src/drivers/dpvs/conf.ts';
+import { buildDpvsSetupCommands } from '../../src/drivers/dpvs/commands.ts';
+import { DPVS_CONF, renderDpvsConf } from '../../src/drivers/dpvs/conf.ts';
 import { dpvs } from '../../src/drivers/dpvs/driver.ts';
-import { driverOf } from '../../src/drivers/index.ts';
+import { getDriver } from '../../src/drivers/index.ts';
 import { KEEPALIVED_CONF } from '../../src/drivers/keepalived-conf.ts';
 import type { Diagnostic } from '../../src/lab/diagnostic.ts';
 import { formatDiagnostic } from '../../src/lab/diagnostic.ts';
 import { readLab } from '../../src/lab/read.ts';
-import { checkLab } from '../../src/lab/resolve.ts';
-import { readSource } from '../../src/lab/source.ts';
+import { resolveLab } from '../../src/lab/resolve.ts';
+import { parseLabSource } from '../../src/lab/source.ts';
 import type { Lab } from '../../src/model/lab.ts';
-import { nodeOf } from '../../src/model/lookup.ts';
+import { getNode } from '../../src/model/lookup.ts';
 import type { NodeConfig } from '../../src/nodes/part.ts';
 import type { Result } from '../../src/result.ts';
-import { mistakesOf, NO_FILES } from './lab.ts';
+import { collectLabErrors, NO_FILES } from './lab.ts';
 
-function right(result: Result<Lab, readonly Diagnostic[]>): Lab {
+function unwrapLab(result: Result<Lab, readonly Diagnostic[]>): Lab {
   if (!result.ok) throw new Error(result.error.map(formatDiagnostic).join('\n'));
   return result.value;
 }
 
 /** Loads a catalogue lab as `--driver dpvs` would. */
-const labOf = (name: string) => right(readLab(`labs/${name}/lab.yaml`, { driver: 'dpvs' }));
+const loadDpvsLab = (name: string) => unwrapLab(readLab(`labs/${name}/lab.yaml`, { driver: 'dpvs' }));
 
 /** Builds a lab with one director, lb, attached to lan and wan. */
-function written(more: string, lb = 'lan: [192.168.100.1, "2407::fe"], wan: [10.0.0.1, "2001::2"]'): Lab {
-  const source = readSource('lab.yaml', Buffer.from(text(more, lb)));
-  return right(source.ok ? checkLab(source.value, NO_FILES) : source);
+function buildTestLab(extra: string, lb = 'lan: [192.168.100.1, "2407::fe"], wan: [10.0.0.1, "2001::2"]'): Lab {
+  const source = parseLabSource('lab.yaml', Buffer.from(labYaml(extra, lb)));
+  return unwrapLab(source.ok ? resolveLab(source.value, NO_FILES) : source);
 }
 
-function text(more: string, lb = 'lan: [192.168.100.1, "2407::fe"], wan: [10.0.0.1, "2001::2"]'): string {
+function labYaml(extra: string, lb = 'lan: [192.168.100.1, "2407::fe"], wan: [10.0.0.1, "2001::2"]'): string {
   return `lab: x
 driver: dpvs
 segments: { lan: [192.168.100.0/24, "2407::/64"], wan: [10.0.0.0/16, "2001::/64"] }
@@ -39,18 +39,19 @@ nodes:
   rs1: { kind: realserver, lan: [192.168.100.2, "2407::1"] }
   rs4: { kind: realserver, lan: 192.168.100.4 }
   rs6: { kind: realserver, lan: "2407::6" }
-${more}
+${extra}
 `;
 }
 
 /** Returns the lines of dpvs.commands. */
-const commandsOf = (lab: Lab, node = 'lb') => setupCommands(lab, nodeOf(lab, node)).map((words) => words.join(' '));
-const partOf = (lab: Lab, node = 'lb'): NodeConfig => dpvs.director(lab, nodeOf(lab, node));
-const fileOf = (lab: Lab, node: string, path: string) => String(partOf(lab, node).files[path]);
+const setupLines = (lab: Lab, node = 'lb') =>
+  buildDpvsSetupCommands(lab, getNode(lab, node)).map((argv) => argv.join(' '));
+const directorSetup = (lab: Lab, node = 'lb'): NodeConfig => dpvs.director(lab, getNode(lab, node));
+const directorFile = (lab: Lab, node: string, path: string) => String(directorSetup(lab, node).files[path]);
 
 describe('dpvs.conf', () => {
   it('defines a port per interface and assigns all ports to one worker', () =>
-    expect(fileOf(labOf('fnat-two-arm'), 'lb', DPVS_CONF)).toBe(`global_defs {
+    expect(directorFile(loadDpvsLab('fnat-two-arm'), 'lb', DPVS_CONF)).toBe(`global_defs {
     log_level INFO
     log_async_mode off
     kni off
@@ -138,15 +139,15 @@ sa_pool {
 `));
 
   it('has one port in a one-arm lab', () => {
-    const lab = labOf('dr-one-arm');
-    const conf = dpvsConf(lab, nodeOf(lab, 'lb'));
+    const lab = loadDpvsLab('dr-one-arm');
+    const conf = renderDpvsConf(lab, getNode(lab, 'lb'));
     expect(conf.match(/dpdk\d/g)).toEqual(['dpdk0', 'dpdk0']);
   });
 
   it("applies the lab's timeouts to all corresponding connection states", () => {
-    const lab = written(`services: { web: { vip: 10.0.0.100, port: 80, mode: nat, reals: { rs4: 1 } } }
+    const lab = buildTestLab(`services: { web: { vip: 10.0.0.100, port: 80, mode: nat, reals: { rs4: 1 } } }
 timeouts: { tcp: 9s, fin: 2s, udp: 3s }`);
-    expect(dpvsConf(lab, nodeOf(lab, 'lb'))).toContain(`    udp {
+    expect(renderDpvsConf(lab, getNode(lab, 'lb'))).toContain(`    udp {
         uoa_mode ipo
         timeout {
             oneway 3
@@ -249,15 +250,15 @@ describe('director setup commands', () => {
       ],
     ],
   ])('match the source document of %s', (name, commands) => {
-    const lab = labOf(name);
-    expect(commandsOf(lab)).toEqual(commands);
-    expect(fileOf(lab, 'lb', '/lab/dpvs.commands')).toBe(commands.map((c) => `${c}\n`).join(''));
+    const lab = loadDpvsLab(name);
+    expect(setupLines(lab)).toEqual(commands);
+    expect(directorFile(lab, 'lb', '/lab/dpvs.commands')).toBe(commands.map((c) => `${c}\n`).join(''));
   });
 
   it('add only routes when the kernel owns the addresses and keepalived owns the VIPs and services', () => {
-    const lab = labOf('fnat-keepalived-two-arm');
+    const lab = loadDpvsLab('fnat-keepalived-two-arm');
     for (const lb of ['lb1', 'lb2'])
-      expect(commandsOf(lab, lb)).toEqual([
+      expect(setupLines(lab, lb)).toEqual([
         'dpip route add 10.0.96.0/24 dev dpdk0',
         'dpip route add 192.168.228.0/23 dev dpdk1',
       ]);
@@ -266,7 +267,7 @@ describe('director setup commands', () => {
   it('configure persistence per client or per network', () => {
     const service = (name: string, port: number, vip: string, persistence: string, mode = 'dr') =>
       `  ${name}: { vip: "${vip}", port: ${port}, mode: ${mode}, persistence: ${persistence}, reals: { rs1: 1 } }`;
-    const lab = written(
+    const lab = buildTestLab(
       [
         'services:',
         service('alone', 80, '10.0.0.100', '5s'),
@@ -275,7 +276,7 @@ describe('director setup commands', () => {
         service('net6', 83, '2001::100', '{ time: 5s, mask: 64 }'),
       ].join('\n'),
     );
-    expect(commandsOf(lab).filter((c) => c.startsWith('ipvsadm -A'))).toEqual([
+    expect(setupLines(lab).filter((c) => c.startsWith('ipvsadm -A'))).toEqual([
       'ipvsadm -A -t 10.0.0.100:80 -s rr -p 5',
       'ipvsadm -A -t 10.0.0.100:81 -s rr -p 5',
       'ipvsadm -A -t 10.0.0.100:82 -s rr -p 3 -M 255.255.240.0',
@@ -284,13 +285,13 @@ describe('director setup commands', () => {
   });
 
   it('configure UDP, schedulers, weights and real server ports, and add a shared VIP once', () => {
-    const lab = written(
+    const lab = buildTestLab(
       `services:
   dns: { vip: 10.0.0.100, port: 53, protocol: udp, mode: fnat, scheduler: conhash, reals: { rs1: 3, rs4: { weight: 0, port: 5353 } } }
   web: { vip: 10.0.0.100, port: 80, mode: nat, scheduler: wlc, reals: { rs4: 2 } }`,
       LIP4,
     );
-    expect(commandsOf(lab)).toEqual([
+    expect(setupLines(lab)).toEqual([
       ...NETWORK,
       'dpip addr add 10.0.0.100/32 dev dpdk1',
       'ipvsadm -A -u 10.0.0.100:53 -s conhash',
@@ -303,8 +304,8 @@ describe('director setup commands', () => {
   });
 
   it('use an IPv4 LIP for an IPv6 VIP with IPv4 real servers (NAT64), as documented', () => {
-    const lab = written('services: { web: { vip: "2001::201", port: 80, mode: fnat, reals: { rs4: 1 } } }', LIP4);
-    expect(commandsOf(lab).filter((c) => c.includes('2001::201'))).toEqual([
+    const lab = buildTestLab('services: { web: { vip: "2001::201", port: 80, mode: fnat, reals: { rs4: 1 } } }', LIP4);
+    expect(setupLines(lab).filter((c) => c.includes('2001::201'))).toEqual([
       'dpip addr add 2001::201/128 dev dpdk1',
       'ipvsadm -A -t [2001::201]:80 -s rr',
       'ipvsadm -a -t [2001::201]:80 -r 192.168.100.4:80 -b -w 1',
@@ -314,7 +315,7 @@ describe('director setup commands', () => {
 
   it('use -6 for IPv6 routes', () => {
     const route = (routes: string) =>
-      commandsOf(written('services: {}', `wan: [10.0.0.1, "2001::2"], routes: { ${routes} }`)).filter((c) =>
+      setupLines(buildTestLab('services: {}', `wan: [10.0.0.1, "2001::2"], routes: { ${routes} }`)).filter((c) =>
         c.includes(' route '),
       );
     expect(route('"::/0": "2001::1"')).toEqual(['dpip -6 route add default via 2001::1 dev dpdk0']);
@@ -326,24 +327,24 @@ describe('director setup commands', () => {
   });
 
   it('edit a single real server by address and port', () => {
-    const lab = labOf('fnat-two-arm');
+    const lab = loadDpvsLab('fnat-two-arm');
     const [service] = lab.services;
-    const [real] = service?.reals ?? [];
-    const control = dpvs.control(async () => '', nodeOf(lab, 'lb'));
-    if (!service || !real) throw new Error('the lab has no service');
-    expect(control.setWeight(service, real, 0).join(' ')).toBe(
+    const [realServer] = service?.reals ?? [];
+    const admin = dpvs.control(async () => '', getNode(lab, 'lb'));
+    if (!service || !realServer) throw new Error('the lab has no service');
+    expect(admin.setWeight(service, realServer, 0).join(' ')).toBe(
       'ipvsadm -e -t 10.0.0.100:80 -r 192.168.100.2:80 -b -w 0',
     );
-    expect(control.removeServer(service, real).join(' ')).toBe('ipvsadm -d -t 10.0.0.100:80 -r 192.168.100.2:80');
-    expect(control.restoreServer(service, real, 5).join(' ')).toContain(
+    expect(admin.removeServer(service, realServer).join(' ')).toBe('ipvsadm -d -t 10.0.0.100:80 -r 192.168.100.2:80');
+    expect(admin.restoreServer(service, realServer, 5).join(' ')).toContain(
       ' -t 10.0.0.100:80 -r 192.168.100.2:80 -b -w 5',
     );
   });
 });
 
 describe('comparing DPVS state with the lab', () => {
-  const lab = labOf('fnat-two-arm');
-  const SHOWN = [
+  const lab = loadDpvsLab('fnat-two-arm');
+  const OUTPUTS = [
     `inet 10.0.0.1/16 scope global dpdk0
 inet 10.0.0.100/32 scope global dpdk0
 inet 192.168.100.1/24 scope global dpdk1
@@ -357,7 +358,7 @@ inet 192.168.100.200/32 scope global dpdk1
     '',
   ];
   const differences = (change: (text: string) => string = (text) => text) =>
-    dpvs.control(async ([, marker = '']) => change(SHOWN.join(`${marker}\n`)), nodeOf(lab, 'lb')).differences(lab);
+    dpvs.control(async ([, marker = '']) => change(OUTPUTS.join(`${marker}\n`)), getNode(lab, 'lb')).differences(lab);
 
   it('reports nothing when they match', async () => expect(await differences()).toEqual([]));
   it('reports a missing address', async () =>
@@ -373,21 +374,21 @@ inet 192.168.100.200/32 scope global dpdk1
       'the LIPs of 10.0.0.100:80 are none, not 192.168.100.200',
     ]));
   it('reports an SNAT address without a port pool', async () => {
-    const snat = labOf('snat');
+    const snat = loadDpvsLab('snat');
     const ports = ' sa_used 0 sa_free 64511 sa_miss 0';
-    const seen = (more: string) => {
-      const shown = `inet 123.1.2.3/24 scope global dpdk0
-     valid_lft forever preferred_lft forever${more}
+    const snatDifferences = (extra: string) => {
+      const output = `inet 123.1.2.3/24 scope global dpdk0
+     valid_lft forever preferred_lft forever${extra}
 inet 192.168.100.1/24 scope global dpdk1
      valid_lft forever preferred_lft forever
 `;
       const route =
         'inet 0.0.0.0/0 via 123.1.2.1 src 0.0.0.0 dev dpdk0 mtu 1500 tos 0 scope global metric 0 proto auto\n';
-      const run = async ([, marker = '']: readonly string[]) => [shown, '', route, ''].join(`${marker}\n`);
-      return dpvs.control(run, nodeOf(snat, 'lb')).differences(snat);
+      const run = async ([, marker = '']: readonly string[]) => [output, '', route, ''].join(`${marker}\n`);
+      return dpvs.control(run, getNode(snat, 'lb')).differences(snat);
     };
-    expect(await seen(ports)).toEqual([]);
-    expect(await seen('')).toEqual(['123.1.2.3/24 on dpdk0 has no ports to give (sapool)']);
+    expect(await snatDifferences(ports)).toEqual([]);
+    expect(await snatDifferences('')).toEqual(['123.1.2.3/24 on dpdk0 has no ports to give (sapool)']);
   });
   it('ignores the LIPs of a missing service, which the table check reports', async () =>
     expect(await differences((text) => text.replace(/10\.0\.0\.100:80[\s\S]*?4 +\n/, ''))).toEqual([]));
@@ -395,7 +396,7 @@ inet 192.168.100.1/24 scope global dpdk1
 
 describe('keepalived.conf for the DPVS fork of keepalived', () => {
   it('matches the tutorial, with LIP and service groups and both interface names', () =>
-    expect(fileOf(labOf('fnat-keepalived'), 'lb2', KEEPALIVED_CONF)).toBe(`global_defs {
+    expect(directorFile(loadDpvsLab('fnat-keepalived'), 'lb2', KEEPALIVED_CONF)).toBe(`global_defs {
     router_id lb2
     script_user root
     enable_script_security
@@ -459,7 +460,7 @@ virtual_server group 192.168.100.254-80 {
 `));
 
   it('puts LIPs on the inner port and VRRP on the outer port in a two-arm lab', () => {
-    const conf = fileOf(labOf('fnat-keepalived-two-arm'), 'lb1', KEEPALIVED_CONF);
+    const conf = directorFile(loadDpvsLab('fnat-keepalived-two-arm'), 'lb1', KEEPALIVED_CONF);
     expect(conf).toContain('local_address_group laddr_g1 {\n    192.168.229.201 dpdk1\n}\n');
     expect(conf).toContain('script "/usr/local/lib/lab/dpvs-alive.sh 1 dpdk0 dpdk1"');
     expect(conf).toContain(
@@ -473,11 +474,11 @@ virtual_server group 192.168.100.254-80 {
   });
 
   it('configures persistence and gives UDP services a distinct name', () => {
-    const lab = written(
+    const lab = buildTestLab(
       'services: { web: { vip: 10.0.0.100, port: 53, protocol: udp, mode: fnat, reals: { rs4: 1 }, health: { udp: 1s, interval: 1s }, persistence: { time: 5s, mask: 24 } } }',
       LIP4,
     );
-    const conf = fileOf(lab, 'lb', KEEPALIVED_CONF);
+    const conf = directorFile(lab, 'lb', KEEPALIVED_CONF);
     expect(conf).toContain(
       'virtual_server group 10.0.0.100-53-udp {\n    delay_loop 1\n    lb_algo rr\n    lb_kind FNAT\n    laddr_group_name laddr_g1\n    protocol UDP\n',
     );
@@ -485,15 +486,15 @@ virtual_server group 192.168.100.254-80 {
   });
 
   it('contains only services managed by keepalived, leaving the rest and static VIPs to commands', () => {
-    const lab = written(
+    const lab = buildTestLab(
       `services:
   plain: { vip: 10.0.0.100, port: 80, mode: fnat, reals: { rs4: 1 } }
   checked: { vip: 10.0.0.101, port: 80, mode: fnat, reals: { rs4: 1 }, health: { tcp: 1s, interval: 1s } }`,
       LIP4,
     );
-    const conf = fileOf(lab, 'lb', KEEPALIVED_CONF);
+    const conf = directorFile(lab, 'lb', KEEPALIVED_CONF);
     expect(conf.match(/virtual_server group \S+/g)).toEqual(['virtual_server group 10.0.0.101-80']);
-    expect(commandsOf(lab).filter((c) => c.includes('10.0.0.10'))).toEqual([
+    expect(setupLines(lab).filter((c) => c.includes('10.0.0.10'))).toEqual([
       'dpip addr add 10.0.0.100/32 dev dpdk1',
       'dpip addr add 10.0.0.101/32 dev dpdk1',
       'ipvsadm -A -t 10.0.0.100:80 -s rr',
@@ -504,19 +505,25 @@ virtual_server group 192.168.100.254-80 {
 });
 
 describe('director devices', () => {
-  const lab = labOf('vlan');
+  const lab = loadDpvsLab('vlan');
   it('defines bonds in dpvs.conf and assigns them to workers instead of their slaves', () => {
-    const conf = fileOf(lab, 'lb', DPVS_CONF);
+    const conf = directorFile(lab, 'lb', DPVS_CONF);
     expect(conf).toContain(
       '    <init> bonding bond1 {\n        mode 4\n        slave dpdk2\n        slave dpdk3\n        primary dpdk2\n        options dedicated_queues=off\n    }\n',
     );
     expect(conf.match(/port \S+/g)).toEqual(['port dpdk0', 'port dpdk1', 'port bond1']);
-    const bond = nodeOf(lab, 'lb').devices.find((d) => d.name === 'bond1');
-    expect(partOf(lab).ip[2]).toBe(`link set dev eth2 address ${bond?.mac} promisc on arp off`);
-    expect(partOf(lab).programs['dpvs-setup']?.command.slice(1)).toEqual(['0.2', '1', 'dpdk0', 'dpdk1', 'bond1']);
+    const bond = getNode(lab, 'lb').devices.find((d) => d.name === 'bond1');
+    expect(directorSetup(lab).ip[2]).toBe(`link set dev eth2 address ${bond?.mac} promisc on arp off`);
+    expect(directorSetup(lab).programs['dpvs-setup']?.command.slice(1)).toEqual([
+      '0.2',
+      '1',
+      'dpdk0',
+      'dpdk1',
+      'bond1',
+    ]);
   });
   it('creates VLANs before adding their addresses', () =>
-    expect(commandsOf(lab).slice(0, 5)).toEqual([
+    expect(setupLines(lab).slice(0, 5)).toEqual([
       'dpip vlan add dpdk0.100 link dpdk0 proto 802.1q id 100',
       'dpip vlan add dpdk0.101 link dpdk0 proto 802.1q id 101',
       'dpip vlan add dpdk1.102 link dpdk1 proto 802.1q id 102',
@@ -524,7 +531,7 @@ describe('director devices', () => {
       'dpip addr add 10.100.0.1/24 dev dpdk0.100',
     ]));
   it('creates tunnels with dpip', () =>
-    expect(commandsOf(labOf('snat-gre')).slice(0, 2)).toEqual([
+    expect(setupLines(loadDpvsLab('snat-gre')).slice(0, 2)).toEqual([
       'dpip tunnel add mode gre gre1 local 1.1.1.1 remote 2.2.2.2',
       'dpip tunnel add mode ipip ipip1 local 1.1.1.1 remote 2.2.2.3',
     ]));
@@ -532,7 +539,7 @@ describe('director devices', () => {
 
 describe('director programs', () => {
   it('runs DPVS on the lab interfaces with sleeping idle threads, and a port setup script', () => {
-    const { programs, ip } = partOf(labOf('fnat-two-arm'));
+    const { programs, ip } = directorSetup(loadDpvsLab('fnat-two-arm'));
     expect(programs).toEqual({
       dpvs: {
         command: ['/usr/local/lib/lab/dpvs-start.sh', 'sleep', '1', 'eth0', 'eth1'],
@@ -551,41 +558,43 @@ describe('director programs', () => {
   });
 
   it('starts keepalived after DPVS and lets the kernel respond to ARP for its addresses', () => {
-    const lab = labOf('fnat-keepalived');
-    const { programs, ip } = partOf(lab, 'lb1');
+    const lab = loadDpvsLab('fnat-keepalived');
+    const { programs, ip } = directorSetup(lab, 'lb1');
     expect(programs['dpvs']?.command).toEqual(['/usr/local/lib/lab/dpvs-start.sh', 'sleep', '1', 'eth0']);
     expect(programs['keepalived']).toMatchObject({
       after: ['dpvs'],
       ready: ['/run/keepalived.pid', '/run/vrrp.pid', '/run/checkers.pid'],
     });
     expect(ip).toEqual([expect.stringMatching(/^link set dev eth0 address \S+ promisc on arp on$/)]);
-    expect(dpvs.stack(lab, nodeOf(lab, 'lb1'))).toMatchObject({ addresses: true });
-    const alone = labOf('fnat-two-arm');
-    expect(dpvs.stack(alone, nodeOf(alone, 'lb'))).toMatchObject({ addresses: false });
+    expect(dpvs.stack(lab, getNode(lab, 'lb1'))).toMatchObject({ addresses: true });
+    const standaloneLab = loadDpvsLab('fnat-two-arm');
+    expect(dpvs.stack(standaloneLab, getNode(standaloneLab, 'lb'))).toMatchObject({ addresses: false });
   });
 
   it("waits for keepalived's checkers only if there is a service to check", () => {
-    const lab = written(
+    const lab = buildTestLab(
       `services: { plain: { vip: 10.0.0.100, port: 80, mode: fnat, reals: { rs4: 1 } } }
 vrrp: { V: { on: lan, id: 1, priorities: { lb: 9 }, addresses: [192.168.100.250] } }`,
       LIP4,
     );
-    expect(partOf(lab).programs['keepalived']?.ready).toEqual(['/run/keepalived.pid', '/run/vrrp.pid']);
+    expect(directorSetup(lab).programs['keepalived']?.ready).toEqual(['/run/keepalived.pid', '/run/vrrp.pid']);
   });
 });
 
 describe('features unsupported by DPVS', () => {
-  const mixed = (vip: string, mode: string, rs: string, lb?: string) =>
-    mistakesOf(text(`services: { web: { vip: "${vip}", port: 80, mode: ${mode}, reals: { ${rs}: 1 } } }`, lb)).join(
-      '\n',
-    );
+  const mixedFamilyErrors = (vip: string, mode: string, rs: string, lb?: string) =>
+    collectLabErrors(
+      labYaml(`services: { web: { vip: "${vip}", port: 80, mode: ${mode}, reals: { ${rs}: 1 } } }`, lb),
+    ).join('\n');
   it('rejects address family translation outside Full-NAT', () => {
-    expect(mixed('2001::201', 'fnat', 'rs4', LIP4)).toBe('');
-    expect(mixed('2001::201', 'fnat', 'rs4', LIP6)).toMatch(/has no LIP, and service "web" is fnat/);
-    expect(mixed('2001::201', 'nat', 'rs4')).toMatch(/IPv6 to IPv4 in Full-NAT only, not in nat/);
+    expect(mixedFamilyErrors('2001::201', 'fnat', 'rs4', LIP4)).toBe('');
+    expect(mixedFamilyErrors('2001::201', 'fnat', 'rs4', LIP6)).toMatch(/has no LIP, and service "web" is fnat/);
+    expect(mixedFamilyErrors('2001::201', 'nat', 'rs4')).toMatch(/IPv6 to IPv4 in Full-NAT only, not in nat/);
   });
   it('rejects translation from IPv4 to IPv6', () =>
-    expect(mixed('10.0.0.100', 'fnat', 'rs6', LIP6)).toMatch(/from IPv6 to IPv4 \(NAT64\), not from IPv4 to IPv6/));
+    expect(mixedFamilyErrors('10.0.0.100', 'fnat', 'rs6', LIP6)).toMatch(
+      /from IPv6 to IPv4 \(NAT64\), not from IPv4 to IPv6/,
+    ));
   it.each([
     [
       'NAT mode with keepalived',
@@ -619,21 +628,25 @@ describe('features unsupported by DPVS', () => {
       undefined,
       /DPVS has no sync daemon/,
     ],
-  ])('rejects %s', (_, more, lb, expected) => expect(mistakesOf(text(more, lb)).join('\n')).toMatch(expected));
+  ])('rejects %s', (_, extra, lb, expected) =>
+    expect(collectLabErrors(labYaml(extra, lb)).join('\n')).toMatch(expected),
+  );
   it('rejects connection limits', () => {
-    const reals = 'reals: { rs4: { weight: 1, limit: 9 } }';
-    const found = mistakesOf(text(`services: { web: { vip: 10.0.0.100, port: 80, mode: nat, ${reals} } }`));
-    expect(found.join('\n')).toMatch(/DPVS has no connection limits here/);
+    const realServers = 'reals: { rs4: { weight: 1, limit: 9 } }';
+    const errors = collectLabErrors(
+      labYaml(`services: { web: { vip: 10.0.0.100, port: 80, mode: nat, ${realServers} } }`),
+    );
+    expect(errors.join('\n')).toMatch(/DPVS has no connection limits here/);
   });
   it('rejects unsupported schedulers and hash options', () => {
-    const mistakesWith = (words: string) =>
-      mistakesOf(text(`services: { web: { vip: 10.0.0.100, port: 80, mode: nat, reals: { rs4: 1 }, ${words} } }`)).join(
-        '\n',
-      );
-    expect(mistakesWith('scheduler: mh')).toBe('');
-    expect(mistakesWith('scheduler: mh, hash: port')).toMatch(/DPVS does not hash the client’s port here/);
-    expect(mistakesWith('scheduler: mh, fallback: true')).toMatch(/DPVS has no fallback here/);
-    expect(mistakesWith('scheduler: sh')).toMatch(
+    const errorsWith = (settings: string) =>
+      collectLabErrors(
+        labYaml(`services: { web: { vip: 10.0.0.100, port: 80, mode: nat, reals: { rs4: 1 }, ${settings} } }`),
+      ).join('\n');
+    expect(errorsWith('scheduler: mh')).toBe('');
+    expect(errorsWith('scheduler: mh, hash: port')).toMatch(/DPVS does not hash the client’s port here/);
+    expect(errorsWith('scheduler: mh, fallback: true')).toMatch(/DPVS has no fallback here/);
+    expect(errorsWith('scheduler: sh')).toMatch(
       /driver dpvs cannot do scheduler sh; it can do rr, wrr, wlc, conhash, mh, fo/,
     );
   });
@@ -641,7 +654,7 @@ describe('features unsupported by DPVS', () => {
 
 describe('--driver', () => {
   it('applies to directors that have no driver in the lab file', () => {
-    const lab = labOf('fnat-keepalived');
-    expect(lab.nodes.filter((n) => n.kind === 'director').map(driverOf)).toEqual([dpvs, dpvs]);
+    const lab = loadDpvsLab('fnat-keepalived');
+    expect(lab.nodes.filter((n) => n.kind === 'director').map(getDriver)).toEqual([dpvs, dpvs]);
   });
 });

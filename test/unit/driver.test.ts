@@ -1,19 +1,19 @@
 import { describe, expect, it } from 'vitest';
-import { DIALECT } from '../../src/drivers/ipvs/dialect.ts';
-import { fullNat } from '../../src/drivers/ipvs/full-nat.ts';
+import { IPVS_DIALECT } from '../../src/drivers/ipvs/dialect.ts';
+import { configureFullNat } from '../../src/drivers/ipvs/full-nat.ts';
 import {
-  joinTable,
-  parseConnections,
-  parseReals,
-  parseTable,
+  mergeTableDetails,
+  parseCounterColumns,
+  parseIpvsadmTable,
+  parseIpvsConnections,
+  parseRealServerRows,
+  parseThresholdColumns,
   parseTimeouts,
-  readCounters,
-  readLimits,
 } from '../../src/drivers/ipvsadm.ts';
-import { KEEPALIVED_CONF, keepalivedConf, keepalivedPids } from '../../src/drivers/keepalived-conf.ts';
+import { getKeepalivedPidFiles, KEEPALIVED_CONF, renderKeepalivedConf } from '../../src/drivers/keepalived-conf.ts';
 import { readLab } from '../../src/lab/read.ts';
-import { nodeOf } from '../../src/model/lookup.ts';
-import { fnatLab, labOf } from './lab.ts';
+import { getNode } from '../../src/model/lookup.ts';
+import { fnatLab, labFromYaml } from './lab.ts';
 
 const lab = fnatLab();
 
@@ -28,7 +28,7 @@ TCP  [2001::201]:80 wrr persistent 10
   -> [2407::1]:80                 Tunnel  1      0          0
 `;
   it('parses the service table', () => {
-    expect(parseTable(table).services).toMatchObject([
+    expect(parseIpvsadmTable(table).services).toMatchObject([
       {
         protocol: 'tcp',
         address: '192.168.100.254',
@@ -43,7 +43,8 @@ TCP  [2001::201]:80 wrr persistent 10
     ]);
   });
   it('parses flags, firewall marks and netmasks', () => {
-    const { services } = parseTable(`UDP  1.1.1.1:53 sh (sh-fallback,sh-port) persistent 3 mask 255.255.255.0 pe sip ops
+    const { services } =
+      parseIpvsadmTable(`UDP  1.1.1.1:53 sh (sh-fallback,sh-port) persistent 3 mask 255.255.255.0 pe sip ops
   -> 2.2.2.2:53                   Route   1      0          0
 FWM  2 IPv6 rr persistent 3 mask 64
   -> [2::2]:0                     Route   1      0          0
@@ -54,19 +55,19 @@ FWM  2 IPv6 rr persistent 3 mask 64
     ]);
   });
   it('merges statistics and thresholds into the table', () => {
-    const stats = parseReals(
+    const stats = parseRealServerRows(
       'TCP  192.168.100.254:80   9 8 7 6 5\n  -> 192.168.100.2:80   5 4 3 2 1\n  -> 192.168.100.3:80 0 0 0 0 0\nTCP  [2001::201]:80 0 0 0 0 0\n  -> [2407::1]:80 1 2 3 4 5\n',
-      (words) => ({ stats: readCounters(words) }),
+      (tokens) => ({ stats: parseCounterColumns(tokens) }),
     );
-    const limits = parseReals(
+    const limits = parseRealServerRows(
       'TCP  192.168.100.254:80 rr\n  -> 192.168.100.2:80   10 5 0 0\n  -> 192.168.100.3:80 0 0 0 0\n',
-      readLimits,
+      parseThresholdColumns,
     );
-    const [first, second] = joinTable(parseTable(table), [stats, limits]).services;
+    const [first, second] = mergeTableDetails(parseIpvsadmTable(table), [stats, limits]).services;
     const counters = { connections: 5, inPackets: 4, outPackets: 3, inBytes: 2, outBytes: 1 };
     expect(first?.reals[0]).toMatchObject({ stats: counters, upper: 10, lower: 5 });
     expect(second?.reals[0]).not.toHaveProperty('upper');
-    expect(joinTable(parseTable(table), [[]]).services[0]?.reals[0]).not.toHaveProperty('stats');
+    expect(mergeTableDetails(parseIpvsadmTable(table), [[]]).services[0]?.reals[0]).not.toHaveProperty('stats');
   });
   it('parses connections and persistence templates', () => {
     const list = `IPVS connection entries
@@ -76,13 +77,13 @@ IP  00:48  ERR!        10.0.0.0:0         192.168.100.254:80 192.168.100.2:80
 UDP 04:59  UDP         [2001::48]:40001   [2001::201]:80     [2407::1]:80
 `;
     const vip = { address: '192.168.100.254', port: 80 };
-    expect(parseConnections(list)).toEqual([
+    expect(parseIpvsConnections(list)).toEqual([
       { client: '10.0.0.48', clientPort: 40_000, ...vip },
       { client: '10.0.0.0', clientPort: 0, ...vip },
       { client: '2001::48', clientPort: 40_001, address: '2001::201', port: 80 },
     ]);
-    expect(parseConnections('')).toEqual([]);
-    expect(() => parseConnections('TCP 14:57 ESTABLISHED here there')).toThrow(/ADDRESS:PORT/);
+    expect(parseIpvsConnections('')).toEqual([]);
+    expect(() => parseIpvsConnections('TCP 14:57 ESTABLISHED here there')).toThrow(/ADDRESS:PORT/);
   });
   it('parses connection timeouts', () => {
     expect(parseTimeouts('Timeout (tcp tcpfin udp): 900 1 300\n')).toEqual({ tcp: 900, fin: 1, udp: 300 });
@@ -92,14 +93,14 @@ UDP 04:59  UDP         [2001::48]:40001   [2001::201]:80     [2407::1]:80
 
 describe('IPVS director', () => {
   it("waits for keepalived's child processes only if its configuration is generated", () => {
-    const lb1 = nodeOf(lab, 'lb1');
+    const lb1 = getNode(lab, 'lb1');
     const file = { path: './start.sh', base64: '', mode: 0o755 };
-    expect(keepalivedPids(lab, lb1)).toEqual(['/run/keepalived.pid', '/run/vrrp.pid', '/run/checkers.pid']);
-    for (const own of [{ setup: file }, { keepalived: file }, { files: { [KEEPALIVED_CONF]: file } }])
-      expect(keepalivedPids(lab, { ...lb1, ...own })).toEqual(['/run/keepalived.pid']);
+    expect(getKeepalivedPidFiles(lab, lb1)).toEqual(['/run/keepalived.pid', '/run/vrrp.pid', '/run/checkers.pid']);
+    for (const custom of [{ setup: file }, { keepalived: file }, { files: { [KEEPALIVED_CONF]: file } }])
+      expect(getKeepalivedPidFiles(lab, { ...lb1, ...custom })).toEqual(['/run/keepalived.pid']);
   });
   it('sets the source address of IPv6 unicast adverts', () => {
-    const made = labOf(`lab: x
+    const customLab = labFromYaml(`lab: x
 segments: { lan: "fd00::/64" }
 nodes:
   client: { kind: client, lan: "fd00::9" }
@@ -111,12 +112,12 @@ services:
 vrrp:
   VI: { on: lan, id: 1, version: 3, unicast: true, priorities: { lb1: 100, lb2: 90 }, addresses: [web] }
 `);
-    expect(keepalivedConf(made, nodeOf(made, 'lb2'), DIALECT)).toContain(
+    expect(renderKeepalivedConf(customLab, getNode(customLab, 'lb2'), IPVS_DIALECT)).toContain(
       '    unicast_src_ip fd00::2\n    unicast_peer {\n        fd00::1\n    }\n',
     );
   });
   it('puts each VRRP address on the interface of its subnet', () => {
-    const made = labOf(`lab: x
+    const customLab = labFromYaml(`lab: x
 segments: { wan: 10.1.0.0/24, lan: 10.2.0.0/24 }
 nodes:
   client: { kind: client, wan: 10.1.0.9 }
@@ -127,12 +128,12 @@ services:
 vrrp:
   VI: { on: lan, id: 1, priorities: { lb: 100 }, addresses: [web, 10.2.0.100] }
 `);
-    expect(keepalivedConf(made, nodeOf(made, 'lb'), DIALECT)).toContain(
+    expect(renderKeepalivedConf(customLab, getNode(customLab, 'lb'), IPVS_DIALECT)).toContain(
       '        10.1.0.100 dev eth0\n        10.2.0.100 dev eth1\n',
     );
   });
   it('excludes IPv6 addresses from the adverts of an IPv4 instance', () => {
-    const made = labOf(`lab: x
+    const customLab = labFromYaml(`lab: x
 segments: { lan: [10.1.0.0/24, "fd01::/64"] }
 nodes:
   client: { kind: client, lan: [10.1.0.9, "fd01::9"] }
@@ -144,13 +145,13 @@ services:
 vrrp:
   VI: { on: lan, id: 1, priorities: { lb: 100 }, addresses: [six, web] }
 `);
-    const text = keepalivedConf(made, nodeOf(made, 'lb'), DIALECT);
+    const text = renderKeepalivedConf(customLab, getNode(customLab, 'lb'), IPVS_DIALECT);
     expect(text).toContain('virtual_ipaddress {\n        10.1.0.100 dev eth0\n    }');
     expect(text).toContain('virtual_ipaddress_excluded {\n        fd01::100 dev eth0');
     expect(text).not.toContain('version 3');
   });
   it('generates the reference keepalived.conf', () => {
-    expect(keepalivedConf(lab, nodeOf(lab, 'lb2'), DIALECT)).toBe(`global_defs {
+    expect(renderKeepalivedConf(lab, getNode(lab, 'lb2'), IPVS_DIALECT)).toBe(`global_defs {
     router_id lb2
 }
 vrrp_instance VI_1 {
@@ -197,9 +198,9 @@ virtual_server 192.168.100.254 80 {
   });
 
   it("checks the real server's port by default", () => {
-    const checks = readLab('labs/health-checks/lab.yaml');
-    if (!checks.ok) throw new Error('the lab file is invalid');
-    const conf = keepalivedConf(checks.value, nodeOf(checks.value, 'lb'), DIALECT);
+    const healthLab = readLab('labs/health-checks/lab.yaml');
+    if (!healthLab.ok) throw new Error('the lab file is invalid');
+    const conf = renderKeepalivedConf(healthLab.value, getNode(healthLab.value, 'lb'), IPVS_DIALECT);
     const ports = [...conf.matchAll(/connect_port (\d+)/g)].map((m) => m[1]);
     // status, digest, tls, names, datagrams, quorate: two real servers each
     expect(ports).toEqual(['80', '80', '443', '53', '80', '80'].flatMap((port) => [port, port]));
@@ -207,7 +208,7 @@ virtual_server 192.168.100.254 80 {
 
   it('translates forwarded traffic to a LIP, but not its own connections', () => {
     const [service] = lab.services;
-    const { tc } = fullNat(service as never, nodeOf(lab, 'lb1'));
+    const { tc } = configureFullNat(service as never, getNode(lab, 'lb1'));
     expect(tc).toContain('filter add dev eth0 egress prio 1 protocol ip flower src_ip 192.168.100.11 action ok');
     expect(tc.filter((l) => l.includes('nat src addr 192.168.100.200'))).toHaveLength(2);
   });
@@ -215,17 +216,17 @@ virtual_server 192.168.100.254 80 {
   it('uses consecutive LIPs as a range, and otherwise selects a LIP by client port', () => {
     const [service] = lab.services;
     const node = (lips: string[]) => ({
-      ...nodeOf(lab, 'lb1'),
+      ...getNode(lab, 'lb1'),
       lips: lips.map((a) => ({ address: a, interface: 'eth0' })),
     });
-    const nat = (lips: string[]) =>
-      fullNat(service as never, node(lips)).tc.filter(
+    const natFilters = (lips: string[]) =>
+      configureFullNat(service as never, node(lips)).tc.filter(
         (l) => l.includes('dst_ip 192.168.100.2 ') && l.includes('nat src'),
       );
-    expect(nat(['192.168.100.200', '192.168.100.202', '192.168.100.201'])).toEqual([
+    expect(natFilters(['192.168.100.200', '192.168.100.202', '192.168.100.201'])).toEqual([
       expect.stringContaining('addr 192.168.100.200-192.168.100.202'),
     ]);
-    expect(nat(['192.168.100.200', '192.168.100.210'])).toEqual([
+    expect(natFilters(['192.168.100.200', '192.168.100.210'])).toEqual([
       expect.stringMatching(/src_port 0\/2 .*addr 192\.168\.100\.200 /),
       expect.stringMatching(/src_port 2\/2 .*addr 192\.168\.100\.210 /),
     ]);

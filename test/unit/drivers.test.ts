@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import type { Driver } from '../../src/drivers/driver.ts';
-import { drivers, driversOf } from '../../src/drivers/index.ts';
-import { directors } from '../../src/model/lookup.ts';
+import { drivers, getLabDrivers } from '../../src/drivers/index.ts';
+import { getDirectors } from '../../src/model/lookup.ts';
 import { DRIVERS, MODES, PROTOCOLS, SCHEDULERS } from '../../src/model/words.ts';
-import { fnatLab, mistakesOf } from './lab.ts';
+import { collectLabErrors, fnatLab } from './lab.ts';
 
 const LAB = `lab: x
 segments: { lan: 10.0.0.0/24 }
@@ -16,14 +16,14 @@ services:
 `;
 
 /** Returns the errors of a lab file with the default driver's capabilities overridden. */
-function mistakesWith(abilities: Partial<Driver>, text = LAB): string {
-  const standard = drivers[DRIVERS[0]];
-  const before = { ...standard };
-  Object.assign(standard, abilities);
+function errorsWith(capabilities: Partial<Driver>, text = LAB): string {
+  const ipvsDriver = drivers[DRIVERS[0]];
+  const original = { ...ipvsDriver };
+  Object.assign(ipvsDriver, capabilities);
   try {
-    return mistakesOf(text).join('\n');
+    return collectLabErrors(text).join('\n');
   } finally {
-    Object.assign(standard, before);
+    Object.assign(ipvsDriver, original);
   }
 }
 
@@ -40,8 +40,8 @@ describe('drivers', () => {
 
   it('are assigned to all directors and no other nodes', () => {
     const lab = fnatLab();
-    expect(lab.nodes.filter((n) => n.driver !== undefined)).toEqual(directors(lab));
-    expect(driversOf(lab)).toEqual([drivers.ipvs]);
+    expect(lab.nodes.filter((n) => n.driver !== undefined)).toEqual(getDirectors(lab));
+    expect(getLabDrivers(lab)).toEqual([drivers.ipvs]);
   });
 });
 
@@ -62,7 +62,7 @@ describe('driver key in a lab file', () => {
       'lab: x\ndriver: ipvs\nsegments: { lan: 10.0.0.0/24 }\nnodes: { c: { kind: client, lan: 10.0.0.9 } }\n',
       /:2:.*the lab has no director to run it/,
     ],
-  ])('%s', (_what, text, expected) => expect(mistakesOf(text).join('\n')).toMatch(expected));
+  ])('%s', (_what, text, expected) => expect(collectLabErrors(text).join('\n')).toMatch(expected));
 });
 
 describe('unsupported driver features', () => {
@@ -76,22 +76,22 @@ describe('unsupported driver features', () => {
       { refuses: () => [{ key: 'port', why: 'port 80 is not for it' }] },
       /:8:33 port 80 is not for it/,
     ],
-  ])('reports the location of the error for %s', (_what, abilities, expected) => {
-    expect(mistakesOf(LAB)).toEqual([]);
-    expect(mistakesWith(abilities)).toMatch(expected);
+  ])('reports the location of the error for %s', (_what, capabilities, expected) => {
+    expect(collectLabErrors(LAB)).toEqual([]);
+    expect(errorsWith(capabilities)).toMatch(expected);
   });
 
   it('rejects real servers of another address family unless the driver translates', () => {
-    const mixed = LAB.replace('lan: 10.0.0.0/24', 'lan: [10.0.0.0/24, "2001::/64"]').replace(
+    const mixedFamilyLab = LAB.replace('lan: 10.0.0.0/24', 'lan: [10.0.0.0/24, "2001::/64"]').replace(
       'rs: { kind: realserver, lan: 10.0.0.2 }',
       'rs: { kind: realserver, lan: "2001::2" }',
     );
-    expect(mistakesOf(mixed).join('\n')).toMatch(
+    expect(collectLabErrors(mixedFamilyLab).join('\n')).toMatch(
       /only IPv6 addresses and VIP 10.0.0.100 is IPv4: kernel LVS does not translate/,
     );
-    const lips = mixed
+    const ipv6LipLab = mixedFamilyLab
       .replace('lips: [10.0.0.200]', 'lips: ["2001::200"]')
       .replace('lan: 10.0.0.1,', 'lan: [10.0.0.1, "2001::1"],');
-    expect(mistakesWith({ oneFamily: undefined }, lips)).toBe('');
+    expect(errorsWith({ oneFamily: undefined }, ipv6LipLab)).toBe('');
   });
 });

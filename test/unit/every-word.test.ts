@@ -1,14 +1,14 @@
 import { describe, expect, it } from 'vitest';
 import { kernels } from '../../src/kernels/index.ts';
 import { formatDiagnostic } from '../../src/lab/diagnostic.ts';
-import { checkLab } from '../../src/lab/resolve.ts';
-import { labFile } from '../../src/lab/schema.ts';
-import { readSource } from '../../src/lab/source.ts';
-import { nodeFiles } from '../../src/layout/files.ts';
+import { resolveLab } from '../../src/lab/resolve.ts';
+import { labFileSchema } from '../../src/lab/schema.ts';
+import { parseLabSource } from '../../src/lab/source.ts';
+import { buildNodeFiles } from '../../src/layout/files.ts';
 import type { Lab } from '../../src/model/lab.ts';
-import { ADVICE } from '../../src/model/words.ts';
+import { LINT_RULE_IDS } from '../../src/model/words.ts';
 import { ok } from '../../src/result.ts';
-import { optionalKeys } from './optional-keys.ts';
+import { listOptionalKeys } from './optional-keys.ts';
 
 /** YAML fragments to insert into a base lab that has every section. */
 interface LabFragments {
@@ -30,91 +30,91 @@ interface LabFragments {
  * Builds the lab file. With keepalived and OSPF, DPVS requires Full-NAT and no SNAT, so both sides of a driver
  * comparison are adjusted that way.
  */
-function text(p: LabFragments): string {
-  if (p.whole !== undefined) return p.whole;
-  const whole = everything(p);
-  return whole.includes('driver:')
-    ? whole.replaceAll(/mode: (nat|dr)/g, 'mode: fnat').replace(/snat:\n( {2}.*\n)+/, '')
-    : whole;
+function labYaml(fragments: LabFragments): string {
+  if (fragments.whole !== undefined) return fragments.whole;
+  const yaml = fullLabYaml(fragments);
+  return yaml.includes('driver:')
+    ? yaml.replaceAll(/mode: (nat|dr)/g, 'mode: fnat').replace(/snat:\n( {2}.*\n)+/, '')
+    : yaml;
 }
 
-function everything(p: LabFragments): string {
+function fullLabYaml(fragments: LabFragments): string {
   return `lab: x
-segments: { lan: ${p.lan ?? '10.0.0.0/24'}, wan: 172.16.0.0/24, dmz: 172.17.0.0/24, bare: none }
+segments: { lan: ${fragments.lan ?? '10.0.0.0/24'}, wan: 172.16.0.0/24, dmz: 172.17.0.0/24, bare: none }
 nodes:
   c: { kind: client, lan: 10.0.0.9 }
   c2: { kind: client, lan: 10.0.0.8 }
   www: { kind: host, wan: 172.16.0.80, serve: [80/tcp, 80/udp] }
   www2: { kind: host, wan: 172.16.0.81, serve: [80/tcp, 80/udp] }
   sw: { kind: switch, dmz: 172.17.0.9, lan: 10.0.0.4 }
-  lb: { kind: director, lan: 10.0.0.1, wan: 172.16.0.1, dmz: 172.17.0.1${p.lb ?? ''} }
+  lb: { kind: director, lan: 10.0.0.1, wan: 172.16.0.1, dmz: 172.17.0.1${fragments.lb ?? ''} }
   lb2: { kind: director, lan: 10.0.0.5, wan: 172.16.0.5, dmz: 172.17.0.5, lips: [10.0.0.205] }
-  rs: { kind: realserver, lan: [10.0.0.2, 10.0.0.12], bare: none${p.rs ?? ''} }
+  rs: { kind: realserver, lan: [10.0.0.2, 10.0.0.12], bare: none${fragments.rs ?? ''} }
   rs2: { kind: realserver, lan: 10.0.0.3 }
 services:
   fnat: { vip: 10.0.0.100, port: 80, mode: fnat, reals: { rs: 1 } }
-  web: { vip: 10.0.0.99, port: 81, mode: nat, ${p.service ?? 'reals: { rs: 1, rs2: 1 }'} }
+  web: { vip: 10.0.0.99, port: 81, mode: nat, ${fragments.service ?? 'reals: { rs: 1, rs2: 1 }'} }
   two: { vip: 10.0.0.97, port: 83, mode: dr, persistence: 200s, reals: { rs: 1, rs2: 1 } }
   sum: { vip: 10.0.0.98, port: 82, mode: dr, persistence: 3s, reals: { rs: 1 }, health: { tcp: 1s, interval: 1s } }
 snat:
-  out: { from: 10.0.0.0/24, to: 172.16.0.1, out: wan${p.snat ?? ''} }
+  out: { from: 10.0.0.0/24, to: 172.16.0.1, out: wan${fragments.snat ?? ''} }
 vrrp:
-  V: { on: lan, id: 1, priorities: { lb: 9, lb2: 8 }, addresses: [fnat]${p.vrrp ?? ''} }
+  V: { on: lan, id: 1, priorities: { lb: 9, lb2: 8 }, addresses: [fnat]${fragments.vrrp ?? ''} }
   W: { on: lan, id: 2, priorities: { lb: 9, lb2: 8 }, addresses: [web], unicast: true }
 ospf:
-  o: { on: [dmz], addresses: [sum, two]${p.ospf ?? ''} }
+  o: { on: [dmz], addresses: [sum, two]${fragments.ospf ?? ''} }
 bgp:
-  b: { on: [dmz], as: 64512, addresses: [sum]${p.bgp ?? ''} }
-${p.steps === undefined ? '' : `scenario: [${p.steps}]\n`}${p.lab ?? ''}`.replace(
+  b: { on: [dmz], as: 64512, addresses: [sum]${fragments.bgp ?? ''} }
+${fragments.steps === undefined ? '' : `scenario: [${fragments.steps}]\n`}${fragments.lab ?? ''}`.replace(
     'dmz: 172.17.0.1 }',
     'dmz: 172.17.0.1, lips: [10.0.0.200] }',
   );
 }
 
 /** Parsed labs by source text. Most cases share the same baseline. */
-const labs = new Map<string, Lab>();
+const labCache = new Map<string, Lab>();
 
-function read(source: string): Lab {
-  const known = labs.get(source);
-  if (known) return known;
-  const parsed = readSource('lab.yaml', Buffer.from(source));
+function parseCached(source: string): Lab {
+  const cached = labCache.get(source);
+  if (cached) return cached;
+  const parsed = parseLabSource('lab.yaml', Buffer.from(source));
   const lab = parsed.ok
-    ? checkLab(parsed.value, (path) => ok({ bytes: Buffer.from(`content of ${path}\n`), mode: 0o644 }))
+    ? resolveLab(parsed.value, (path) => ok({ bytes: Buffer.from(`content of ${path}\n`), mode: 0o644 }))
     : parsed;
   if (!lab.ok) throw new Error(lab.error.map(formatDiagnostic).join('\n'));
-  labs.set(source, lab.value);
+  labCache.set(source, lab.value);
   return lab.value;
 }
 
 /** Returns everything generated from a lab: its segments and each node's files. */
-function generated(lab: Lab): unknown {
-  const nodes = lab.nodes.map((n) => [n.name, n.interfaces, nodeFiles(lab, n, kernels.uml)]);
+function generateArtifacts(lab: Lab): unknown {
+  const nodes = lab.nodes.map((n) => [n.name, n.interfaces, buildNodeFiles(lab, n, kernels.uml)]);
   return [lab.segments, nodes];
 }
 
 type KeyCase = readonly [part: keyof LabFragments, baseline: string | undefined, variant: string];
 const LIPS = ', lips: [10.0.0.200]';
-const health = (without: string, wanted: string): KeyCase => [
+const healthCase = (baseline: string, variant: string): KeyCase => [
   'service',
-  `reals: { rs: 1, rs2: 1 }, health: { interval: 1s, ${without} }`,
-  `reals: { rs: 1, rs2: 1 }, health: { interval: 1s, ${wanted} }`,
+  `reals: { rs: 1, rs2: 1 }, health: { interval: 1s, ${baseline} }`,
+  `reals: { rs: 1, rs2: 1 }, health: { interval: 1s, ${variant} }`,
 ];
-const service = (wanted: string, without = 'reals: { rs: 1, rs2: 1 }'): KeyCase => [
+const serviceCase = (variant: string, baseline = 'reals: { rs: 1, rs2: 1 }'): KeyCase => [
   'service',
-  without,
-  `${without}, ${wanted}`,
+  baseline,
+  `${baseline}, ${variant}`,
 ];
-const QUORATE = 'reals: { rs: 1, rs2: 1 }, health: { interval: 1s, tcp: 1s }';
+const HEALTH_CHECKED_POOL = 'reals: { rs: 1, rs2: 1 }, health: { interval: 1s, tcp: 1s }';
 
 /** A lab in which one of two directors has a custom configuration. */
-const withOwnChecks = (check: string) =>
-  everything({
+const customCheckLab = (check: string) =>
+  fullLabYaml({
     lb: `${LIPS}, keepalived: ./x.conf`,
     service: `reals: { rs: 1, rs2: 1 }, health: { interval: 1s, ${check} }`,
   });
 
 /** A lab in which keepalived sets up SNAT, which cannot be combined with VRRP. */
-const kept = (rule: string) => `lab: x
+const keepalivedSnatLab = (rule: string) => `lab: x
 driver: dpvs
 segments: { lan: 10.0.0.0/24, wan: 172.16.0.0/24 }
 nodes:
@@ -124,15 +124,19 @@ nodes:
 snat:
   out: { from: 10.0.0.0/24, to: 172.16.0.1, out: wan, ${rule} }
 `;
-const CHECKED = 'health: { misc: "true", interval: 1s }';
-const keeping = (wanted: string, without = CHECKED): KeyCase => ['whole', kept(without), kept(`${without}, ${wanted}`)];
-const checking = (wanted: string): KeyCase => [
+const SNAT_HEALTH = 'health: { misc: "true", interval: 1s }';
+const snatCase = (variant: string, baseline = SNAT_HEALTH): KeyCase => [
   'whole',
-  kept(CHECKED),
-  kept(CHECKED.replace('interval: 1s', `interval: 1s, ${wanted}`)),
+  keepalivedSnatLab(baseline),
+  keepalivedSnatLab(`${baseline}, ${variant}`),
+];
+const snatHealthCase = (variant: string): KeyCase => [
+  'whole',
+  keepalivedSnatLab(SNAT_HEALTH),
+  keepalivedSnatLab(SNAT_HEALTH.replace('interval: 1s', `interval: 1s, ${variant}`)),
 ];
 /** A lab with two Full-NAT services and two LIPs. The first service uses both LIPs. */
-const withLips = (more: string) => `lab: x
+const withLips = (extra: string) => `lab: x
 segments: { lan: 10.0.0.0/24 }
 nodes:
   c: { kind: client, lan: 10.0.0.9 }
@@ -140,11 +144,11 @@ nodes:
   rs: { kind: realserver, lan: 10.0.0.2 }
 services:
   all: { vip: 10.0.0.100, port: 80, mode: fnat, reals: { rs: 1 } }
-  own: { vip: 10.0.0.100, port: 81, mode: fnat, reals: { rs: 1 }${more} }
+  own: { vip: 10.0.0.100, port: 81, mode: fnat, reals: { rs: 1 }${extra} }
 `;
 
 /** For each optional key that affects generated output: the YAML without and with it. */
-const MADE: Readonly<Record<string, KeyCase>> = {
+const ARTIFACT_CASES: Readonly<Record<string, KeyCase>> = {
   driver: ['lab', 'driver: ipvs\n', 'driver: dpvs\n'],
   'nodes.*.interfaces': ['rs', '', ', interfaces: [{ on: lan }]'],
   'nodes.*.interfaces[].name': ['rs', ', interfaces: [{ on: lan }]', ', interfaces: [{ on: lan, name: ens9 }]'],
@@ -194,7 +198,11 @@ const MADE: Readonly<Record<string, KeyCase>> = {
   'nodes.*.ports': ['lb', `${LIPS}, driver: dpvs`, `${LIPS}, driver: dpvs, ports: virtio`],
   'nodes.*.driver': ['lb', `${LIPS}, driver: ipvs`, `${LIPS}, driver: dpvs`],
   'nodes.*.lips': ['lb', LIPS, ', lips: [10.0.0.200, 10.0.0.201]'],
-  'nodes.*.kni': ['whole', kept(CHECKED), kept(CHECKED).replace('172.16.0.1 }', '172.16.0.1, kni: [172.16.0.20] }')],
+  'nodes.*.kni': [
+    'whole',
+    keepalivedSnatLab(SNAT_HEALTH),
+    keepalivedSnatLab(SNAT_HEALTH).replace('172.16.0.1 }', '172.16.0.1, kni: [172.16.0.20] }'),
+  ],
   'nodes.*.sysctls': ['rs', '', ', sysctls: { net.ipv4.ip_forward: 1 }'],
   'nodes.*.serve': ['rs', '', ', serve: [443/tls]'],
   'nodes.*.manual': ['lb', LIPS, `${LIPS}, manual: true`],
@@ -202,13 +210,13 @@ const MADE: Readonly<Record<string, KeyCase>> = {
   'nodes.*.keepalived': ['lb', LIPS, `${LIPS}, keepalived: ./x.conf`],
   'nodes.*.files': ['rs', '', ', files: { /root/x: ./x }'],
   services: ['service', undefined, 'reals: { rs: 1 }'],
-  'services.*.protocol': service('protocol: udp'),
-  'services.*.scheduler': service('scheduler: wrr'),
-  'services.*.hash': service('hash: port', 'reals: { rs: 1, rs2: 1 }, scheduler: sh'),
-  'services.*.fallback': service('fallback: true', 'reals: { rs: 1, rs2: 1 }, scheduler: sh'),
+  'services.*.protocol': serviceCase('protocol: udp'),
+  'services.*.scheduler': serviceCase('scheduler: wrr'),
+  'services.*.hash': serviceCase('hash: port', 'reals: { rs: 1, rs2: 1 }, scheduler: sh'),
+  'services.*.fallback': serviceCase('fallback: true', 'reals: { rs: 1, rs2: 1 }, scheduler: sh'),
   'services.*.reals.*.limit': ['service', 'reals: { rs: 1 }', 'reals: { rs: { weight: 1, limit: 100 } }'],
-  'services.*.mark': service('mark: 7'),
-  'services.*.tunnel': service('tunnel: gre', 'reals: { rs: { weight: 1, mode: tun } }'),
+  'services.*.mark': serviceCase('mark: 7'),
+  'services.*.tunnel': serviceCase('tunnel: gre', 'reals: { rs: { weight: 1, mode: tun } }'),
   'services.*.tunnel.checksum': [
     'service',
     'reals: { rs: { weight: 1, mode: tun } }, tunnel: gre',
@@ -222,78 +230,84 @@ const MADE: Readonly<Record<string, KeyCase>> = {
   'services.*.reals.*.mode': ['service', 'reals: { rs: 1 }', 'reals: { rs: { weight: 1, mode: dr } }'],
   'services.*.reals.*.port': ['service', 'reals: { rs: 1 }', 'reals: { rs: { weight: 1, port: 8081 } }'],
   'services.*.reals.*.address': ['service', 'reals: { rs: 1 }', 'reals: { rs: { weight: 1, address: 10.0.0.12 } }'],
-  'services.*.persistence': service('persistence: 9s'),
-  'services.*.health': service('health: { tcp: 1s, interval: 1s }'),
-  'services.*.health.tcp': health('udp: 1s, port: 99', 'tcp: 1s, port: 99'),
-  'services.*.health.http': health('ssl: /', 'http: /'),
-  'services.*.health.http.host': health('http: { path: / }', 'http: { path: /, host: shop.example.com }'),
-  'services.*.health.http.status': health('http: { path: / }', 'http: { path: /, status: 204 }'),
-  'services.*.health.http.digest': health(
+  'services.*.persistence': serviceCase('persistence: 9s'),
+  'services.*.health': serviceCase('health: { tcp: 1s, interval: 1s }'),
+  'services.*.health.tcp': healthCase('udp: 1s, port: 99', 'tcp: 1s, port: 99'),
+  'services.*.health.http': healthCase('ssl: /', 'http: /'),
+  'services.*.health.http.host': healthCase('http: { path: / }', 'http: { path: /, host: shop.example.com }'),
+  'services.*.health.http.status': healthCase('http: { path: / }', 'http: { path: /, status: 204 }'),
+  'services.*.health.http.digest': healthCase(
     'http: { path: / }',
     'http: { path: /, digest: 0123456789abcdef0123456789abcdef }',
   ),
-  'services.*.health.http[].host': health('http: [/, { path: /b }]', 'http: [/, { path: /b, host: shop.example.com }]'),
-  'services.*.health.http[].status': health('http: [/, { path: /b }]', 'http: [/, { path: /b, status: 204 }]'),
-  'services.*.health.http[].digest': health(
+  'services.*.health.http[].host': healthCase(
+    'http: [/, { path: /b }]',
+    'http: [/, { path: /b, host: shop.example.com }]',
+  ),
+  'services.*.health.http[].status': healthCase('http: [/, { path: /b }]', 'http: [/, { path: /b, status: 204 }]'),
+  'services.*.health.http[].digest': healthCase(
     'http: [/, { path: /b }]',
     'http: [/, { path: /b, digest: 0123456789abcdef0123456789abcdef }]',
   ),
-  'services.*.health.ssl[].host': health('ssl: [/, { path: /b }]', 'ssl: [/, { path: /b, host: shop.example.com }]'),
-  'services.*.health.ssl[].status': health('ssl: [/, { path: /b }]', 'ssl: [/, { path: /b, status: 204 }]'),
-  'services.*.health.ssl[].digest': health(
+  'services.*.health.ssl[].host': healthCase(
+    'ssl: [/, { path: /b }]',
+    'ssl: [/, { path: /b, host: shop.example.com }]',
+  ),
+  'services.*.health.ssl[].status': healthCase('ssl: [/, { path: /b }]', 'ssl: [/, { path: /b, status: 204 }]'),
+  'services.*.health.ssl[].digest': healthCase(
     'ssl: [/, { path: /b }]',
     'ssl: [/, { path: /b, digest: 0123456789abcdef0123456789abcdef }]',
   ),
-  'services.*.health.ssl': health('http: /', 'ssl: /'),
-  'services.*.health.ssl.host': health('ssl: { path: / }', 'ssl: { path: /, host: shop.example.com }'),
-  'services.*.health.ssl.status': health('ssl: { path: / }', 'ssl: { path: /, status: 204 }'),
-  'services.*.health.ssl.digest': health(
+  'services.*.health.ssl': healthCase('http: /', 'ssl: /'),
+  'services.*.health.ssl.host': healthCase('ssl: { path: / }', 'ssl: { path: /, host: shop.example.com }'),
+  'services.*.health.ssl.status': healthCase('ssl: { path: / }', 'ssl: { path: /, status: 204 }'),
+  'services.*.health.ssl.digest': healthCase(
     'ssl: { path: / }',
     'ssl: { path: /, digest: 0123456789abcdef0123456789abcdef }',
   ),
-  'services.*.health.misc': health('tcp: 1s', 'misc: "true"'),
-  'services.*.health.dns': health('tcp: 1s', 'dns: { name: www.lab }'),
-  'services.*.health.dns.type': health('dns: { name: www.lab }', 'dns: { name: www.lab, type: MX }'),
-  'services.*.health.udp': health('tcp: 1s', 'udp: 1s'),
-  'services.*.health.ping': health('tcp: 1s', 'ping: 1s'),
-  'services.*.health.custom': ['whole', withOwnChecks('ping: 1s'), withOwnChecks('custom: 1s')],
-  'services.*.health.timeout': health('http: /', 'http: /, timeout: 2s'),
-  'services.*.health.port': health('tcp: 1s', 'tcp: 1s, port: 99'),
-  'services.*.health.retry': health('tcp: 1s', 'tcp: 1s, retry: 3'),
-  'services.*.health.retry_delay': health('tcp: 1s', 'tcp: 1s, retry_delay: 2s'),
-  'services.*.health.warmup': health('tcp: 1s', 'tcp: 1s, warmup: 9s'),
-  'services.*.health.inhibit': health('tcp: 1s', 'tcp: 1s, inhibit: true'),
-  'services.*.quorum': service('quorum: { weight: 2 }', QUORATE),
+  'services.*.health.misc': healthCase('tcp: 1s', 'misc: "true"'),
+  'services.*.health.dns': healthCase('tcp: 1s', 'dns: { name: www.lab }'),
+  'services.*.health.dns.type': healthCase('dns: { name: www.lab }', 'dns: { name: www.lab, type: MX }'),
+  'services.*.health.udp': healthCase('tcp: 1s', 'udp: 1s'),
+  'services.*.health.ping': healthCase('tcp: 1s', 'ping: 1s'),
+  'services.*.health.custom': ['whole', customCheckLab('ping: 1s'), customCheckLab('custom: 1s')],
+  'services.*.health.timeout': healthCase('http: /', 'http: /, timeout: 2s'),
+  'services.*.health.port': healthCase('tcp: 1s', 'tcp: 1s, port: 99'),
+  'services.*.health.retry': healthCase('tcp: 1s', 'tcp: 1s, retry: 3'),
+  'services.*.health.retry_delay': healthCase('tcp: 1s', 'tcp: 1s, retry_delay: 2s'),
+  'services.*.health.warmup': healthCase('tcp: 1s', 'tcp: 1s, warmup: 9s'),
+  'services.*.health.inhibit': healthCase('tcp: 1s', 'tcp: 1s, inhibit: true'),
+  'services.*.quorum': serviceCase('quorum: { weight: 2 }', HEALTH_CHECKED_POOL),
   'services.*.quorum.up': [
     'service',
-    `${QUORATE}, quorum: { weight: 2 }`,
-    `${QUORATE}, quorum: { weight: 2, up: "true" }`,
+    `${HEALTH_CHECKED_POOL}, quorum: { weight: 2 }`,
+    `${HEALTH_CHECKED_POOL}, quorum: { weight: 2, up: "true" }`,
   ],
   'services.*.quorum.down': [
     'service',
-    `${QUORATE}, quorum: { weight: 2 }`,
-    `${QUORATE}, quorum: { weight: 2, down: "true" }`,
+    `${HEALTH_CHECKED_POOL}, quorum: { weight: 2 }`,
+    `${HEALTH_CHECKED_POOL}, quorum: { weight: 2, down: "true" }`,
   ],
-  'services.*.alpha': service('alpha: true', QUORATE),
-  'services.*.suspend': service('suspend: true', QUORATE),
-  'services.*.omega': service('omega: true', `${QUORATE}, quorum: { weight: 1, down: "true" }`),
+  'services.*.alpha': serviceCase('alpha: true', HEALTH_CHECKED_POOL),
+  'services.*.suspend': serviceCase('suspend: true', HEALTH_CHECKED_POOL),
+  'services.*.omega': serviceCase('omega: true', `${HEALTH_CHECKED_POOL}, quorum: { weight: 1, down: "true" }`),
   'services.*.lips': ['whole', withLips(''), withLips(', lips: [10.0.0.201]')],
-  'services.*.sorry': service('sorry: www', QUORATE),
-  'services.*.app': service('app: mysql'),
+  'services.*.sorry': serviceCase('sorry: www', HEALTH_CHECKED_POOL),
+  'services.*.app': serviceCase('app: mysql'),
   snat: ['snat', undefined, ', protocols: [tcp]'],
   'snat.*.protocols': ['snat', '', ', protocols: [tcp]'],
   'snat.*.in': ['snat', '', ', in: lan'],
   'snat.*.destination': ['snat', '', ', destination: 172.16.0.0/24'],
-  'snat.*.health': keeping(CHECKED, 'protocols: [tcp]'),
-  'snat.*.health.timeout': checking('timeout: 2s'),
-  'snat.*.health.retry': checking('retry: 3'),
-  'snat.*.health.retry_delay': checking('retry_delay: 2s'),
-  'snat.*.health.inhibit': checking('inhibit: true'),
-  'snat.*.quorum': keeping('quorum: { weight: 2 }'),
-  'snat.*.quorum.up': keeping('quorum: { weight: 1, up: "true" }'),
-  'snat.*.quorum.down': keeping('quorum: { weight: 1, down: "true" }'),
-  'snat.*.alpha': keeping('alpha: true'),
-  'snat.*.omega': keeping('omega: true', `${CHECKED}, quorum: { weight: 1, down: "true" }`),
+  'snat.*.health': snatCase(SNAT_HEALTH, 'protocols: [tcp]'),
+  'snat.*.health.timeout': snatHealthCase('timeout: 2s'),
+  'snat.*.health.retry': snatHealthCase('retry: 3'),
+  'snat.*.health.retry_delay': snatHealthCase('retry_delay: 2s'),
+  'snat.*.health.inhibit': snatHealthCase('inhibit: true'),
+  'snat.*.quorum': snatCase('quorum: { weight: 2 }'),
+  'snat.*.quorum.up': snatCase('quorum: { weight: 1, up: "true" }'),
+  'snat.*.quorum.down': snatCase('quorum: { weight: 1, down: "true" }'),
+  'snat.*.alpha': snatCase('alpha: true'),
+  'snat.*.omega': snatCase('omega: true', `${SNAT_HEALTH}, quorum: { weight: 1, down: "true" }`),
   timeouts: ['lab', '', 'timeouts: { tcp: 9s, fin: 9s, udp: 9s }\n'],
   vrrp: ['vrrp', undefined, ', advert: 2s'],
   'vrrp.*.version': ['vrrp', '', ', version: 3'],
@@ -333,14 +347,14 @@ const MADE: Readonly<Record<string, KeyCase>> = {
   'ospf.*.throttle': ['ospf', '', ', throttle: 1s'],
 };
 
-const fault = (more: string): KeyCase => [
+const faultCase = (extra: string): KeyCase => [
   'steps',
   '{ fault: { inject: kill:lb } }',
-  `{ fault: { inject: kill:lb, ${more} } }`,
+  `{ fault: { inject: kill:lb, ${extra} } }`,
 ];
 
 /** A lab with two VRRP directors and no services, in which one VIP is probed. */
-const heldOnly = (vip: string) => `lab: x
+const vrrpOnlyLab = (vip: string) => `lab: x
 segments: { wan: 172.16.0.0/24 }
 nodes:
   c: { kind: client, wan: 172.16.0.9 }
@@ -353,7 +367,7 @@ scenario:
 `;
 
 /** For each expectation key: the body of the expectation without and with it. */
-const EXPECTED: Readonly<Record<string, readonly [without: string, wanted: string]>> = {
+const EXPECTATION_CASES: Readonly<Record<string, readonly [baseline: string, variant: string]>> = {
   master: ['responds: web', 'master: lb'],
   instance: ['master: lb', 'master: lb, instance: V'],
   responds: ['unreachable: web', 'responds: web'],
@@ -370,7 +384,7 @@ const EXPECTED: Readonly<Record<string, readonly [without: string, wanted: strin
   for: ['responds: web', 'responds: web, for: 1s'],
 };
 /** The optional keys of a `run` command. */
-const RUN: Readonly<Record<string, string>> = {
+const RUN_CASES: Readonly<Record<string, string>> = {
   title: 'title: T',
   exit_code: 'exit_code: 1',
   matches: 'matches: P',
@@ -378,7 +392,7 @@ const RUN: Readonly<Record<string, string>> = {
 };
 
 /** The optional keys of a `shows` expectation. Every file contains `content of NAME`. */
-const SHOWS: Readonly<Record<string, string>> = {
+const SHOWS_CASES: Readonly<Record<string, string>> = {
   rename: 'rename: { content: text }',
   missing_lines: 'missing_lines: content of y',
   extra_lines: 'extra_lines: more',
@@ -386,7 +400,7 @@ const SHOWS: Readonly<Record<string, string>> = {
 };
 
 /** Optional keys that affect what is tested, and therefore the resolved model. */
-const PROMISED: Readonly<Record<string, KeyCase>> = {
+const MODEL_CASES: Readonly<Record<string, KeyCase>> = {
   source: ['lab', '', 'source: here\n'],
   kernel: ['lab', '', 'kernel: host\n'],
   untested: ['lab', '', 'untested: [fwm 9]\n'],
@@ -396,12 +410,12 @@ const PROMISED: Readonly<Record<string, KeyCase>> = {
   'builds.frr': ['lab', '', 'builds: { frr: ./frr }\n'],
   needs: ['lab', '', 'needs: [netfilter]\n'],
   'nodes.*.needs': ['rs', '', ', needs: [sctp]'],
-  'services.*.masquerade': service('masquerade: true'),
+  'services.*.masquerade': serviceCase('masquerade: true'),
   'snat.*.inside': ['snat', '', ', inside: rs'],
   'snat.*.outside': ['snat', '', ', outside: www2'],
   lint_ignore: ['lab', '', 'lint_ignore: {}\n'],
   ...Object.fromEntries(
-    ADVICE.map((id): [string, KeyCase] => [
+    LINT_RULE_IDS.map((id): [string, KeyCase] => [
       `lint_ignore.${id}`,
       ['lab', 'lint_ignore: {}\n', `lint_ignore: { ${id}: why }\n`],
     ]),
@@ -416,20 +430,20 @@ const PROMISED: Readonly<Record<string, KeyCase>> = {
     '{ fault: { inject: reload:lb/keepalived } }',
     '{ fault: { inject: reload:lb/keepalived, with: ./x.conf } }',
   ],
-  'scenario[].fault.service': fault('service: web'),
-  'scenario[].fault.vip': ['whole', heldOnly('172.16.0.99'), heldOnly('172.16.0.98')],
-  'scenario[].fault.outage': fault('outage: until-healed'),
-  'scenario[].fault.clients': fault('clients: c2'),
-  'scenario[].fault.flows': fault('flows: 9'),
-  'scenario[].fault.flow': fault('flow: breaks'),
+  'scenario[].fault.service': faultCase('service: web'),
+  'scenario[].fault.vip': ['whole', vrrpOnlyLab('172.16.0.99'), vrrpOnlyLab('172.16.0.98')],
+  'scenario[].fault.outage': faultCase('outage: until-healed'),
+  'scenario[].fault.clients': faultCase('clients: c2'),
+  'scenario[].fault.flows': faultCase('flows: 9'),
+  'scenario[].fault.flow': faultCase('flow: breaks'),
   'scenario[].fault.sticky': [
     'steps',
     '{ fault: { inject: kill:lb, service: sum } }',
     '{ fault: { inject: kill:lb, service: sum, sticky: true } }',
   ],
-  'scenario[].fault.during': fault('during: [{ unreachable: web }]'),
-  'scenario[].fault.healed': fault('healed: [{ responds: web }]'),
-  'scenario[].fault.repeat': fault('repeat: 2'),
+  'scenario[].fault.during': faultCase('during: [{ unreachable: web }]'),
+  'scenario[].fault.healed': faultCase('healed: [{ responds: web }]'),
+  'scenario[].fault.repeat': faultCase('repeat: 2'),
   'scenario[].check': ['steps', '{ contract: web }', '{ check: { responds: web } }'],
   'scenario[].covers': ['steps', '{ contract: web }', '{ contract: web, covers: it }'],
   'scenario[].persistence': ['steps', '{ contract: two }', '{ persistence: two }'],
@@ -448,34 +462,34 @@ const PROMISED: Readonly<Record<string, KeyCase>> = {
         ['scenario[].fault.healed[]', (e: string) => `{ fault: { inject: kill:lb, healed: [{ ${e} }] } }`],
       ] as const
     ).flatMap(([prefix, step]) => [
-      ...Object.entries(EXPECTED).map(([key, [without, wanted]]): [string, KeyCase] => [
+      ...Object.entries(EXPECTATION_CASES).map(([key, [baseline, variant]]): [string, KeyCase] => [
         `${prefix}.${key}`,
-        ['steps', step(without), step(wanted)],
+        ['steps', step(baseline), step(variant)],
       ]),
-      ...Object.entries(RUN).map(([key, wanted]): [string, KeyCase] => [
+      ...Object.entries(RUN_CASES).map(([key, variant]): [string, KeyCase] => [
         `${prefix}.run.${key}`,
-        ['steps', step('run: { on: c, command: x }'), step(`run: { on: c, command: x, ${wanted} }`)],
+        ['steps', step('run: { on: c, command: x }'), step(`run: { on: c, command: x, ${variant} }`)],
       ]),
-      ...Object.entries(SHOWS).map(([key, wanted]): [string, KeyCase] => [
+      ...Object.entries(SHOWS_CASES).map(([key, variant]): [string, KeyCase] => [
         `${prefix}.output.${key}`,
         [
           'steps',
           step('output: { on: lb, command: x, file: y }'),
-          step(`output: { on: lb, command: x, file: y, ${wanted} }`),
+          step(`output: { on: lb, command: x, file: y, ${variant} }`),
         ],
       ]),
     ]),
   ),
   ...Object.fromEntries(
-    Object.entries(RUN).map(([key, wanted]): [string, KeyCase] => [
+    Object.entries(RUN_CASES).map(([key, variant]): [string, KeyCase] => [
       `scenario[].run.${key}`,
-      ['steps', '{ run: { on: c, command: x } }', `{ run: { on: c, command: x, ${wanted} } }`],
+      ['steps', '{ run: { on: c, command: x } }', `{ run: { on: c, command: x, ${variant} } }`],
     ]),
   ),
 };
 
 /** Builds a lab with the given fragment, or without that section if the fragment is undefined. */
-function labOf(part: keyof LabFragments, more: string | undefined): Lab {
+function buildTestLab(part: keyof LabFragments, extra: string | undefined): Lab {
   const SECTIONS: Readonly<Record<string, RegExp>> = {
     service: /services:\n( {2}.*\n)+/,
     snat: /snat:\n( {2}.*\n)+/,
@@ -483,21 +497,26 @@ function labOf(part: keyof LabFragments, more: string | undefined): Lab {
     ospf: /ospf:\n( {2}.*\n)+/,
     bgp: /bgp:\n( {2}.*\n)+/,
   };
-  if (more !== undefined || SECTIONS[part] === undefined) return read(text(more === undefined ? {} : { [part]: more }));
-  const gone = text({}).replace(SECTIONS[part], '');
+  if (extra !== undefined || SECTIONS[part] === undefined)
+    return parseCached(labYaml(extra === undefined ? {} : { [part]: extra }));
+  const withoutSection = labYaml({}).replace(SECTIONS[part], '');
   if (part !== 'service')
-    return read(part === 'snat' ? gone : gone.replace(/ {2}lb2: .*\n/, '').replaceAll(', lb2: 8', ''));
-  return read(gone.replace(/(vrrp|ospf|bgp):\n( {2}.*\n)+/g, '').replaceAll(/, lips: \[[^\]]*\]/g, ''));
+    return parseCached(
+      part === 'snat' ? withoutSection : withoutSection.replace(/ {2}lb2: .*\n/, '').replaceAll(', lb2: 8', ''),
+    );
+  return parseCached(
+    withoutSection.replace(/(vrrp|ospf|bgp):\n( {2}.*\n)+/g, '').replaceAll(/, lips: \[[^\]]*\]/g, ''),
+  );
 }
 
 describe('optional lab file keys', () => {
-  const keys = optionalKeys(labFile);
+  const keys = listOptionalKeys(labFileSchema);
   it('has exactly one case per key', () =>
-    expect([...Object.keys(MADE), ...Object.keys(PROMISED)].sort()).toEqual([...keys].sort()));
-  it.each(Object.entries(MADE))('%s changes the generated output', (_key, [part, without, wanted]) =>
-    expect(generated(labOf(part, wanted))).not.toEqual(generated(labOf(part, without))),
+    expect([...Object.keys(ARTIFACT_CASES), ...Object.keys(MODEL_CASES)].sort()).toEqual([...keys].sort()));
+  it.each(Object.entries(ARTIFACT_CASES))('%s changes the generated output', (_key, [part, baseline, variant]) =>
+    expect(generateArtifacts(buildTestLab(part, variant))).not.toEqual(generateArtifacts(buildTestLab(part, baseline))),
   );
-  it.each(Object.entries(PROMISED))('%s changes the resolved lab', (_key, [part, without, wanted]) =>
-    expect(labOf(part, wanted)).not.toEqual(labOf(part, without)),
+  it.each(Object.entries(MODEL_CASES))('%s changes the resolved lab', (_key, [part, baseline, variant]) =>
+    expect(buildTestLab(part, variant)).not.toEqual(buildTestLab(part, baseline)),
   );
 });

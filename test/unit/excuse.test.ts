@@ -1,23 +1,23 @@
 import { describe, expect, it } from 'vitest';
 import { readLab } from '../../src/lab/read.ts';
-import { serviceOf } from '../../src/model/lookup.ts';
-import { unnoticed } from '../../src/scenario/budget.ts';
-import { longest, OVERTIME_MS } from '../../src/scenario/fault-run.ts';
-import { brokenBy, excusable } from '../../src/scenario/verdict.ts';
+import { getService } from '../../src/model/lookup.ts';
+import { minFailureDetectionMs } from '../../src/scenario/budget.ts';
+import { maxOutageObservationMs, OVERTIME_MS } from '../../src/scenario/fault-run.ts';
+import { getBrokenFlowStallCriteria, getOverrunStallCriteria } from '../../src/scenario/verdict.ts';
 
 const budget = { ms: 3000, words: '' };
-const whole = 1000 * longest(budget);
+const budgetUs = 1000 * maxOutageObservationMs(budget);
 
 describe('outage over budget', () => {
   it('can be explained by stalls within one budget before recovery', () =>
-    expect(excusable({ over: true, recoveredAt: 50_000_000 }, budget, 90_000_000)).toEqual({
-      from: 50_000_000 - whole,
+    expect(getOverrunStallCriteria({ over: true, recoveredAt: 50_000_000 }, budget, 90_000_000)).toEqual({
+      from: 50_000_000 - budgetUs,
     }));
   it('if still ongoing, can only be explained by stalls as long as the grace period', () => {
-    const wanted = { from: 90_000_000 - whole, least: OVERTIME_MS };
-    expect(excusable({ over: false, recoveredAt: undefined }, budget, 90_000_000)).toEqual(wanted);
+    const expected = { from: 90_000_000 - budgetUs, least: OVERTIME_MS };
+    expect(getOverrunStallCriteria({ over: false, recoveredAt: undefined }, budget, 90_000_000)).toEqual(expected);
     // A single response is not a recovery.
-    expect(excusable({ over: false, recoveredAt: 50_000_000 }, budget, 90_000_000)).toEqual(wanted);
+    expect(getOverrunStallCriteria({ over: false, recoveredAt: 50_000_000 }, budget, 90_000_000)).toEqual(expected);
   });
 });
 
@@ -27,10 +27,10 @@ describe('stalled director', () => {
     ['fnat-ospf', 'web', 40_000], // the dead interval
     ['vrrp-equal', 'web', 1805], // 3 adverts of 500 ms and the skew of priority 100
     ['dr-one-arm', 'web', Number.POSITIVE_INFINITY],
-  ])('has the expected minimum detection time in lab %s', (name, service, ms) => {
+  ])('has the expected minimum detection time in lab %s', (name, service, expectedMs) => {
     const lab = readLab(`labs/${name}/lab.yaml`);
     if (!lab.ok) throw new Error(`labs/${name} is invalid`);
-    expect(unnoticed(lab.value, serviceOf(lab.value, service))).toBeCloseTo(ms, 0);
+    expect(minFailureDetectionMs(lab.value, getService(lab.value, service))).toBeCloseTo(expectedMs, 0);
   });
 });
 
@@ -39,10 +39,10 @@ describe('broken connection', () => {
   if (!lab.ok) throw new Error('labs/dr-ospf is invalid');
   const step = lab.value.scenario.find((s) => s.kind === 'fault' && s.flow === 'survives');
   if (step?.kind !== 'fault') throw new Error('labs/dr-ospf has no such step');
-  const of = { lab: lab.value, service: serviceOf(lab.value, 'mh'), step };
+  const faultCase = { lab: lab.value, service: getService(lab.value, 'mh'), step };
   const flows = { open: 64, survived: 59, broken: 5, first: undefined };
   it('during the fault, can only be explained by a stall long enough for peers to detect', () =>
-    expect(brokenBy(of, 'fault', { flows })).toEqual({ atOnce: 900 }));
+    expect(getBrokenFlowStallCriteria(faultCase, 'fault', { flows })).toEqual({ atOnce: 900 }));
   it('during healing, is not expected to survive and does not affect stall tolerance', () =>
-    expect(brokenBy(of, 'heal', { flows })).toBeUndefined());
+    expect(getBrokenFlowStallCriteria(faultCase, 'heal', { flows })).toBeUndefined());
 });

@@ -2,80 +2,101 @@ import { PassThrough } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it, vi } from 'vitest';
 import type { Testbed } from '../../src/checks/bed.ts';
-import { courses, readSaved, TableWatch } from '../../src/scenario/flapping.ts';
+import { buildServiceHistories, parseTableSnapshots, TableWatch } from '../../src/scenario/flapping.ts';
 
-const WEB = ['-A -t 10.0.0.100:80 -s rr', '-a -t 10.0.0.100:80 -r 10.0.0.2:80 -g -w 1'];
-const MORE = ['-A -t 10.0.0.100:81 -s rr -p 60'];
+const WEB_RULES = ['-A -t 10.0.0.100:80 -s rr', '-a -t 10.0.0.100:80 -r 10.0.0.2:80 -g -w 1'];
+const EXTRA_RULES = ['-A -t 10.0.0.100:81 -s rr -p 60'];
 type TimedRules = readonly [ms: number, lines: readonly string[]];
-const tables = (all: readonly TimedRules[]) =>
-  readSaved(all.flatMap(([at, lines]) => [String(at * 1000), ...lines, '--lvslab--']));
-const coursesOf = (...all: readonly TimedRules[]) =>
-  courses(tables(all), 9_000_000).map((c) => `${c.service}: ${c.end}, ${c.flapped}`);
+const buildSnapshots = (snapshots: readonly TimedRules[]) =>
+  parseTableSnapshots(snapshots.flatMap(([timeMs, lines]) => [String(timeMs * 1000), ...lines, '--lvslab--']));
+const summarizeHistory = (...snapshots: readonly TimedRules[]) =>
+  buildServiceHistories(buildSnapshots(snapshots), 9_000_000).map((c) => `${c.service}: ${c.end}, ${c.flapped}`);
 
 describe('service history across IPVS table snapshots', () => {
   it('reports an unchanged service as the same', () =>
-    expect(coursesOf([1000, WEB])).toEqual(['-t 10.0.0.100:80: same, 0']));
+    expect(summarizeHistory([1000, WEB_RULES])).toEqual(['-t 10.0.0.100:80: same, 0']));
   it('ignores the order of real servers', () => {
-    const second = '-a -t 10.0.0.100:80 -r 10.0.0.3:80 -g -w 1';
-    expect(coursesOf([1000, [...WEB, second]], [2000, [WEB[0] ?? '', second, WEB[1] ?? '']])).toEqual([
-      '-t 10.0.0.100:80: same, 0',
-    ]);
+    const secondServer = '-a -t 10.0.0.100:80 -r 10.0.0.3:80 -g -w 1';
+    expect(
+      summarizeHistory(
+        [1000, [...WEB_RULES, secondServer]],
+        [2000, [WEB_RULES[0] ?? '', secondServer, WEB_RULES[1] ?? '']],
+      ),
+    ).toEqual(['-t 10.0.0.100:80: same, 0']);
   });
   it('measures a temporary change as flapping', () =>
-    expect(coursesOf([1000, WEB], [2000, WEB.slice(0, 1)], [2040, WEB])).toEqual(['-t 10.0.0.100:80: same, 40']));
+    expect(summarizeHistory([1000, WEB_RULES], [2000, WEB_RULES.slice(0, 1)], [2040, WEB_RULES])).toEqual([
+      '-t 10.0.0.100:80: same, 40',
+    ]));
   it('does not count a single addition, change or removal as flapping', () => {
-    expect(coursesOf([1000, WEB], [2000, [...WEB, ...MORE]])).toContain('-t 10.0.0.100:81: new, 0');
-    expect(coursesOf([1000, WEB], [2000, WEB.slice(0, 1)])).toEqual(['-t 10.0.0.100:80: changed, 0']);
-    expect(coursesOf([1000, WEB], [2000, []])).toEqual(['-t 10.0.0.100:80: gone, 0']);
+    expect(summarizeHistory([1000, WEB_RULES], [2000, [...WEB_RULES, ...EXTRA_RULES]])).toContain(
+      '-t 10.0.0.100:81: new, 0',
+    );
+    expect(summarizeHistory([1000, WEB_RULES], [2000, WEB_RULES.slice(0, 1)])).toEqual([
+      '-t 10.0.0.100:80: changed, 0',
+    ]);
+    expect(summarizeHistory([1000, WEB_RULES], [2000, []])).toEqual(['-t 10.0.0.100:80: gone, 0']);
   });
   it('allows a service to be added or removed rule by rule, as keepalived does', () => {
-    const [head = ''] = WEB;
-    expect(coursesOf([1000, WEB], [2000, [head]], [2100, []])).toEqual(['-t 10.0.0.100:80: gone, 0']);
-    expect(coursesOf([1000, []], [2000, [head]], [2100, WEB])).toEqual(['-t 10.0.0.100:80: new, 0']);
+    const [serviceRule = ''] = WEB_RULES;
+    expect(summarizeHistory([1000, WEB_RULES], [2000, [serviceRule]], [2100, []])).toEqual([
+      '-t 10.0.0.100:80: gone, 0',
+    ]);
+    expect(summarizeHistory([1000, []], [2000, [serviceRule]], [2100, WEB_RULES])).toEqual([
+      '-t 10.0.0.100:80: new, 0',
+    ]);
   });
   it('counts a temporarily added or missing real server as flapping', () => {
-    const second = '-a -t 10.0.0.100:80 -r 10.0.0.3:80 -g -w 1';
-    const [head = ''] = WEB;
-    expect(coursesOf([1000, []], [2000, [head, second]], [2100, WEB])).toEqual(['-t 10.0.0.100:80: new, 100']);
-    expect(coursesOf([1000, WEB], [2000, [head]], [2100, [head, second]])).toEqual(['-t 10.0.0.100:80: changed, 100']);
+    const secondServer = '-a -t 10.0.0.100:80 -r 10.0.0.3:80 -g -w 1';
+    const [serviceRule = ''] = WEB_RULES;
+    expect(summarizeHistory([1000, []], [2000, [serviceRule, secondServer]], [2100, WEB_RULES])).toEqual([
+      '-t 10.0.0.100:80: new, 100',
+    ]);
+    expect(summarizeHistory([1000, WEB_RULES], [2000, [serviceRule]], [2100, [serviceRule, secondServer]])).toEqual([
+      '-t 10.0.0.100:80: changed, 100',
+    ]);
   });
   it('counts removing and re-adding a changed service as flapping', () =>
-    expect(coursesOf([1000, WEB], [2000, []], [2100, [...WEB, WEB[1]?.replace('.2:', '.3:') ?? '']])).toEqual([
-      '-t 10.0.0.100:80: changed, 100',
-    ]));
-  it('is empty without snapshots', () => expect(courses([], 1)).toEqual([]));
-  it('ignores a truncated snapshot', () => expect(readSaved(['1000', ...WEB])).toEqual([]));
+    expect(
+      summarizeHistory(
+        [1000, WEB_RULES],
+        [2000, []],
+        [2100, [...WEB_RULES, WEB_RULES[1]?.replace('.2:', '.3:') ?? '']],
+      ),
+    ).toEqual(['-t 10.0.0.100:80: changed, 100']));
+  it('is empty without snapshots', () => expect(buildServiceHistories([], 1)).toEqual([]));
+  it('ignores a truncated snapshot', () => expect(parseTableSnapshots(['1000', ...WEB_RULES])).toEqual([]));
 });
 
 describe('IPVS table watcher', () => {
   /** Starts a watcher at time 0, feeds it the timed output and returns its state at `endSeconds`. */
-  async function watched(printed: readonly (readonly [second: number, text: string])[], until: number) {
+  async function simulateWatch(output: readonly (readonly [second: number, text: string])[], endSeconds: number) {
     const clock = vi.spyOn(performance, 'now').mockReturnValue(0);
     const [stdout, stderr, stdin] = [new PassThrough(), new PassThrough(), new PassThrough()];
-    const bed = {
+    const testbed = {
       signal: new AbortController().signal,
       run: async () => '',
       control: () => ({ save: [] }),
       spawn: async () => ({ stdout, stderr, stdin }),
     } as unknown as Testbed;
-    stdout.write(`1000\n${WEB.join('\n')}\n--lvslab--\n`);
-    const watch = await TableWatch.start(bed, 'lb');
-    for (const [second, text] of printed) {
+    stdout.write(`1000\n${WEB_RULES.join('\n')}\n--lvslab--\n`);
+    const watch = await TableWatch.start(testbed, 'lb');
+    for (const [second, text] of output) {
       clock.mockReturnValue(second * 1000);
       stdout.write(`${text}\n`);
       await setImmediate();
     }
-    clock.mockReturnValue(until * 1000);
-    const { isSettled, gap, lines } = watch;
+    clock.mockReturnValue(endSeconds * 1000);
+    const { isSettled, gap: maxGapMs, lines } = watch;
     watch.stop();
     clock.mockRestore();
-    return { isSettled, gap, lines: lines.length };
+    return { isSettled, gap: maxGapMs, lines: lines.length };
   }
 
   it('settles after one second of polling without a change', async () => {
-    expect(await watched([[0.6, 'looked 40']], 0.7)).toMatchObject({ isSettled: false });
+    expect(await simulateWatch([[0.6, 'looked 40']], 0.7)).toMatchObject({ isSettled: false });
     expect(
-      await watched(
+      await simulateWatch(
         [
           [0.6, 'looked 40'],
           [1.1, 'looked 50'],
@@ -86,7 +107,7 @@ describe('IPVS table watcher', () => {
   });
   it('reports the longest gap between polls, including a poll still in progress', async () => {
     expect(
-      await watched(
+      await simulateWatch(
         [
           [1.6, 'looked 1300'],
           [2.1, 'looked 40'],
@@ -94,6 +115,6 @@ describe('IPVS table watcher', () => {
         2.2,
       ),
     ).toMatchObject({ isSettled: true, gap: 1300 });
-    expect(await watched([[0.5, 'looked 40']], 2.5)).toMatchObject({ isSettled: false, gap: 2000 });
+    expect(await simulateWatch([[0.5, 'looked 40']], 2.5)).toMatchObject({ isSettled: false, gap: 2000 });
   });
 });

@@ -6,18 +6,18 @@ import { ServiceTableStreams } from '../../src/live/followed.ts';
 import type { LabExecutor } from '../../src/plan/hand.ts';
 
 /** What `table` prints (images/node/src/table/table.c). */
-const printed = (weight: number) => `TCP 10.0.0.100:80 wrr persistent 50
+const tableOutput = (weight: number) => `TCP 10.0.0.100:80 wrr persistent 50
 -> 10.0.0.2:80 Masq ${weight} 3 215 10 n/a
 -> 10.0.0.3:80 Tunnel 1 0 0 0 gue
 FWM 7 IPv6 rr
 -> [2001:db8::2]:0 Route 1 0 0 0 n/a
 
 `;
-const { followed } = ipvs;
-if (!followed) throw new Error('the IPVS driver must support table streaming');
+const { followed: tableWatch } = ipvs;
+if (!tableWatch) throw new Error('the IPVS driver must support table streaming');
 
 it('parses rates, tunnels, persistence and firewall marks from a streamed table', () =>
-  expect(followed.read(printed(100))).toMatchObject({
+  expect(tableWatch.read(tableOutput(100))).toMatchObject({
     services: [
       {
         ...{ protocol: 'tcp', address: '10.0.0.100', port: 80, scheduler: 'wrr', persistence: 50 },
@@ -31,24 +31,24 @@ it('parses rates, tunnels, persistence and firewall marks from a streamed table'
   }));
 
 describe('table streaming', () => {
-  let told: (number | undefined)[];
-  let runs: { readonly stdout: PassThrough; readonly end: (code: number) => void }[];
-  let hand: LabExecutor;
+  let reportedWeights: (number | undefined)[];
+  let processes: { readonly stdout: PassThrough; readonly end: (code: number) => void }[];
+  let executor: LabExecutor;
   let tables: ServiceTableStreams;
-  const weight = (table: ServiceTable | undefined) => table?.services[0]?.reals[0]?.weight;
-  const ask = () => tables.table(hand, 'lb1', followed);
+  const firstWeight = (table: ServiceTable | undefined) => table?.services[0]?.reals[0]?.weight;
+  const queryTable = () => tables.table(executor, 'lb1', tableWatch);
 
   beforeEach(() => {
     vi.useFakeTimers();
-    told = [];
-    runs = [];
+    reportedWeights = [];
+    processes = [];
     const spawn = () => {
       const stdout = new PassThrough();
-      const exit = new Promise<number>((end) => runs.push({ stdout, end }));
+      const exit = new Promise<number>((end) => processes.push({ stdout, end }));
       return Promise.resolve({ stdin: new PassThrough(), stdout, stderr: new PassThrough(), exit });
     };
-    hand = { spawn } as unknown as LabExecutor;
-    tables = new ServiceTableStreams((_, table) => told.push(weight(table)));
+    executor = { spawn } as unknown as LabExecutor;
+    tables = new ServiceTableStreams((_, table) => reportedWeights.push(firstWeight(table)));
   });
   afterEach(() => {
     tables.close();
@@ -56,47 +56,47 @@ describe('table streaming', () => {
   });
 
   it('uses a single process and reports each update', async () => {
-    const first = ask();
+    const first = queryTable();
     await vi.advanceTimersByTimeAsync(10);
-    runs[0]?.stdout.write(printed(100));
-    expect(weight(await first)).toBe(100);
-    runs[0]?.stdout.write(printed(7));
+    processes[0]?.stdout.write(tableOutput(100));
+    expect(firstWeight(await first)).toBe(100);
+    processes[0]?.stdout.write(tableOutput(7));
     await vi.advanceTimersByTimeAsync(10);
-    expect(weight(await ask())).toBe(7);
-    expect([told, runs.length]).toEqual([[100, 7], 1]);
+    expect(firstWeight(await queryTable())).toBe(7);
+    expect([reportedWeights, processes.length]).toEqual([[100, 7], 1]);
   });
 
   it('stops a process that starts after the stream was closed', async () => {
-    const { spawn } = hand;
-    const ended = vi.fn();
-    hand = {
+    const { spawn } = executor;
+    const onStdinClosed = vi.fn();
+    executor = {
       spawn: async (...args: Parameters<LabExecutor['spawn']>) => {
         await new Promise((resolve) => setTimeout(resolve, 5));
-        const run = await spawn(...args);
-        run.stdin.once('finish', ended);
-        return run;
+        const child = await spawn(...args);
+        child.stdin.once('finish', onStdinClosed);
+        return child;
       },
     } as unknown as LabExecutor;
-    void ask();
+    void queryTable();
     tables.close();
     await vi.advanceTimersByTimeAsync(10);
-    expect(ended).toHaveBeenCalled();
+    expect(onStdinClosed).toHaveBeenCalled();
   });
 
   it('has no table while the director is silent or prints invalid output, or after the process exits', async () => {
-    const first = ask();
+    const first = queryTable();
     await vi.advanceTimersByTimeAsync(3100);
     expect(await first).toBeUndefined();
-    runs[0]?.stdout.write(printed(100));
+    processes[0]?.stdout.write(tableOutput(100));
     await vi.advanceTimersByTimeAsync(3100);
-    runs[0]?.stdout.write('TCP nonsense\n\n');
-    runs[0]?.stdout.write(printed(7));
+    processes[0]?.stdout.write('TCP nonsense\n\n');
+    processes[0]?.stdout.write(tableOutput(7));
     await vi.advanceTimersByTimeAsync(10);
-    runs[0]?.end(137);
+    processes[0]?.end(137);
     await vi.advanceTimersByTimeAsync(10);
-    expect(told).toEqual([100, undefined, 7, undefined]);
-    void ask();
+    expect(reportedWeights).toEqual([100, undefined, 7, undefined]);
+    void queryTable();
     await vi.advanceTimersByTimeAsync(10);
-    expect(runs.length).toBe(2);
+    expect(processes.length).toBe(2);
   });
 });

@@ -6,10 +6,10 @@ import { LabExecutor } from '../../src/plan/hand.ts';
 import type { RunningLab } from '../../src/plan/lab-state.ts';
 
 /** Creates a fake engine that runs commands locally after a delay. */
-function slowEngine(ms: number): Engine {
+function slowEngine(delayMs: number): Engine {
   const exec = async (_container: string, command: readonly string[]) => {
-    await delay(ms);
-    const [program = '', ...args] = command.filter((word) => !['nodectl', 'exec', '--tether', '--'].includes(word));
+    await delay(delayMs);
+    const [program = '', ...args] = command.filter((arg) => !['nodectl', 'exec', '--tether', '--'].includes(arg));
     const { status, stdout, stderr } = spawnSync(program, args, { encoding: 'utf8' });
     return { code: status, stdout, stderr };
   };
@@ -18,18 +18,18 @@ function slowEngine(ms: number): Engine {
 
 describe('a timed command', () => {
   const running = { fabric: { id: 'fabric' } } as unknown as RunningLab;
-  const hand = new LabExecutor(slowEngine(300), running, new AbortController().signal);
+  const executor = new LabExecutor(slowEngine(300), running, new AbortController().signal);
 
   it('records when it started, not when it was requested', async () => {
-    const asked = Date.now();
-    const { at, stdout } = await hand.timedInFabric(['printf', '%s\n%s', 'first', 'second']);
+    const requestedAtMs = Date.now();
+    const { at: startedAtUs, stdout } = await executor.timedInFabric(['printf', '%s\n%s', 'first', 'second']);
     expect(stdout).toBe('first\nsecond');
-    expect(at / 1000).toBeGreaterThanOrEqual(asked + 300);
-    expect(at / 1000).toBeLessThan(Date.now() + 1);
+    expect(startedAtUs / 1000).toBeGreaterThanOrEqual(requestedAtMs + 300);
+    expect(startedAtUs / 1000).toBeLessThan(Date.now() + 1);
   });
 
   it('reports the command, exit code and stderr on failure', async () => {
-    await expect(hand.timedInFabric(['sh', '-c', 'echo no way >&2; exit 3'])).rejects.toThrow(
+    await expect(executor.timedInFabric(['sh', '-c', 'echo no way >&2; exit 3'])).rejects.toThrow(
       /^fabric: `sh -c .*` ended with 3: no way$/,
     );
   });

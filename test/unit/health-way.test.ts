@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest';
 import type { Testbed } from '../../src/checks/bed.ts';
-import { healthTrafficChecks } from '../../src/checks/health.ts';
-import { nodeOf, serviceOf } from '../../src/model/lookup.ts';
-import { labOf } from './lab.ts';
+import { buildHealthTrafficChecks } from '../../src/checks/health.ts';
+import { getNode, getService } from '../../src/model/lookup.ts';
+import { labFromYaml } from './lab.ts';
 
 it('a tunnelled health check uses the tunnel address as its source and leaves through the underlying interface', async () => {
-  const lab = labOf(`lab: x
+  const lab = labFromYaml(`lab: x
 segments: { wan: 10.21.0.0/24, inet: 10.99.0.0/24, far: 10.22.0.0/24 }
 nodes:
   c: { kind: client, wan: 10.21.0.48 }
@@ -20,16 +20,16 @@ nodes:
 services:
   web: { vip: 10.21.0.100, port: 80, mode: nat, reals: { rs: 1 }, health: { tcp: 1s, interval: 1s } }
 `);
-  const card = nodeOf(lab, 'lb').interfaces.find((i) => i.segment === 'inet');
+  const iface = getNode(lab, 'lb').interfaces.find((i) => i.segment === 'inet');
   const tcp = { kind: 'tcp', at: 1, segment: 'inet', rst: false, syn: true };
   const packets = [
-    { ...tcp, srcMac: card?.mac, src: '10.250.0.1', srcPort: 9, dst: '10.22.0.2', dstPort: 80, ack: false },
+    { ...tcp, srcMac: iface?.mac, src: '10.250.0.1', srcPort: 9, dst: '10.22.0.2', dstPort: 80, ack: false },
     { ...tcp, srcMac: '', src: '10.22.0.2', srcPort: 80, dst: '10.250.0.1', dstPort: 9, ack: true },
   ];
-  const bed = {
+  const testbed = {
     lab,
     wire: { newest: 5e6, since: () => packets },
     nameOfMac: () => 'lb',
   } as unknown as Testbed;
-  expect(await healthTrafficChecks(lab, serviceOf(lab, 'web'))[0]?.look(bed)).toMatchObject({ ok: true });
+  expect(await buildHealthTrafficChecks(lab, getService(lab, 'web'))[0]?.look(testbed)).toMatchObject({ ok: true });
 });

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { jsonSchema } from '../../src/lab/schema.ts';
-import { aboutPath, type EditorSchema, hintsAt, placeOf } from '../../web/live/hints.ts';
+import { buildJsonSchema } from '../../src/lab/schema.ts';
+import { describeSchemaPath, type EditorSchema, getCompletionHints, getCursorContext } from '../../web/live/hints.ts';
 
-const schema = jsonSchema() as EditorSchema;
+const schema = buildJsonSchema() as EditorSchema;
 
 it.each([
   ['', [], 'key', 'services'],
@@ -18,16 +18,16 @@ it.each([
   ['scenario:\n  - fault:\n      inject: kill:lb1\n      ser', ['scenario', '-', 'fault'], 'key', 'service'],
   ['scenario:\n  - contract: web\n\nvr', [], 'key', 'vrrp'],
 ] as const)('completes %j at path %j', (text, path, next, label) => {
-  const place = placeOf(text);
-  expect(place).toEqual({ path, next });
-  expect(hintsAt(schema, place).map((h) => h.label)).toContain(label);
+  const location = getCursorContext(text);
+  expect(location).toEqual({ path, next });
+  expect(getCompletionHints(schema, location).map((h) => h.label)).toContain(label);
 });
 
 it('describes a key with YAML examples', () => {
-  expect(aboutPath(schema, ['services', 'web', 'persistence'])).toEqual([
+  expect(describeSchemaPath(schema, ['services', 'web', 'persistence'])).toEqual([
     expect.stringContaining('A client stays with its real server'),
     'persistence: 60s',
     'persistence: { time: 60s, mask: 24 }',
   ]);
-  expect(aboutPath(schema, ['services', 'web', 'nonesuch'])).toEqual([]);
+  expect(describeSchemaPath(schema, ['services', 'web', 'nonesuch'])).toEqual([]);
 });

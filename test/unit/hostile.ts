@@ -4,7 +4,7 @@ import fc from 'fast-check';
 fc.configureGlobal({ seed: Number(process.env['FUZZ_SEED'] ?? 1), numRuns: Number(process.env['FUZZ_RUNS'] ?? 500) });
 
 /** Generates adversarial text: random characters mixed with sequences that are special in some syntax. */
-export const hostile: fc.Arbitrary<string> = fc
+export const hostileText: fc.Arbitrary<string> = fc
   .array(
     fc.oneof(
       fc.string({ unit: 'binary', maxLength: 5 }),

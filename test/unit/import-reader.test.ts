@@ -3,33 +3,37 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { IMPORT_LIMITS } from '../../src/import/limits.ts';
 import { ImportNotes } from '../../src/import/notes.ts';
-import { readConf } from '../../src/import/reader.ts';
+import { preprocessConfig } from '../../src/import/reader.ts';
 import type { ConfigStatement } from '../../src/import/syntax-tree.ts';
-import { treeOf } from '../../src/import/tree.ts';
-import { tokensOf, withoutComment } from '../../src/import/words.ts';
+import { parseConfigTree } from '../../src/import/tree.ts';
+import { stripConfigComment, tokenizeConfigLine } from '../../src/import/words.ts';
 import { formatDiagnostic } from '../../src/lab/diagnostic.ts';
-import { folderOf } from './imported.ts';
+import { writeTempFiles } from './imported.ts';
 
 /** Parses files from a temporary folder, starting with the first. Returns the syntax tree and diagnostics as text. */
-function read(files: Readonly<Record<string, string | Buffer>>, host?: string) {
-  const folder = folderOf(files);
+function parseFiles(files: Readonly<Record<string, string | Buffer>>, host?: string) {
+  const folder = writeTempFiles(files);
   const notes = new ImportNotes();
-  const conf = readConf(join(folder, Object.keys(files)[0] ?? ''), { allowOutside: false, host, omissions: [] }, notes);
-  const tree = treeOf(conf.lines, notes);
-  const plain = (text: string) => text.replaceAll(`${folder}/`, '');
-  const text = (all: readonly ConfigStatement[]): string =>
-    all.map((s) => `${s.words.join(' ')}${s.block ? ` { ${text(s.block)} }` : ''}`).join('; ');
+  const conf = preprocessConfig(
+    join(folder, Object.keys(files)[0] ?? ''),
+    { allowOutside: false, host, omissions: [] },
+    notes,
+  );
+  const tree = parseConfigTree(conf.lines, notes);
+  const stripFolder = (text: string) => text.replaceAll(`${folder}/`, '');
+  const formatTree = (statements: readonly ConfigStatement[]): string =>
+    statements.map((s) => `${s.words.join(' ')}${s.block ? ` { ${formatTree(s.block)} }` : ''}`).join('; ');
   return {
-    tree: text(tree),
+    tree: formatTree(tree),
     lines: conf.lines.map((l) => l.text),
-    places: conf.lines.map((l) => plain(`${l.place.file}:${l.place.line}`)),
+    places: conf.lines.map((l) => stripFolder(`${l.place.file}:${l.place.line}`)),
     hosts: conf.hosts,
-    mistakes: plain(notes.mistakes.all().map(formatDiagnostic).join('\n')),
-    lost: notes.lost().map((l) => plain(`${l.place?.file}:${l.place?.line} ${l.text}`)),
+    mistakes: stripFolder(notes.mistakes.all().map(formatDiagnostic).join('\n')),
+    lost: notes.lost().map((l) => stripFolder(`${l.place?.file}:${l.place?.line} ${l.text}`)),
   };
 }
-const one = (text: string, host?: string) => read({ 'k.conf': text }, host);
-const words = (line: string) => tokensOf(line).tokens.map((t) => ('word' in t ? t.word : t.brace));
+const parseSingleFile = (text: string, host?: string) => parseFiles({ 'k.conf': text }, host);
+const tokenTexts = (line: string) => tokenizeConfigLine(line).tokens.map((t) => ('word' in t ? t.word : t.brace));
 
 describe('keepalived.conf lines', () => {
   it.each([
@@ -38,7 +42,7 @@ describe('keepalived.conf lines', () => {
     ['script "a # b"', 'script "a # b"'],
     ["script 'a ! b' # c", "script 'a ! b' "],
     ['x \\# y', 'x \\# y'],
-  ])('strips comments from %s', (line, rest) => expect(withoutComment(line)).toBe(rest));
+  ])('strips comments from %s', (line, expected) => expect(stripConfigComment(line)).toBe(expected));
   it.each([
     ['real_server 10.0.0.2 80 { weight 1 }', ['real_server', '10.0.0.2', '80', '{', 'weight', '1', '}']],
     ['url{path /}', ['url', '{', 'path', '/', '}']],
@@ -48,38 +52,44 @@ describe('keepalived.conf lines', () => {
     ['s ""', ['s', '']],
     ["s 'it''s'", ['s', 'its']],
     ['path ${X}/y', ['path', '${X}/y']],
-  ])('tokenizes %s', (line, wanted) => expect(words(line)).toEqual(wanted));
+  ])('tokenizes %s', (line, expected) => expect(tokenTexts(line)).toEqual(expected));
 });
 
 describe('blocks', () => {
   it('accepts an opening brace on the same or next line and a closing brace anywhere', () =>
-    expect(one('a {\n b 1\n}\nc\n{\n d { e } }\n').tree).toBe('a { b 1 }; c { d { e } }'));
+    expect(parseSingleFile('a {\n b 1\n}\nc\n{\n d { e } }\n').tree).toBe('a { b 1 }; c { d { e } }'));
   it('reports an unclosed block at its start', () =>
-    expect(one('a {\n b {\n c\n}\n').mistakes).toMatch(/^k\.conf:1:1 the block "a" is not closed; a } is missing/));
+    expect(parseSingleFile('a {\n b {\n c\n}\n').mistakes).toMatch(
+      /^k\.conf:1:1 the block "a" is not closed; a } is missing/,
+    ));
   it('reports and skips an extra closing brace', () => {
-    const { tree, lost } = one('a { b }\n}\nc d\n');
+    const { tree, lost: warnings } = parseSingleFile('a { b }\n}\nc d\n');
     expect(tree).toBe('a { b }; c d');
-    expect(lost).toEqual([expect.stringMatching(/^k\.conf:2 this } closes no block/)]);
+    expect(warnings).toEqual([expect.stringMatching(/^k\.conf:2 this } closes no block/)]);
   });
   it('rejects a block without a name', () =>
-    expect(one('{ a }').mistakes).toMatch(/^k\.conf:1:1 this { follows no name/));
+    expect(parseSingleFile('{ a }').mistakes).toMatch(/^k\.conf:1:1 this { follows no name/));
   it.each(['interface {{ card }}', 'a {\n{% if x %}\nb\n}'])('detects template syntax: %j', (text) =>
-    expect(one(text).mistakes).toMatch(/this is a template, not a configuration/),
+    expect(parseSingleFile(text).mistakes).toMatch(/this is a template, not a configuration/),
   );
   it('ignores braces in quotes', () =>
-    expect(one('script "docker inspect -f \'{{.State.Running}}\' web"').mistakes).toBe(''));
+    expect(parseSingleFile('script "docker inspect -f \'{{.State.Running}}\' web"').mistakes).toBe(''));
   it('limits the nesting depth', () =>
-    expect(one('a {\n'.repeat(IMPORT_LIMITS.depth + 1)).mistakes).toMatch(/k\.conf:33:1 more than 32 blocks/));
+    expect(parseSingleFile('a {\n'.repeat(IMPORT_LIMITS.depth + 1)).mistakes).toMatch(
+      /k\.conf:33:1 more than 32 blocks/,
+    ));
   it('reports an unterminated quote', () =>
-    expect(one('script "x\n').lost[0]).toMatch(/k\.conf:1 a quote does not end/));
+    expect(parseSingleFile('script "x\n').lost[0]).toMatch(/k\.conf:1 a quote does not end/));
 });
 
 describe('conditions', () => {
   const TEXT = '@lb1 priority 100\n@lb2 priority 90\n@^lb1 state BACKUP\nid 1\n';
-  it('lists the host names', () => expect(one(TEXT).hosts).toEqual(['lb1', 'lb2']));
-  it('applies @host to that host only', () => expect(one(TEXT, 'lb1').tree).toBe('priority 100; id 1'));
-  it('applies @^host to all other hosts', () => expect(one(TEXT, 'lb2').tree).toBe('priority 90; state BACKUP; id 1'));
-  it('applies to parameter definitions', () => expect(one('@lb1 $P=1\n@lb2 $P=2\np $P\n', 'lb2').tree).toBe('p 2'));
+  it('lists the host names', () => expect(parseSingleFile(TEXT).hosts).toEqual(['lb1', 'lb2']));
+  it('applies @host to that host only', () => expect(parseSingleFile(TEXT, 'lb1').tree).toBe('priority 100; id 1'));
+  it('applies @^host to all other hosts', () =>
+    expect(parseSingleFile(TEXT, 'lb2').tree).toBe('priority 90; state BACKUP; id 1'));
+  it('applies to parameter definitions', () =>
+    expect(parseSingleFile('@lb1 $P=1\n@lb2 $P=2\np $P\n', 'lb2').tree).toBe('p 2'));
 });
 
 describe('parameters', () => {
@@ -100,27 +110,29 @@ describe('parameters', () => {
     ['~LST(N, a, b) ~SEQ(M, 2) x ${N}${M}', 'x a1; x a2; x b1; x b2'],
     ['~LST({P, Q}, {1, 2}, {3, 4}) x ${P} ${Q}', 'x 1 2; x 3 4'],
     ['$IF=@lb1\n$IF x', ''],
-  ])('%j', (text, wanted) => expect(one(text).tree).toBe(wanted));
-  it('rejects a malformed ~SEQ', () => expect(one('a 1\n~SEQ(N) x\n').mistakes).toMatch(/^k\.conf:2:1 expected ~SEQ/));
+  ])('%j', (text, expected) => expect(parseSingleFile(text).tree).toBe(expected));
+  it('rejects a malformed ~SEQ', () =>
+    expect(parseSingleFile('a 1\n~SEQ(N) x\n').mistakes).toMatch(/^k\.conf:2:1 expected ~SEQ/));
   it.each(['$A=$A\nx $A', '$A=x${A}\n$A', '$A=${B}${B}\n$B=${A}${A}\nx ${A}', '$L= \\\n$L \\\n$L\n$L'])(
     'handles recursive definitions: %j',
-    (text) => expect(one(text).mistakes + one(text).tree).toMatch(/itself|more than|x \$A|x\$\{A\}/),
+    (text) =>
+      expect(parseSingleFile(text).mistakes + parseSingleFile(text).tree).toMatch(/itself|more than|x \$A|x\$\{A\}/),
   );
   it('limits the length of an expansion', () => {
     const doubling = Array.from({ length: 30 }, (_, i) => `$A${i + 1}=\${A${i}}\${A${i}}`).join('\n');
-    expect(one(`$A0=xxxxxxxx\n${doubling}\ny \${A30}\n`).mistakes).toMatch(
+    expect(parseSingleFile(`$A0=xxxxxxxx\n${doubling}\ny \${A30}\n`).mistakes).toMatch(
       /k\.conf:32:1 a parameter contains itself, or the line grows/,
     );
   });
   it('limits the number of generated lines', () =>
-    expect(one('~SEQ(A, 1, 1000) ~SEQ(B, 1, 1000) x ${A}${B}\n').mistakes).toMatch(
+    expect(parseSingleFile('~SEQ(A, 1, 1000) ~SEQ(B, 1, 1000) x ${A}${B}\n').mistakes).toMatch(
       /k\.conf:1:1 more than 100,000 lines/,
     ));
 });
 
 describe('includes', () => {
   it('expands in place, relative to the including file', () => {
-    const { tree, places } = read({
+    const { tree, places: locations } = parseFiles({
       'k.conf': 'a 1\ninclude sub/b.conf\nd 4\ninclude /etc/keepalived/conf.d/*.conf\n',
       'sub/b.conf': 'b 2\ninclude c.conf\n',
       'sub/c.conf': 'c 3\n',
@@ -129,7 +141,7 @@ describe('includes', () => {
       'conf.d/other.txt': 'no',
     });
     expect(tree).toBe('a 1; b 2; c 3; d 4; e 5; f 6');
-    expect(places).toEqual([
+    expect(locations).toEqual([
       'k.conf:1',
       'sub/b.conf:1',
       'sub/c.conf:1',
@@ -144,26 +156,28 @@ describe('includes', () => {
       { 'k.conf': 'include b\n', b: 'include c\n', c: '\ninclude b\n' },
       /^c:2:1 b includes itself: k\.conf → b → c → b/,
     ],
-  ])('rejects a cycle: %j', (files, what) => expect(read(files).mistakes).toMatch(what));
+  ])('rejects a cycle: %j', (files, expected) => expect(parseFiles(files).mistakes).toMatch(expected));
   it('reports a missing file', () =>
-    expect(read({ 'k.conf': 'x\ninclude /etc/keepalived/more.conf\n' }).lost[0]).toMatch(
+    expect(parseFiles({ 'k.conf': 'x\ninclude /etc/keepalived/more.conf\n' }).lost[0]).toMatch(
       /^k\.conf:2 include \/etc\/keepalived\/more\.conf: there is no such file at more\.conf/,
     ));
   it('supports any number of wildcards', () => {
-    const long = 'a'.repeat(200);
-    const found = (pattern: string) =>
-      read({ 'k.conf': `include ${pattern}`, 'ab-cd.conf': 'b 1', [long]: 'c 1' }).tree;
-    expect(['a*-*d.c?nf', '*.{cfg,conf}', 'a*[a-c]-c*f'].map(found)).toEqual(['b 1', 'b 1', 'b 1']);
-    expect(found('a*-*x')).toBe('');
-    expect(found(`${'*a'.repeat(20)}*b`)).toBe('');
+    const longName = 'a'.repeat(200);
+    const parseInclude = (pattern: string) =>
+      parseFiles({ 'k.conf': `include ${pattern}`, 'ab-cd.conf': 'b 1', [longName]: 'c 1' }).tree;
+    expect(['a*-*d.c?nf', '*.{cfg,conf}', 'a*[a-c]-c*f'].map(parseInclude)).toEqual(['b 1', 'b 1', 'b 1']);
+    expect(parseInclude('a*-*x')).toBe('');
+    expect(parseInclude(`${'*a'.repeat(20)}*b`)).toBe('');
   });
   it('rejects a file outside the configuration folder', () =>
-    expect(read({ 'k.conf': 'include /etc/hostname\n' }).mistakes).toMatch(
+    expect(parseFiles({ 'k.conf': 'include /etc/hostname\n' }).mistakes).toMatch(
       /^k\.conf:1:1 \/etc\/hostname is outside the folder of the configuration; --allow-outside/,
     ));
   it('limits the include depth', () => {
-    const deep = Object.fromEntries(Array.from({ length: 20 }, (_, i) => [`${i}.conf`, `include ${i + 1}.conf\n`]));
-    expect(read({ ...deep, '20.conf': '' }).mistakes).toMatch(
+    const includeChain = Object.fromEntries(
+      Array.from({ length: 20 }, (_, i) => [`${i}.conf`, `include ${i + 1}.conf\n`]),
+    );
+    expect(parseFiles({ ...includeChain, '20.conf': '' }).mistakes).toMatch(
       /15?6?\.conf:1:1 more than 16 files that include one another/,
     );
   });
@@ -171,7 +185,9 @@ describe('includes', () => {
 
 describe('invalid files', () => {
   it('rejects a binary file', () =>
-    expect(read({ 'k.conf': Buffer.from([1, 0, 2]) }).mistakes).toBe('k.conf: is a binary file, not a configuration'));
+    expect(parseFiles({ 'k.conf': Buffer.from([1, 0, 2]) }).mistakes).toBe(
+      'k.conf: is a binary file, not a configuration',
+    ));
   it('rejects an oversized file', () =>
-    expect(one('x\n'.repeat(600_000)).mistakes).toBe('k.conf: has 1.1 MB; the limit is 1 MB'));
+    expect(parseSingleFile('x\n'.repeat(600_000)).mistakes).toBe('k.conf: has 1.1 MB; the limit is 1 MB'));
 });

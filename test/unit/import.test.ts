@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { imported, made } from './imported.ts';
+import { importFixture, tryImportFixture } from './imported.ts';
 
 /** Builds the configuration for one of a pair of two-arm directors with a floating gateway. */
-const pair = (state: string, priority: number, more = '') => `
+const clusterConf = (state: string, priority: number, extraLines = '') => `
 global_defs { router_id ${state}
     vrrp_startup_delay 10 }
 vrrp_sync_group G { group { VI_1 VI_GW } }
@@ -17,7 +17,7 @@ vrrp_instance VI_1 {
     }
     garp_master_refresh 5
     virtual_ipaddress { 10.1.0.100/24 }
-${more}}
+${extraLines}}
 vrrp_instance VI_GW {
     state ${state}
     interface bond0.100
@@ -55,7 +55,10 @@ virtual_server 10.1.0.100 80 { protocol TCP
 `;
 
 describe('importing both configurations of a cluster', () => {
-  const { lab, lost, written, guesses } = made({ 'a.conf': pair('MASTER', 100), 'b.conf': pair('BACKUP', 90) });
+  const { lab, lost, written, guesses } = importFixture({
+    'a.conf': clusterConf('MASTER', 100),
+    'b.conf': clusterConf('BACKUP', 90),
+  });
   const node = (name: string) => lab.nodes.find((n) => n.name === name);
   it('creates two directors with their original interfaces and configurations', () => {
     expect(node('lb1')?.interfaces.map((i) => i.name)).toEqual(['ens192', 'bond0.100']);
@@ -64,8 +67,8 @@ describe('importing both configurations of a cluster', () => {
       './lb2/keepalived.conf',
     ]);
     expect(written.map((w) => [w.path, w.bytes.toString()])).toEqual([
-      ['lb1/keepalived.conf', pair('MASTER', 100)],
-      ['lb2/keepalived.conf', pair('BACKUP', 90)],
+      ['lb1/keepalived.conf', clusterConf('MASTER', 100)],
+      ['lb2/keepalived.conf', clusterConf('BACKUP', 90)],
     ]);
   });
   it('infers segments from the VIPs', () =>
@@ -131,8 +134,8 @@ describe('health check warmup', () => {
     ['the service', 'warmup 12', ''],
     ['the checker', 'warmup 20', 'warmup 12'],
     ['neither if it does not exceed the interval', 'warmup 3', ''],
-  ])('is read from %s', (where, service, checker) => {
-    const { lab } = made({
+  ])('is read from %s', (label, service, checker) => {
+    const { lab } = importFixture({
       'a.conf': `virtual_server 10.1.0.1 80 {
 protocol TCP
 delay_loop 5
@@ -145,7 +148,7 @@ ${checker}
 }
 }`,
     });
-    expect(lab.services[0]?.health?.warmup).toBe(where.startsWith('neither') ? undefined : 12_000);
+    expect(lab.services[0]?.health?.warmup).toBe(label.startsWith('neither') ? undefined : 12_000);
   });
 });
 
@@ -157,21 +160,21 @@ describe('health checks that a lab file cannot express', () => {
     ['it differs between the real servers', [server(1, TCP), server(2, HTTP)]],
     ['a real server has several', [server(1, `${TCP}\n${HTTP}`), server(2, HTTP)]],
     ['some real servers have none', [server(1, `${TCP}\n${HTTP}`), server(2, '')]],
-  ])('preserves timing and dependent settings: %s', (why, reals) => {
+  ])('preserves timing and dependent settings: %s', (reason, realServers) => {
     const text = `virtual_server 10.1.0.1 80 {
 protocol TCP
 delay_loop 5
 alpha
 sorry_server 10.2.0.9 80
-${reals.join('\n')}
+${realServers.join('\n')}
 }`;
-    const { lab, lost } = made({ 'a.conf': text });
+    const { lab, lost } = importFixture({ 'a.conf': text });
     expect(lab.services[0]).toMatchObject({
       health: { probe: { kind: 'custom' }, every: 5000, timeout: 2000, retry: 4, pause: 2000 },
       alpha: true,
       sorry: { address: '10.2.0.9' },
     });
-    expect(lost.join('\n')).toContain(`health check: ${why}`);
+    expect(lost.join('\n')).toContain(`health check: ${reason}`);
   });
 });
 
@@ -200,7 +203,7 @@ virtual_server 192.0.2.100 53 {
 
 describe('importing a single configuration', () => {
   it('generates directors for unicast peers', () => {
-    const { lab, guesses } = made({ 'k.conf': UNICAST });
+    const { lab, guesses } = importFixture({ 'k.conf': UNICAST });
     const directors = lab.nodes.filter((n) => n.kind === 'director');
     expect(directors.map((n) => [n.name, n.interfaces[0]?.addresses[0]?.address, n.keepalived !== undefined])).toEqual([
       ['lb1', '192.0.2.11', true],
@@ -222,7 +225,7 @@ describe('importing a single configuration', () => {
     )
       .replace('        192.0.2.12\n        192.0.2.13', '        @^one 192.0.2.11\n        @^two 192.0.2.12')
       .replace('priority 100', '@one priority 100\n    @two priority 90');
-    const { lab, written } = made({ 'k.conf': text });
+    const { lab, written } = importFixture({ 'k.conf': text });
     expect(lab.nodes.filter((n) => n.kind === 'director').map((n) => n.name)).toEqual(['one', 'two']);
     expect(lab.vrrp[0]?.members.map((m) => [m.node, m.priority])).toEqual([
       ['one', 100],
@@ -232,7 +235,7 @@ describe('importing a single configuration', () => {
   });
 
   it('copies includes and scripts to their original paths', () => {
-    const { lab, written, lost } = made(
+    const { lab, written, lost } = importFixture(
       {
         'k.conf': `include conf.d/*.conf
 vrrp_script chk { script "/etc/keepalived/chk.sh web"
@@ -271,7 +274,7 @@ vrrp_instance V {
   });
 
   it('expands groups and ranges', () => {
-    const { lab } = made({
+    const { lab } = importFixture({
       'k.conf': `virtual_server_group G {
   10.0.0.100-102 80
   10.0.0.104/31 81
@@ -295,25 +298,25 @@ virtual_server group G { protocol TCP
 
 describe('importing a VRRP instance', () => {
   it('preserves per-director IPvlan addresses and promote_secondaries', () => {
-    const conf = (address: string, word: string) =>
+    const conf = (address: string, directive: string) =>
       `vrrp_instance V { interface eth0
 virtual_router_id 4
-${word}
+${directive}
 virtual_ipaddress { 10.0.0.100/24 } }`.replace('ADDRESS', address);
-    const both = (word: string) =>
-      made({ 'a.conf': conf('10.0.0.21', word), 'b.conf': conf('10.0.0.22', word) }).lab.vrrp[0];
+    const importInstance = (directive: string) =>
+      importFixture({ 'a.conf': conf('10.0.0.21', directive), 'b.conf': conf('10.0.0.22', directive) }).lab.vrrp[0];
     expect(
-      both('use_ipvlan name0 ADDRESS/24')
+      importInstance('use_ipvlan name0 ADDRESS/24')
         ?.members.map((m) => m.ipvlan)
         .sort(),
     ).toEqual(['10.0.0.21', '10.0.0.22']);
-    expect(both('promote_secondaries')).toMatchObject({ promote: true });
+    expect(importInstance('promote_secondaries')).toMatchObject({ promote: true });
   });
 });
 
 describe('importing a service', () => {
   it('infers HTTPS or DNS from the health check', () => {
-    const { lab, lost } = made({
+    const { lab, lost } = importFixture({
       'k.conf': `virtual_server 10.0.0.100 443 { protocol TCP
   protocol TCP
   lb_kind DR
@@ -335,7 +338,7 @@ virtual_server 10.0.0.100 53 { protocol TCP
   });
 
   it('preserves one-packet scheduling, wildcard ports and per-server forwarding methods', () => {
-    const { lab, lost } = made({
+    const { lab, lost } = importFixture({
       'k.conf': `virtual_server 10.0.0.100 53 { protocol TCP
   protocol UDP
   ops
@@ -355,9 +358,9 @@ virtual_server 10.0.0.100 80 { protocol TCP
   }
 }`,
     });
-    const reals = (s: (typeof lab.services)[number]) =>
+    const realServers = (s: (typeof lab.services)[number]) =>
       s.reals.map((r) => `${r.address}:${r.port} ${r.mode ?? s.mode}`);
-    expect(lab.services.map((s) => [s.protocol, s.port, s.ops === true, reals(s)])).toEqual([
+    expect(lab.services.map((s) => [s.protocol, s.port, s.ops === true, realServers(s)])).toEqual([
       ['udp', 53, true, ['10.0.0.2:53 dr']],
       ['tcp', 8080, false, ['10.0.0.2:8080 dr']],
       ['tcp', 80, false, ['10.0.0.2:80 dr', '10.0.0.3:80 nat']],
@@ -367,7 +370,7 @@ virtual_server 10.0.0.100 80 { protocol TCP
   });
 
   it('falls back to NAT for a lowercase forwarding method and skips the service for an unknown one', () => {
-    const { lab, lost } = made({
+    const { lab, lost } = importFixture({
       'k.conf': `virtual_server 10.0.0.100 80 { protocol TCP
   lb_kind dr
   real_server 10.0.0.2 80 { }
@@ -394,18 +397,21 @@ virtual_server 10.0.0.100 82 { protocol TCP
   });
 
   it('maps real server 127.0.0.1 to the director if its address is known', () => {
-    const conf = (own: string, other: string) => `vrrp_instance VI {
+    const conf = (localAddress: string, peerAddress: string) => `vrrp_instance VI {
   interface eth0
   virtual_router_id 9
-  mcast_src_ip ${own}
+  mcast_src_ip ${localAddress}
   virtual_ipaddress { 10.0.0.100/32 }
 }
 virtual_server 10.0.0.100 80 { protocol TCP
   lb_kind DR
   real_server 127.0.0.1 80 { TCP_CHECK { connect_timeout 1 } }
-  real_server ${other} 80 { TCP_CHECK { connect_timeout 1 } }
+  real_server ${peerAddress} 80 { TCP_CHECK { connect_timeout 1 } }
 }`;
-    const { lab, lost } = made({ 'a.conf': conf('10.0.0.1', '10.0.0.2'), 'b.conf': conf('10.0.0.2', '10.0.0.1') });
+    const { lab, lost } = importFixture({
+      'a.conf': conf('10.0.0.1', '10.0.0.2'),
+      'b.conf': conf('10.0.0.2', '10.0.0.1'),
+    });
     expect(lab.services[0]?.reals.map((r) => [r.node, r.address])).toEqual([
       ['lb1', '10.0.0.1'],
       ['lb2', '10.0.0.2'],
@@ -414,7 +420,7 @@ virtual_server 10.0.0.100 80 { protocol TCP
   });
 
   it('allows a real server to be the sorry server', () => {
-    const { lab, lost } = made({
+    const { lab, lost } = importFixture({
       'k.conf': `virtual_server 10.0.0.100 80 { protocol TCP
   lb_kind DR
   sorry_server 10.0.0.2 80
@@ -426,7 +432,7 @@ virtual_server 10.0.0.100 80 { protocol TCP
   });
 
   it.each(['DR', 'TUN'])('allows a sorry server that has the VIP: %s', (method) => {
-    const { lab, lost } = made({
+    const { lab, lost } = importFixture({
       'k.conf': `virtual_server 10.0.0.100 80 { protocol TCP
   lb_kind ${method}
   sorry_server 10.0.0.7 8080
@@ -443,16 +449,16 @@ virtual_server 10.0.0.100 80 { protocol TCP
   sorry_server 127.0.0.1 80
   real_server 10.0.0.2 80 { TCP_CHECK { connect_timeout 1 } }
 }`;
-    const { lab, lost } = made({ 'k.conf': conf('DR') });
+    const { lab, lost } = importFixture({ 'k.conf': conf('DR') });
     expect([lab.services[0]?.sorry?.address, lost]).toEqual(['127.0.0.1', []]);
     expect(lab.nodes.find((n) => n.kind === 'director')?.serve).toEqual([{ port: 80, protocol: 'tcp' }]);
-    const deaf = made({ 'k.conf': conf('NAT') });
-    expect(deaf.lab.services[0]?.sorry).toBeUndefined();
-    expect(deaf.lost.join()).toMatch(/k\.conf:3 sorry_server 127\.0\.0\.1: in NAT the kernel sends nothing/);
+    const natResult = importFixture({ 'k.conf': conf('NAT') });
+    expect(natResult.lab.services[0]?.sorry).toBeUndefined();
+    expect(natResult.lost.join()).toMatch(/k\.conf:3 sorry_server 127\.0\.0\.1: in NAT the kernel sends nothing/);
   });
 
   it('imports PING_CHECK', () => {
-    const { lab } = made({
+    const { lab } = importFixture({
       'k.conf': `virtual_server 10.0.0.100 80 { protocol TCP
   delay_loop 3
   lb_kind DR
@@ -469,7 +475,7 @@ virtual_server 10.0.0.100 80 { protocol TCP
 });
 
 describe('directives that cannot work in a lab', () => {
-  const { lab, lost, written } = made({
+  const { lab, lost, written } = importFixture({
     'k.conf': `virtual_server 10.0.0.100 80 { protocol TCP
   lb_kind DR
   real_server 10.0.0.2 80 {
@@ -512,12 +518,12 @@ describe('directives that cannot work in a lab', () => {
     ['nb_get_retry 3', /"nb_get_retry" is no known word of TCP_CHECK; did you mean "retry"\?$/],
     ['retry 3\u3000\u3000', /has no number/],
     ['重试 3', /is no known word of TCP_CHECK$/],
-  ])('comments out a line that keepalived would reject: %s', (line, why) => {
+  ])('comments out a line that keepalived would reject: %s', (line, reason) => {
     const {
-      lab: one,
-      lost: of,
-      written: copy,
-    } = made({
+      lab: importedLab,
+      lost: warnings,
+      written: copies,
+    } = importFixture({
       'k.conf': `virtual_server 10.0.0.100 80 {
   protocol TCP
   lb_kind DR
@@ -531,30 +537,30 @@ describe('directives that cannot work in a lab', () => {
 }
 `,
     });
-    const commented = copy[0]?.bytes
+    const commented = copies[0]?.bytes
       .toString()
       .split('\n')
       .filter((l) => l.startsWith('#'));
     expect(commented).toEqual([`#      ${line}`, '#}']);
-    expect(of).toEqual([
+    expect(warnings).toEqual([
       expect.stringMatching(/^k\.conf:7 ".*" is a comment in the lab’s copy: /),
       expect.stringMatching(/^k\.conf:11 "}" is a comment .* this } closes no block/),
     ]);
-    expect(of[0]).toMatch(why);
-    expect(one.services[0]?.health).toMatchObject({ probe: { kind: 'tcp' } });
+    expect(warnings[0]).toMatch(reason);
+    expect(importedLab.services[0]?.health).toMatchObject({ probe: { kind: 'tcp' } });
   });
   it.each([
     ['"/usr/bin/killall -0 haproxy"', true],
     ['"pidof haproxy"', true],
     ['"/usr/bin/pgrep -x keepalived"', false],
     ['"/usr/bin/killall -0 nginx"', true],
-  ])('comments out a script only if it checks for a process that directors do not run: %s', (script, omitted) => {
-    const { written: copy, lost: of } = made({
+  ])('comments out a script only if it checks for a process that directors do not run: %s', (script, isOmitted) => {
+    const { written: copies, lost: warnings } = importFixture({
       'k.conf': `vrrp_script chk {\n  script ${script}\n}\nvrrp_instance V {\n  interface eth0\n  virtual_router_id 5\n  virtual_ipaddress {\n    10.0.0.100/24\n  }\n  track_script {\n    chk\n  }\n}\n`,
     });
-    const text = copy[0]?.bytes.toString() ?? '';
-    expect([text.includes('#vrrp_script chk'), text.includes('#    chk')]).toEqual([omitted, omitted]);
-    expect(of.some((line) => line.includes('for which it looks'))).toBe(omitted);
+    const text = copies[0]?.bytes.toString() ?? '';
+    expect([text.includes('#vrrp_script chk'), text.includes('#    chk')]).toEqual([isOmitted, isOmitted]);
+    expect(warnings.some((line) => line.includes('for which it looks'))).toBe(isOmitted);
   });
   it.each([
     ['"/bin/sh -c \'[ $(ps -C haproxy --no-headers | wc -l) -gt 0 ]\'"', undefined],
@@ -564,7 +570,7 @@ describe('directives that cannot work in a lab', () => {
     ['/etc/keepalived/chk.sh', 'pid=$(pidof -s haproxy) || exit 1\n'],
   ])('comments out %s, which checks for a process that directors do not run: %j', (script, text) => {
     const conf = (process: string) =>
-      made(
+      importFixture(
         {
           'k.conf': `vrrp_script chk {\n  script ${script.replace('haproxy', process)}\n}\nvrrp_instance V {\n  interface eth0\n  virtual_router_id 5\n  virtual_ipaddress {\n    10.0.0.100/24\n  }\n  track_script {\n    chk\n  }\n}\n`,
           ...(text === undefined ? {} : { 'chk.sh': text.replace('haproxy', process) }),
@@ -577,7 +583,7 @@ describe('directives that cannot work in a lab', () => {
     expect(conf('keepalived').lost.join('\n')).not.toContain('is a comment');
   });
   it('comments out a C-style comment after an opening brace', () => {
-    const { written: copy, lab: of } = made({
+    const { written: copies, lab: importedLab } = importFixture({
       'k.conf': `vrrp_instance V {
   interface eth0 // card
   virtual_router_id 5
@@ -591,10 +597,10 @@ describe('directives that cannot work in a lab', () => {
 }
 `,
     });
-    expect(copy[0]?.bytes.toString()).toMatch(
+    expect(copies[0]?.bytes.toString()).toMatch(
       /^ {2}authentication \{# \/\/ both alike$[\s\S]*^ {2}virtual_ipaddress \{# \/\/VIP$/m,
     );
-    expect(of.vrrp[0]).toMatchObject({ password: '1111', addresses: [{ address: '10.0.0.100' }] });
+    expect(importedLab.vrrp[0]).toMatchObject({ password: '1111', addresses: [{ address: '10.0.0.100' }] });
   });
   it.each([
     ['haproxy', 1, true],
@@ -604,7 +610,7 @@ describe('directives that cannot work in a lab', () => {
     ['keepalived', 1, false],
   ])(
     'comments out a tracked process only if it does not run (%s, %i directors, omitted: %s)',
-    (process, count, omitted) => {
+    (process, count, isOmitted) => {
       const text = `vrrp_track_process chk {
   process ${process}
 }
@@ -623,11 +629,14 @@ vrrp_instance V {
       const confs = Object.fromEntries(
         Array.from({ length: count }, (_, i) => [`${i}.conf`, text.replace('priority 1', `priority ${100 + i}`)]),
       );
-      const { written: copies } = made(confs);
+      const { written: copies } = importFixture(confs);
       expect(copies).toHaveLength(count);
       for (const copy of copies) {
-        const said = copy.bytes.toString();
-        expect([said.includes('#vrrp_track_process chk'), said.includes('#    chk')]).toEqual([omitted, omitted]);
+        const content = copy.bytes.toString();
+        expect([content.includes('#vrrp_track_process chk'), content.includes('#    chk')]).toEqual([
+          isOmitted,
+          isOmitted,
+        ]);
       }
     },
   );
@@ -642,23 +651,23 @@ vrrp_instance V {
       '  authentication {\n    auth_type AH\n    auth_pass x\n  }',
       /^k\.conf:5 "authentication" is a comment .*IPsec/,
     ],
-  ])('comments out %s and keeps the rest of the instance', (_, line, why) => {
+  ])('comments out %s and keeps the rest of the instance', (_, line, reason) => {
     const {
-      written: copy,
-      lost: of,
+      written: copies,
+      lost: warnings,
       lab,
-    } = made({
+    } = importFixture({
       'k.conf': `vrrp_instance V {\n  interface eth0\n  virtual_router_id 5\n  priority 100\n${line}\n  virtual_ipaddress {\n    10.0.0.100/24\n  }\n}\n`,
     });
-    expect(copy[0]?.bytes.toString()).toContain(line.replaceAll(/^/gm, '#'));
+    expect(copies[0]?.bytes.toString()).toContain(line.replaceAll(/^/gm, '#'));
     expect(lab.vrrp.map((v) => v.name)).toEqual(['V']);
-    expect(of).toEqual(expect.arrayContaining([expect.stringMatching(why)]));
+    expect(warnings).toEqual(expect.arrayContaining([expect.stringMatching(reason)]));
   });
   it.each([
     ['state MASTER', ['#vrrp_strict', '#vrrp_garp_interval 0', '#vrrp_gna_interval 0']],
     ['state BACKUP', ['#vrrp_garp_interval 0', '#vrrp_gna_interval 0']],
   ])('comments out the incompatible global_defs that distributions ship, with %s', (state, comments) => {
-    const { written: copy } = made({
+    const { written: copies } = importFixture({
       'k.conf': `global_defs {
 vrrp_strict
 vrrp_garp_interval 0
@@ -672,10 +681,10 @@ vrrp_instance V {
 }
 `,
     });
-    expect(`${copy[0]?.bytes}`.split('\n').filter((l) => l.startsWith('#'))).toEqual(comments);
+    expect(`${copies[0]?.bytes}`.split('\n').filter((l) => l.startsWith('#'))).toEqual(comments);
   });
   it('comments out entire blocks and reports repeats once', () => {
-    const real = (address: string, port: number) => `  real_server ${address} ${port} {
+    const realServer = (address: string, port: number) => `  real_server ${address} ${port} {
     SMTP_CHECK {
       host {
         connect_port 25
@@ -684,29 +693,29 @@ vrrp_instance V {
   }
 `;
     const {
-      lab: mail,
-      lost: of,
-      written: copy,
-    } = made({
+      lab: mailLab,
+      lost: warnings,
+      written: copies,
+    } = importFixture({
       'k.conf': `virtual_server 10.0.0.100 25 { protocol TCP
   lb_kind NAT
   lb_algo sh
   flag-3
-${real('10.0.0.2', 25)}${real('10.0.0.3', 25)}${real('10.0.0.3', 25)}}
+${realServer('10.0.0.2', 25)}${realServer('10.0.0.3', 25)}${realServer('10.0.0.3', 25)}}
 `,
     });
-    expect(mail.services[0]?.reals.map((r) => r.address)).toEqual(['10.0.0.2', '10.0.0.3']);
-    expect(mail.services[0]?.health).toBeUndefined();
-    expect(of).toEqual([
+    expect(mailLab.services[0]?.reals.map((r) => r.address)).toEqual(['10.0.0.2', '10.0.0.3']);
+    expect(mailLab.services[0]?.health).toBeUndefined();
+    expect(warnings).toEqual([
       expect.stringMatching(/^k\.conf:4 "flag-3" is a comment/),
       expect.stringMatching(/^k\.conf:6 "SMTP_CHECK" \(and 2 more in this file\) is a comment .* speaks SMTP$/),
       expect.stringMatching(/^k\.conf:19 "real_server 10\.0\.0\.3 25" is a comment .* two real servers on one address/),
     ]);
-    const left = copy[0]?.bytes
+    const activeLines = copies[0]?.bytes
       .toString()
       .split('\n')
       .filter((line) => !line.startsWith('#'));
-    expect(left?.join('').replaceAll(/\s+/g, ' ')).toBe(
+    expect(activeLines?.join('').replaceAll(/\s+/g, ' ')).toBe(
       'virtual_server 10.0.0.100 25 { protocol TCP lb_kind NAT lb_algo sh real_server 10.0.0.2 25 { } real_server 10.0.0.3 25 { }}',
     );
   });
@@ -732,7 +741,7 @@ real_server 10.0.0.3 80 { uthreshold 20000 }}
 `,
   ],
 ])('imports connection limits and hash fallback from %s', (name, text) => {
-  const { lab, lost } = made({ [name]: text });
+  const { lab, lost } = importFixture({ [name]: text });
   const [service] = lab.services;
   expect([service?.fallsBack, service?.reals.map((r) => r.limit)]).toEqual([
     true,
@@ -742,11 +751,11 @@ real_server 10.0.0.3 80 { uthreshold 20000 }}
 });
 
 it('adds the port to the names of real servers that share an address', () => {
-  const real = (address: string, port: number) => `real_server ${address} ${port} { }\n`;
-  const { lab } = made({
+  const realServer = (address: string, port: number) => `real_server ${address} ${port} { }\n`;
+  const { lab } = importFixture({
     'k.conf': `virtual_server 10.0.0.100 80 { protocol TCP
 lb_kind NAT
-${real('10.0.0.2', 8001)}${real('10.0.0.2', 8002)}${real('10.0.0.3', 80)}}
+${realServer('10.0.0.2', 8001)}${realServer('10.0.0.2', 8002)}${realServer('10.0.0.3', 80)}}
 `,
   });
   expect(lab.services[0]?.reals.map((r) => [r.name, r.node, r.port])).toEqual([
@@ -760,17 +769,17 @@ describe('an unknown scheduler', () => {
   it.each([
     ['RR', /^k\.conf:2 "RR" is no scheduler of keepalived, which takes wlc instead; did you mean "rr"\?$/m],
     ['loadbalance', /^k\.conf:2 "loadbalance" is no scheduler of keepalived, which takes wlc instead$/m],
-  ])('falls back to wlc like keepalived and is reported: %s', (name, why) => {
-    const { lab, lost } = made({
+  ])('falls back to wlc like keepalived and is reported: %s', (name, reason) => {
+    const { lab, lost } = importFixture({
       'k.conf': `virtual_server 10.0.0.100 80 {\nlb_algo ${name}\nprotocol TCP\nlb_kind DR\nreal_server 10.0.0.2 80 { }\n}\n`,
     });
     expect(lab.services.map((s) => s.scheduler)).toEqual(['wlc']);
-    expect(lost.join('\n')).toMatch(why);
+    expect(lost.join('\n')).toMatch(reason);
   });
 });
 
 describe('NAT real servers outside the known director subnets', () => {
-  const conf = (priority: number, more = '') => `vrrp_instance V {
+  const conf = (priority: number, extraLines = '') => `vrrp_instance V {
   interface eth0
   virtual_router_id 5
   priority ${priority}
@@ -779,17 +788,18 @@ describe('NAT real servers outside the known director subnets', () => {
 virtual_server 10.0.0.100 80 {
   protocol TCP
   lb_kind NAT
-  real_server 10.1.0.2 80 { ${more} }
+  real_server 10.1.0.2 80 { ${extraLines} }
 }
 `;
-  const of = (...confs: readonly string[]) => made(Object.fromEntries(confs.map((c, i) => [`${i}.conf`, c])));
-  const routesOf = (lab: ReturnType<typeof of>['lab'], name: string) =>
+  const importConfs = (...confs: readonly string[]) =>
+    importFixture(Object.fromEntries(confs.map((c, i) => [`${i}.conf`, c])));
+  const listRoutes = (lab: ReturnType<typeof importConfs>['lab'], name: string) =>
     lab.nodes.find((n) => n.name === name)?.routes.map((r) => `${r.to} ${'via' in r ? r.via : ''}`);
 
   it('reply through a guessed router whose gateway is the floating VIP', () => {
-    const { lab, guesses } = of(conf(100), conf(90));
-    expect(routesOf(lab, 'inner')).toEqual([expect.stringMatching(/ 10\.0\.0\.100$/)]);
-    expect(routesOf(lab, 'lb1')?.join()).toContain('10.1.0.0');
+    const { lab, guesses } = importConfs(conf(100), conf(90));
+    expect(listRoutes(lab, 'inner')).toEqual([expect.stringMatching(/ 10\.0\.0\.100$/)]);
+    expect(listRoutes(lab, 'lb1')?.join()).toContain('10.1.0.0');
     expect(lab.nodes.find((n) => n.name === 'lb1')?.interfaces).toHaveLength(1);
     expect(guesses.map((g) => g.text).join('\n')).toMatch(
       /10\.1\.0\.0\/24 is behind a router, whose gateway is 10\.0\.0\.100/,
@@ -798,23 +808,23 @@ virtual_server 10.0.0.100 80 {
   it('reply through one director, which is made master first, if the facts put both on that subnet', () => {
     const facts = (n: number) =>
       `2: eth0: <UP> mtu 1500\n    inet 10.0.0.1${n}/24 scope global eth0\n3: eth1: <UP> mtu 1500\n    inet 10.1.0.1${n}/24 scope global eth1\n`;
-    const steps = (more: string) =>
-      made(
+    const scenarioKinds = (extraLines: string) =>
+      importFixture(
         {
-          'a.conf': conf(100).replace('priority', `${more}\n  priority`),
-          'b.conf': conf(90).replace('priority', `${more}\n  priority`),
+          'a.conf': conf(100).replace('priority', `${extraLines}\n  priority`),
+          'b.conf': conf(90).replace('priority', `${extraLines}\n  priority`),
           'facts/a.txt': facts(1),
           'facts/b.txt': facts(2),
         },
         { confs: ['a.conf', 'b.conf'], facts: true },
       ).lab.scenario.map((s) => s.kind);
-    expect(steps('nopreempt')).toEqual(['check', 'check', 'contract']);
-    expect(steps('')).toEqual(['contract']);
+    expect(scenarioKinds('nopreempt')).toEqual(['check', 'check', 'contract']);
+    expect(scenarioKinds('')).toEqual(['contract']);
   });
   it('are directly connected to a single director', () =>
-    expect(of(conf(100)).lab.nodes.find((n) => n.name === 'lb1')?.interfaces).toHaveLength(2));
+    expect(importConfs(conf(100)).lab.nodes.find((n) => n.name === 'lb1')?.interfaces).toHaveLength(2));
   it('are directly connected to the directors if another service requires it', () => {
-    const { lab } = of(
+    const { lab } = importConfs(
       ...[100, 90].map(
         (p) =>
           `${conf(p)}${conf(p).slice(conf(p).indexOf('virtual_server')).replaceAll(' 80 {', ' 81 {').replace('NAT', 'DR')}`,
@@ -826,31 +836,31 @@ virtual_server 10.0.0.100 80 {
 });
 
 describe('director-only segments', () => {
-  const conf = (more: string, priority: number) =>
-    `vrrp_instance V {\ninterface bond0.5\nvirtual_router_id 5\npriority ${priority}\n${more}\nvirtual_ipaddress {\n10.0.0.100/24\n}\n}\n`;
-  const on = (more: string) => {
-    const { lab } = made({ 'a.conf': conf(more, 100), 'b.conf': conf(more, 90) });
+  const conf = (extraLines: string, priority: number) =>
+    `vrrp_instance V {\ninterface bond0.5\nvirtual_router_id 5\npriority ${priority}\n${extraLines}\nvirtual_ipaddress {\n10.0.0.100/24\n}\n}\n`;
+  const countNodesPerSegment = (extraLines: string) => {
+    const { lab } = importFixture({ 'a.conf': conf(extraLines, 100), 'b.conf': conf(extraLines, 90) });
     return lab.segments.map(({ name }) => lab.nodes.filter((n) => n.interfaces.some((i) => i.segment === name)).length);
   };
   it('get a third node if they carry VIPs or VLANs', () => {
-    expect(on('no_accept')).toEqual([3]);
-    expect(on('track_interface {\nbond0\n}')).toEqual([3, 3]);
+    expect(countNodesPerSegment('no_accept')).toEqual([3]);
+    expect(countNodesPerSegment('track_interface {\nbond0\n}')).toEqual([3, 3]);
   });
-  it('stay point-to-point otherwise', () => expect(on('track_interface {\neth7\n}')).toEqual([3, 2]));
+  it('stay point-to-point otherwise', () => expect(countNodesPerSegment('track_interface {\neth7\n}')).toEqual([3, 2]));
 });
 
 describe('sub-second advert intervals', () => {
   const conf = (version: string) =>
     `vrrp_instance V {\ninterface eth0\nvirtual_router_id 5\nadvert_int 0.4\n${version}\nvirtual_ipaddress {\n10.0.0.100/24\n}\n}\n`;
   it('are rounded for version 2, as in keepalived, and reported', () => {
-    const { lab, lost } = made({ 'k.conf': conf('priority 100') });
+    const { lab, lost } = importFixture({ 'k.conf': conf('priority 100') });
     expect(lab.vrrp.map((v) => v.advert)).toEqual([1000]);
     expect(lost.join('\n')).toMatch(
       /^k\.conf:4 advert_int 0\.4: VRRP version 2 has whole seconds, and keepalived takes 1;/m,
     );
   });
   it('are preserved for version 3', () =>
-    expect(made({ 'k.conf': conf('version 3') }).lab.vrrp.map((v) => v.advert)).toEqual([400]));
+    expect(importFixture({ 'k.conf': conf('version 3') }).lab.vrrp.map((v) => v.advert)).toEqual([400]));
 });
 
 describe('reports unsupported service settings with their location', () => {
@@ -886,16 +896,16 @@ describe('reports unsupported service settings with their location', () => {
       'real_server 10.0.0.2 80 {\nTCP_CHECK { connect_timeout 1 connect_port 81 }\n}',
       /k\.conf:4 "connect_port" stands on the line of connect_timeout/,
     ],
-  ])('%s', (body, what) => {
-    const { lab, lost } = made({ 'k.conf': service(body) });
-    expect(lost.join('\n')).toMatch(what);
+  ])('%s', (body, expected) => {
+    const { lab, lost } = importFixture({ 'k.conf': service(body) });
+    expect(lost.join('\n')).toMatch(expected);
     expect(lab.services.map((s) => s.name)).toContain('tcp9');
   });
 });
 
 describe('importing ipvsadm rules', () => {
   it('creates a director with a generated configuration', () => {
-    const { lab, lost } = made({
+    const { lab, lost } = importFixture({
       rules: `-A -t 10.0.0.1:80 -s wlc -p 300 -M 255.255.255.0
 -a -t 10.0.0.1:80 -r 10.0.0.11:80 -g -w 2
 -a -t 10.0.0.1:80 -r 10.0.0.12:80 -g -w 1
@@ -916,7 +926,7 @@ describe('importing ipvsadm rules', () => {
 });
 
 describe('ipvsadm input formats', () => {
-  const WANTED = [
+  const EXPECTED_SERVICES = [
     '10.0.0.1:80 tcp wrr 300000 24 10.0.0.11 dr 3, 10.0.0.12 nat 1',
     '10.0.0.1:53 udp sh - - 10.0.0.11 tun 1',
   ];
@@ -957,16 +967,16 @@ UDP  10.0.0.1:53 sh (sh-port)
 `,
     ],
   ])('reads %s', (_, rules) => {
-    const { lab } = made({ rules });
-    const all = lab.services.map((s) => {
-      const reals = s.reals.map((r) => `${r.address} ${r.mode ?? s.mode} ${r.weight}`).join(', ');
-      return `${s.vip}:${s.port} ${s.protocol} ${s.scheduler} ${s.persistence?.time ?? '-'} ${s.persistence?.mask ?? '-'} ${reals}`;
+    const { lab } = importFixture({ rules });
+    const summaries = lab.services.map((s) => {
+      const realServers = s.reals.map((r) => `${r.address} ${r.mode ?? s.mode} ${r.weight}`).join(', ');
+      return `${s.vip}:${s.port} ${s.protocol} ${s.scheduler} ${s.persistence?.time ?? '-'} ${s.persistence?.mask ?? '-'} ${realServers}`;
     });
-    expect(all).toEqual(WANTED);
+    expect(summaries).toEqual(EXPECTED_SERVICES);
     expect(lab.services[1]?.hashesPort).toBe(true);
   });
   it('reports all irrelevant lines in one message', () => {
-    const { lost } = made({
+    const { lost } = importFixture({
       rules: 'modprobe ip_vs\nipvsadm -C\nipvsadm -A -t 10.0.0.1:80 -s rr\nipvsadm -a -t 10.0.0.1:80 -r 10.0.0.2 -g\n',
     });
     expect(lost).toEqual([
@@ -987,13 +997,13 @@ virtual_server 10.5.0.100 80 { protocol TCP
  real_server 10.5.7.11 80 { }
 }
 `;
-  const addr = (a: string) =>
+  const ipAddrOutput = (a: string) =>
     `1: lo: <LOOPBACK> mtu 65536\n    inet 127.0.0.1/8 scope host lo\n2: ens3: <BROADCAST,UP> mtu 1500\n    link/ether 52:54:00:00:00:01\n    inet ${a}/16 brd 10.5.255.255 scope global ens3\n    inet 10.5.0.100/32 scope global ens3\n    inet6 fe80::1/64 scope link\n`;
-  const { lab, guesses } = made(
+  const { lab, guesses } = importFixture(
     {
       'one.conf': conf(100),
       'two.conf': conf(90),
-      'facts/one.txt': `${addr('10.5.0.11')}default via 10.5.0.1 dev ens3\n`,
+      'facts/one.txt': `${ipAddrOutput('10.5.0.11')}default via 10.5.0.1 dev ens3\n`,
       'facts/two-addr.json': JSON.stringify([
         { ifname: 'ens3', addr_info: [{ family: 'inet', local: '10.5.0.12', prefixlen: 16 }] },
       ]),
@@ -1011,12 +1021,13 @@ virtual_server 10.5.0.100 80 { protocol TCP
     expect(guesses.map((g) => g.text)).toEqual(['where clients are is not known: they are behind a router']);
   });
   it('reveal that a director has no address in the VIP subnet', () => {
-    const outside = (text: string) => text.replaceAll('10.5.0.100', '10.9.0.100').replace('10.5.7.11', '10.9.0.21');
+    const moveToOtherSubnet = (text: string) =>
+      text.replaceAll('10.5.0.100', '10.9.0.100').replace('10.5.7.11', '10.9.0.21');
     const files = {
-      'one.conf': outside(conf(100)).replace('{ 10.9.0.100 }', '{ 10.9.0.100/24 }'),
-      'facts/one.txt': outside(addr('10.5.0.11')),
+      'one.conf': moveToOtherSubnet(conf(100)).replace('{ 10.9.0.100 }', '{ 10.9.0.100/24 }'),
+      'facts/one.txt': moveToOtherSubnet(ipAddrOutput('10.5.0.11')),
     };
-    const texts = made(files, { confs: ['one.conf'], facts: true }).guesses.map((g) => g.text);
+    const texts = importFixture(files, { confs: ['one.conf'], facts: true }).guesses.map((g) => g.text);
     expect(texts).toContainEqual(expect.stringMatching(/^lb1’s address in 10\.9\.0\.0\/24: ip addr shows none/));
   });
 });
@@ -1029,25 +1040,31 @@ describe('input that cannot be imported', () => {
       /k\.conf:1:1 fwmark 1 is not carried over: only rules of the firewall say/,
     ],
     [{ 'k.conf': 'virtual_server 10.0.0.1 80 { protocol TCP\n' }, /^k\.conf:1:1 the block .* is not closed/],
-  ])('%j', (files, what) => expect(imported(files)).toMatch(what));
-  const reals = (count: number) =>
+  ])('%j', (files, expected) => expect(tryImportFixture(files)).toMatch(expected));
+  const realServers = (count: number) =>
     Array.from({ length: count }, (_, i) => `real_server 10.1.${Math.floor(i / 250)}.${(i % 250) + 1} 80 { }\n`).join(
       '',
     );
-  const balanced = (port: number, count: number) =>
-    `virtual_server 10.0.0.1 ${port} { protocol TCP\nlb_kind DR\n${reals(count)}}\n`;
+  const virtualServerConf = (port: number, count: number) =>
+    `virtual_server 10.0.0.1 ${port} { protocol TCP\nlb_kind DR\n${realServers(count)}}\n`;
   it('rejects more real servers than a lab can have', () =>
-    expect(imported({ 'k.conf': balanced(80, 901) })).toMatch(/^k\.conf:1:1 more than 900 real servers/));
+    expect(tryImportFixture({ 'k.conf': virtualServerConf(80, 901) })).toMatch(
+      /^k\.conf:1:1 more than 900 real servers/,
+    ));
   it('rejects a configuration that exceeds the lab file size limit', () =>
-    expect(imported({ 'k.conf': Array.from({ length: 8 }, (_, i) => balanced(i + 1, 300)).join('') })).toBe(
+    expect(
+      tryImportFixture({ 'k.conf': Array.from({ length: 8 }, (_, i) => virtualServerConf(i + 1, 300)).join('') }),
+    ).toBe(
       'k.conf: the lab would have more than 60,000 YAML tokens; that is the limit for a lab file; import a part of it',
     ));
   it('rejects VIPs that leave no free address for the director', () => {
     const group = 'virtual_server_group g {\n10.0.0.0-255 80\n}\nvirtual_server group g { protocol TCP\nlb_kind DR\n';
-    expect(imported({ 'k.conf': `${group}real_server 10.0.0.2 80 { }\n}\n` })).toMatch(/no valid lab can be made/);
+    expect(tryImportFixture({ 'k.conf': `${group}real_server 10.0.0.2 80 { }\n}\n` })).toMatch(
+      /no valid lab can be made/,
+    );
   });
   it('rejects a missing file', () =>
-    expect(imported({ 'k.conf': '' }, { confs: ['gone.conf'] })).toBe('gone.conf: does not exist'));
+    expect(tryImportFixture({ 'k.conf': '' }, { confs: ['gone.conf'] })).toBe('gone.conf: does not exist'));
 });
 
 it('imports and validates 300 services in under four seconds of CPU time', () => {
@@ -1057,7 +1074,7 @@ it('imports and validates 300 services in under four seconds of CPU time', () =>
       `virtual_server 10.0.0.${100 + (i % 10)} ${8000 + i} { protocol TCP\n  delay_loop 5\n  lb_kind NAT\n  real_server 192.168.10.${11 + (i % 4)} 80 {\n    weight 1\n  }\n}\n`,
   );
   const before = process.cpuUsage();
-  const { lab } = made({ 'k.conf': services.join('') });
+  const { lab } = importFixture({ 'k.conf': services.join('') });
   expect(lab.services).toHaveLength(300);
   const { user, system } = process.cpuUsage(before);
   expect((user + system) / 1e6).toBeLessThan(4); // Covers parsing, generating and validating twice.

@@ -3,10 +3,10 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach } from 'vitest';
 import { type ImportResult, importLab } from '../../src/import/import.ts';
-import { placeText } from '../../src/import/notes.ts';
+import { formatConfigLocation } from '../../src/import/notes.ts';
 import { type Diagnostic, formatDiagnostic } from '../../src/lab/diagnostic.ts';
-import { checkLab } from '../../src/lab/resolve.ts';
-import { readSource } from '../../src/lab/source.ts';
+import { resolveLab } from '../../src/lab/resolve.ts';
+import { parseLabSource } from '../../src/lab/source.ts';
 import type { Lab } from '../../src/model/lab.ts';
 import { ok } from '../../src/result.ts';
 
@@ -16,7 +16,7 @@ afterEach(() => {
 });
 
 /** Writes files to a temporary folder and returns its path. The folder is removed after the test. */
-export function folderOf(files: Readonly<Record<string, string | Buffer>>): string {
+export function writeTempFiles(files: Readonly<Record<string, string | Buffer>>): string {
   const folder = mkdtempSync(join(tmpdir(), 'lvslab-import-'));
   folders.push(folder);
   for (const [name, content] of Object.entries(files)) {
@@ -26,10 +26,10 @@ export function folderOf(files: Readonly<Record<string, string | Buffer>>): stri
   return folder;
 }
 
-function checked(yaml: string): readonly Diagnostic[] | Lab {
-  const source = readSource('lab.yaml', Buffer.from(yaml));
+function validateYaml(yaml: string): readonly Diagnostic[] | Lab {
+  const source = parseLabSource('lab.yaml', Buffer.from(yaml));
   if (!source.ok) return source.error;
-  const lab = checkLab(source.value, () => ok({ bytes: Buffer.from(''), mode: 0o644 }));
+  const lab = resolveLab(source.value, () => ok({ bytes: Buffer.from(''), mode: 0o644 }));
   return lab.ok ? lab.value : lab.error;
 }
 
@@ -40,12 +40,12 @@ export interface ImportedFixture extends Omit<ImportResult, 'lost'> {
 }
 
 /** Writes the files and imports `confs` (default: all of them). Returns the result, or the errors as text. */
-export function imported(
+export function tryImportFixture(
   files: Readonly<Record<string, string | Buffer>>,
   { confs = Object.keys(files), facts = false }: { readonly confs?: readonly string[]; readonly facts?: boolean } = {},
 ): ImportedFixture | string {
-  const folder = folderOf(files);
-  const made = importLab(
+  const folder = writeTempFiles(files);
+  const outcome = importLab(
     {
       files: confs.map((c) => join(folder, c)),
       facts: facts ? join(folder, 'facts') : undefined,
@@ -53,24 +53,24 @@ export function imported(
       allowOutside: false,
     },
     (yaml) => {
-      const result = checked(yaml);
+      const result = validateYaml(yaml);
       return 'nodes' in result ? [] : result;
     },
   );
-  const plain = (text: string) => text.replaceAll(`${folder}/`, '');
-  if (!made.ok) return plain(made.error.map(formatDiagnostic).join('\n'));
-  const lab = checked(made.value.yaml);
+  const stripFolder = (text: string) => text.replaceAll(`${folder}/`, '');
+  if (!outcome.ok) return stripFolder(outcome.error.map(formatDiagnostic).join('\n'));
+  const lab = validateYaml(outcome.value.yaml);
   if (!('nodes' in lab)) throw new Error('the import produced an invalid lab');
-  const lost = made.value.lost.map((l) => plain(`${l.place ? placeText(l.place) : ''} ${l.text}`));
-  return { ...made.value, lab, lost };
+  const lost = outcome.value.lost.map((l) => stripFolder(`${l.place ? formatConfigLocation(l.place) : ''} ${l.text}`));
+  return { ...outcome.value, lab, lost };
 }
 
 /** Like `tryImportFixture`, but throws if the import fails. */
-export function made(
+export function importFixture(
   files: Readonly<Record<string, string | Buffer>>,
   options?: { readonly confs?: readonly string[]; readonly facts?: boolean },
 ): ImportedFixture {
-  const result = imported(files, options);
+  const result = tryImportFixture(files, options);
   if (typeof result === 'string') throw new Error(result);
   return result;
 }

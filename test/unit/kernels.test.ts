@@ -1,15 +1,15 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { takenName } from '../../src/kernels/device-names.ts';
-import { kernels, PLAIN } from '../../src/kernels/index.ts';
+import { getDeviceNameConflict } from '../../src/kernels/device-names.ts';
+import { HOST_KERNEL, kernels } from '../../src/kernels/index.ts';
 import type { Kernel } from '../../src/kernels/kernel.ts';
-import { nodeFiles } from '../../src/layout/files.ts';
-import { nodeOf } from '../../src/model/lookup.ts';
+import { buildNodeFiles } from '../../src/layout/files.ts';
+import { getNode } from '../../src/model/lookup.ts';
 import { KERNELS, type KernelName } from '../../src/model/words.ts';
-import { needOf } from '../../src/plan/pool.ts';
-import { fnatLab, mistakesOf } from './lab.ts';
+import { estimateLabMemoryMb } from '../../src/plan/pool.ts';
+import { collectLabErrors, fnatLab } from './lab.ts';
 
 /** An extra kernel. Adding one should take only a definition and a registry entry. */
-const stranger: Kernel = {
+const fakeKernel: Kernel = {
   ...kernels.host,
   name: 'stranger' as KernelName,
   own: true,
@@ -27,43 +27,43 @@ describe('kernels', () => {
       Object.keys(kernels).map((k) => [k, k]),
     ));
   it('match the list of kernel names', () => expect(Object.keys(kernels).sort()).toEqual([...KERNELS].sort()));
-  it('include the shared host kernel', () => expect(kernels[PLAIN].own).toBe(false));
+  it('include the shared host kernel', () => expect(kernels[HOST_KERNEL].own).toBe(false));
 });
 
 describe('a newly registered kernel', () => {
   beforeEach(() => {
-    registry['stranger'] = stranger;
+    registry['stranger'] = fakeKernel;
   });
   afterEach(() => {
     delete registry['stranger'];
   });
 
   it('reserves its device names', () => {
-    expect(takenName('virt3')).toBe('reserved for lab’s own devices');
+    expect(getDeviceNameConflict('virt3')).toBe('reserved for lab’s own devices');
     delete registry['stranger'];
-    expect(takenName('virt3')).toBeUndefined();
+    expect(getDeviceNameConflict('virt3')).toBeUndefined();
   });
   it('reserves its program paths', () => {
     const text = `lab: x
 segments: { lan: 10.0.0.0/24 }
 nodes: { c: { kind: client, lan: 10.0.0.9, files: { /usr/bin/stranger: ./x } } }
 `;
-    const mistakes = () => mistakesOf(text).filter((m) => m.includes('invalid path "/usr/bin/stranger"'));
-    expect(mistakes()).toHaveLength(1);
+    const diagnostics = () => collectLabErrors(text).filter((m) => m.includes('invalid path "/usr/bin/stranger"'));
+    expect(diagnostics()).toHaveLength(1);
     delete registry['stranger'];
-    expect(mistakes()).toEqual([]);
+    expect(diagnostics()).toEqual([]);
   });
   it('counts towards the memory estimate, even when the kernel is chosen automatically', () => {
     const lab = fnatLab();
-    const nodes = lab.nodes.map((n) => ({ ...n, kernel: stranger.name }));
-    expect(needOf({ ...lab, nodes })).toBe(lab.nodes.length * 1000 + kernels[PLAIN].takesMb);
-    const asked = needOf(lab);
+    const nodes = lab.nodes.map((n) => ({ ...n, kernel: fakeKernel.name }));
+    expect(estimateLabMemoryMb({ ...lab, nodes })).toBe(lab.nodes.length * 1000 + kernels[HOST_KERNEL].takesMb);
+    const memoryWithFakeMb = estimateLabMemoryMb(lab);
     delete registry['stranger'];
-    expect(asked).toBeGreaterThan(needOf(lab));
+    expect(memoryWithFakeMb).toBeGreaterThan(estimateLabMemoryMb(lab));
   });
   it('provides its files and module loading commands', () => {
     const lab = fnatLab();
-    const files = nodeFiles(lab, nodeOf(lab, 'lb1'), stranger);
+    const files = buildNodeFiles(lab, getNode(lab, 'lb1'), fakeKernel);
     expect(files['/lab/stranger.sh']).toBe('boots');
     expect(files['/lab/modules']).toBe('stranger-load ip_vs\nstranger-load act_ct\n');
   });

@@ -1,135 +1,152 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { reference } from '../../src/lab/reference.ts';
-import { jsonSchema } from '../../src/lab/schema.ts';
-import { mistakesOf as mistakes } from './lab.ts';
+import { renderLabFileReference } from '../../src/lab/reference.ts';
+import { buildJsonSchema } from '../../src/lab/schema.ts';
+import { collectLabErrors as diagnostics } from './lab.ts';
 
 /** A valid lab, minus the steps that depend on expected-output files next to it. */
-const GOOD = readFileSync('labs/fnat-keepalived/lab.yaml', 'utf8').replace(
+const VALID_LAB = readFileSync('labs/fnat-keepalived/lab.yaml', 'utf8').replace(
   / {2}# With DPVS:[\s\S]*?(?= {2}- health)/,
   '',
 );
 
 /** Returns the valid lab with one substring replaced. Throws if it is not found. */
-function but(from: string, to: string): string {
-  if (!GOOD.includes(from)) throw new Error(`the lab file does not contain ${from}`);
-  return GOOD.replace(from, to);
+function replaceInLab(from: string, to: string): string {
+  if (!VALID_LAB.includes(from)) throw new Error(`the lab file does not contain ${from}`);
+  return VALID_LAB.replace(from, to);
 }
 
 describe('lab file validation', () => {
-  it('accepts a valid file', () => expect(mistakes(GOOD)).toEqual([]));
+  it('accepts a valid file', () => expect(diagnostics(VALID_LAB)).toEqual([]));
   it('allows several real servers on one node as node:port if the mode maps ports', () => {
-    const reals = (text: string) => mistakes(but('reals: { rs1: 100, rs2: 100 }', `reals: { ${text} }`)).join('\n');
-    expect(reals('rs1:8001: 1, rs1:8002: 1, rs1: 2')).toBe('');
-    expect(reals('rs1:8001: 1, rs1:8001: 1')).toMatch(/given twice/);
-    expect(reals('rs1:80: 1, rs1: 1')).toMatch(/192\.168\.100\.2:80 is a real server already/);
-    expect(reals('rs1:8001: { weight: 1, port: 8002 }')).toMatch(/the name "rs1:8001" says the port already/);
-    expect(reals('rs1:99999: 1')).toMatch(/invalid name "rs1:99999"/);
-    expect(reals('rs9:80: 1')).toMatch(/there is no node "rs9"/);
+    const validateRealServers = (text: string) =>
+      diagnostics(replaceInLab('reals: { rs1: 100, rs2: 100 }', `reals: { ${text} }`)).join('\n');
+    expect(validateRealServers('rs1:8001: 1, rs1:8002: 1, rs1: 2')).toBe('');
+    expect(validateRealServers('rs1:8001: 1, rs1:8001: 1')).toMatch(/given twice/);
+    expect(validateRealServers('rs1:80: 1, rs1: 1')).toMatch(/192\.168\.100\.2:80 is a real server already/);
+    expect(validateRealServers('rs1:8001: { weight: 1, port: 8002 }')).toMatch(
+      /the name "rs1:8001" says the port already/,
+    );
+    expect(validateRealServers('rs1:99999: 1')).toMatch(/invalid name "rs1:99999"/);
+    expect(validateRealServers('rs9:80: 1')).toMatch(/there is no node "rs9"/);
   });
   it('accepts a VRRP instance that lists only one of the services on a VIP', () =>
     expect(
-      mistakes(but('\nvrrp:', '  more: { vip: 192.168.100.254, port: 81, mode: fnat, reals: { rs1: 1 } }\n\nvrrp:')),
+      diagnostics(
+        replaceInLab('\nvrrp:', '  more: { vip: 192.168.100.254, port: 81, mode: fnat, reals: { rs1: 1 } }\n\nvrrp:'),
+      ),
     ).toEqual([]));
 
   it.each([
-    ['an unknown key', but('    mode: fnat', '    mod: fnat'), /unknown key "mod"; did you mean "mode"\?/],
-    ['a missing key', but('    port: 80\n', ''), /has no "port": expected a whole number from 0 to 65535/],
+    ['an unknown key', replaceInLab('    mode: fnat', '    mod: fnat'), /unknown key "mod"; did you mean "mode"\?/],
+    ['a missing key', replaceInLab('    port: 80\n', ''), /has no "port": expected a whole number from 0 to 65535/],
     [
       'a wrong type',
-      but('    port: 80\n', '    port: eighty\n'),
+      replaceInLab('    port: 80\n', '    port: eighty\n'),
       /expected a whole number from 0 to 65535, not "eighty"/,
     ],
     [
       'a misspelled mode',
-      but('mode: fnat', 'mode: fnatt'),
+      replaceInLab('mode: fnat', 'mode: fnatt'),
       /expected one of nat, fnat, dr, tun, not "fnatt"; did you mean "fnat"\?/,
     ],
-    ['a misspelled kind', but('kind: client,', 'kind: cliant,'), /did you mean "client"\?/],
+    ['a misspelled kind', replaceInLab('kind: client,', 'kind: cliant,'), /did you mean "client"\?/],
     [
       'a misspelled segment on a node',
-      but('lan: 192.168.100.146', 'lam: 192.168.100.146'),
+      replaceInLab('lan: 192.168.100.146', 'lam: 192.168.100.146'),
       /"lam" is neither a segment of this lab nor a key of nodes; did you mean "lan"\?/,
     ],
     [
       'an invalid address',
-      but('lan: 192.168.100.146', 'lan: 192.168.100.1460'),
+      replaceInLab('lan: 192.168.100.146', 'lan: 192.168.100.1460'),
       /expected an address such as 192\.168\.100\.11 or .*, not "192\.168\.100\.1460"/,
     ],
-    ['an invalid subnet', but('192.168.100.0/24', '192.168.100.0/33'), /expected a subnet such as/],
+    ['an invalid subnet', replaceInLab('192.168.100.0/24', '192.168.100.0/33'), /expected a subnet such as/],
     [
       'host bits in a subnet',
-      but('192.168.100.0/24', '192.168.100.9/24'),
+      replaceInLab('192.168.100.0/24', '192.168.100.9/24'),
       /has host bits set; the subnet is 192\.168\.100\.0\/24/,
     ],
     [
       'overlapping segments',
-      but('  lan: 192.168.100.0/24', '  lan: 192.168.100.0/24\n  wan: 192.168.0.0/16'),
+      replaceInLab('  lan: 192.168.100.0/24', '  lan: 192.168.100.0/24\n  wan: 192.168.0.0/16'),
       /overlaps the subnet of segment "lan"/,
     ],
     [
       'an address outside its segment',
-      but('lan: 192.168.100.146', 'lan: 192.168.101.146'),
+      replaceInLab('lan: 192.168.100.146', 'lan: 192.168.101.146'),
       /192\.168\.101\.146 is outside segment "lan"/,
     ],
-    ['a broadcast address', but('lan: 192.168.100.146', 'lan: 192.168.100.255'), /no node can have it/],
+    ['a broadcast address', replaceInLab('lan: 192.168.100.146', 'lan: 192.168.100.255'), /no node can have it/],
     [
       'a duplicate address',
-      but('lan: 192.168.100.3', 'lan: 192.168.100.2'),
+      replaceInLab('lan: 192.168.100.3', 'lan: 192.168.100.2'),
       /192\.168\.100\.2 is taken already[\s\S]*it is the address of node "rs1" \(line 12\)/,
     ],
     [
       'a VIP already used by a node',
-      but('vip: 192.168.100.254', 'vip: 192.168.100.2'),
+      replaceInLab('vip: 192.168.100.254', 'vip: 192.168.100.2'),
       /192\.168\.100\.2 is taken already/,
     ],
-    ['an unreachable VIP', but('vip: 192.168.100.254', 'vip: 10.0.0.1'), /outside every segment/],
+    ['an unreachable VIP', replaceInLab('vip: 192.168.100.254', 'vip: 10.0.0.1'), /outside every segment/],
     [
       'an unknown real server',
-      but('rs2: 100', 'rs3: 100'),
+      replaceInLab('rs2: 100', 'rs3: 100'),
       /there is no node "rs3"; did you mean "rs1"\?|did you mean "rs2"\?/,
     ],
-    ['a client used as a real server', but('rs2: 100', 'client: 100'), /"client" is a client; expected a realserver/],
+    [
+      'a client used as a real server',
+      replaceInLab('rs2: 100', 'client: 100'),
+      /"client" is a client; expected a realserver/,
+    ],
     [
       'fnat without a LIP',
-      but(', lips: [192.168.100.201]', ''),
+      replaceInLab(', lips: [192.168.100.201]', ''),
       /director "lb2" has no LIP, and service "web" is fnat/,
     ],
-    ['a LIP outside the LAN', but('192.168.100.201', '192.168.7.201'), /LIP 192\.168\.7\.201 is outside every segment/],
+    [
+      'a LIP outside the LAN',
+      replaceInLab('192.168.100.201', '192.168.7.201'),
+      /LIP 192\.168\.7\.201 is outside every segment/,
+    ],
     [
       'LIPs on a real server',
-      but('lan: 192.168.100.3 ', 'lan: 192.168.100.3, lips: [192.168.100.9] '),
+      replaceInLab('lan: 192.168.100.3 ', 'lan: 192.168.100.3, lips: [192.168.100.9] '),
       /only a director has LIPs/,
     ],
-    ['an unannounced VIP', GOOD.replace(/vrrp:[\s\S]*?\n\n/, ''), /no director announces VIP 192\.168\.100\.254/],
+    ['an unannounced VIP', VALID_LAB.replace(/vrrp:[\s\S]*?\n\n/, ''), /no director announces VIP 192\.168\.100\.254/],
     [
       'an unknown segment in vrrp',
-      but('    on: lan', '    on: lam'),
+      replaceInLab('    on: lan', '    on: lam'),
       /there is no segment "lam"; did you mean "lan"\?/,
     ],
     [
       'an unknown step',
-      but('  - contract: web', '  - contrakt: web'),
+      replaceInLab('  - contract: web', '  - contrakt: web'),
       /unknown key "contrakt"; did you mean "contract"\?/,
     ],
     [
       'a step for an unknown service',
-      but('  - contract: web', '  - contract: wep'),
+      replaceInLab('  - contract: web', '  - contract: wep'),
       /there is no service "wep"; did you mean "web"\?/,
     ],
     [
       'a missing referenced file',
-      but('kind: client, ', 'kind: client, setup: ./nope.sh, '),
+      replaceInLab('kind: client, ', 'kind: client, setup: ./nope.sh, '),
       /the file ".\/nope\.sh" is not there/,
     ],
-    ['broken YAML', but('lab: fnat-keepalived\n', 'lab: [fnat\n'), /^lab\.yaml:\d+:\d+ this is not YAML/],
-    ['a duplicate key', but('  rs1:    { kind', '  rs2:    { kind'), /this key is given twice/],
-    ['a tab', but('  lan: 192', '\tlan: 192'), /lab\.yaml:6:1 a tab is used for indentation/],
-    ['an alias without an anchor', but('lan: 192.168.100.0/24', 'lan: *net'), /"\*net" refers to no anchor above it/],
-    ['a cycle of aliases', `${GOOD}\nloop: &a\n  - *a\n`, /is inside the value that it refers to/],
+    ['broken YAML', replaceInLab('lab: fnat-keepalived\n', 'lab: [fnat\n'), /^lab\.yaml:\d+:\d+ this is not YAML/],
+    ['a duplicate key', replaceInLab('  rs1:    { kind', '  rs2:    { kind'), /this key is given twice/],
+    ['a tab', replaceInLab('  lan: 192', '\tlan: 192'), /lab\.yaml:6:1 a tab is used for indentation/],
+    [
+      'an alias without an anchor',
+      replaceInLab('lan: 192.168.100.0/24', 'lan: *net'),
+      /"\*net" refers to no anchor above it/,
+    ],
+    ['a cycle of aliases', `${VALID_LAB}\nloop: &a\n  - *a\n`, /is inside the value that it refers to/],
     [
       'a merge key with a scalar value',
-      but('rs1:    { kind', 'rs1:    { <<: none, kind'),
+      replaceInLab('rs1:    { kind', 'rs1:    { <<: none, kind'),
       /^lab\.yaml:\d+:\d+ "<<" needs a mapping/,
     ],
     ['an empty file', '', /the file is empty/],
@@ -139,8 +156,8 @@ describe('lab file validation', () => {
     ['a 10 MB file', Buffer.alloc(10 * 1024 * 1024, 'a: 1\n'), /has 10 MB; a lab file has at most 1 MB/],
     ['a binary file', Buffer.from([0x7f, 0x45, 0x4c, 0x46, 0, 1, 2]), /binary file/],
     ['text that is not UTF-8', Buffer.from([0x61, 0x3a, 0xff, 0xfe]), /not UTF-8/],
-  ])('rejects %s', (_what, text, expected) => {
-    expect(mistakes(text).join('\n')).toMatch(expected);
+  ])('rejects %s', (_label, text, expected) => {
+    expect(diagnostics(text).join('\n')).toMatch(expected);
   });
 
   it.each([
@@ -156,14 +173,14 @@ describe('lab file validation', () => {
     ],
     ['an unknown tag', 'mode: fnat', 'mode: !special fnat', ['clint', 'no tags', 'rrr', 'lb3']],
     ['a second document', '\nvrrp:', '\n---\nvrrp:', ['clint', 'rrr', 'a second document']],
-  ])('reports the other errors despite %s', (_what, from, to, expected) => {
-    const others = but('kind: client', 'kind: clint')
+  ])('reports the other errors despite %s', (_label, from, to, expected) => {
+    const labWithErrors = replaceInLab('kind: client', 'kind: clint')
       .replace('scheduler: rr', 'scheduler: rrr')
       .replace('lb2: 80 }', 'lb3: 80 }')
       .replace(/^ {2}- failover[\s\S]*/m, '');
-    expect(others).toContain(from);
-    const found = mistakes(others.replace(from, to));
-    expect(found).toEqual(expected.map((word) => expect.stringContaining(word)));
+    expect(labWithErrors).toContain(from);
+    const errors = diagnostics(labWithErrors.replace(from, to));
+    expect(errors).toEqual(expected.map((word) => expect.stringContaining(word)));
   });
 
   it.each([
@@ -174,17 +191,17 @@ describe('lab file validation', () => {
     ],
     ['in the first of two duplicate sections', 'nodes:\n', 'nodes:\n  rs1: { kind: relserver }\nnodes:\n'],
     ['inside an unclosed brace', '  rs1:    {', '  rs0:    { kind: relserver, lan: 192.168.100.7\n  rs1:    {'],
-  ])('reports an error %s', (_where, from, to) => {
-    const found = mistakes(but(from, to));
-    expect(found).toHaveLength(2);
-    expect(found.join('\n')).toMatch(/not "relserver"; did you mean "realserver"/);
-    expect(found.join('\n')).toMatch(/given twice|not YAML/);
+  ])('reports an error %s', (_label, from, to) => {
+    const errors = diagnostics(replaceInLab(from, to));
+    expect(errors).toHaveLength(2);
+    expect(errors.join('\n')).toMatch(/not "relserver"; did you mean "realserver"/);
+    expect(errors.join('\n')).toMatch(/given twice|not YAML/);
   });
 
   it('reports only syntax errors inside an unclosed bracket', () => {
-    const found = mistakes(but('lan: 192.168.100.2 }', 'lan: [192.168.100.2, routes: 5 }'));
-    expect(found).not.toEqual([]);
-    for (const mistake of found) expect(mistake).toMatch(/not YAML/);
+    const errors = diagnostics(replaceInLab('lan: 192.168.100.2 }', 'lan: [192.168.100.2, routes: 5 }'));
+    expect(errors).not.toEqual([]);
+    for (const diagnostic of errors) expect(diagnostic).toMatch(/not YAML/);
   });
 
   it.each([
@@ -209,7 +226,7 @@ describe('lab file validation', () => {
     ['lan: 192.168.100.146', 'lan: 192.168.101.146', '9:\\d+ 192.168.101.146 is outside segment "lan"'],
     ['lan: 192.168.100.0/24', 'lan: 192.168.100.0', '6:8 expected a subnet'],
   ])('reports one error with its location when "%s" becomes "%s"', (from, to, expected) => {
-    expect(mistakes(but(from, to).replace(/^ {4}covers.*\n/m, ''))).toEqual([
+    expect(diagnostics(replaceInLab(from, to).replace(/^ {4}covers.*\n/m, ''))).toEqual([
       expect.stringMatching(new RegExp(`^lab\\.yaml:${expected}`)),
     ]);
   });
@@ -217,27 +234,27 @@ describe('lab file validation', () => {
   it('rejects exponential aliases without expanding them', () => {
     const lines = ['a: &a [x,x,x,x,x,x,x,x,x,x]'];
     for (let i = 1; i < 12; i++) {
-      const [before, here] = [String.fromCharCode(96 + i), String.fromCharCode(97 + i)];
-      lines.push(`${here}: &${here} [${Array(10).fill(`*${before}`).join(',')}]`);
+      const [previous, current] = [String.fromCharCode(96 + i), String.fromCharCode(97 + i)];
+      lines.push(`${current}: &${current} [${Array(10).fill(`*${previous}`).join(',')}]`);
     }
-    expect(mistakes(lines.join('\n')).join()).toMatch(/more than 20,000 keys and values, with its aliases followed/);
+    expect(diagnostics(lines.join('\n')).join()).toMatch(/more than 20,000 keys and values, with its aliases followed/);
   });
 
   it('reports all errors with location, source line and underline', () => {
-    const found = mistakes(but('port: 80', 'port: 70000').replace('id: 123', 'id: 999'));
-    expect(found).toHaveLength(2);
-    expect(found[0]).toBe(
+    const errors = diagnostics(replaceInLab('port: 80', 'port: 70000').replace('id: 123', 'id: 999'));
+    expect(errors).toHaveLength(2);
+    expect(errors[0]).toBe(
       'lab.yaml:18:11 expected a whole number from 0 to 65535, not 70000\n        port: 70000\n              ~~~~~',
     );
   });
 
   it('reports schema and semantic errors together, without follow-on errors', () => {
-    const found = mistakes(
-      but('scheduler: rr', 'scheduler: round')
+    const errors = diagnostics(
+      replaceInLab('scheduler: rr', 'scheduler: round')
         .replace('lan: 192.168.100.3 ', 'lan: 192.168.101.3 ')
         .replace('kill: lb1', 'kill: lb9'),
     );
-    expect(found.map((m) => m.split('\n')[0])).toEqual([
+    expect(errors.map((m) => m.split('\n')[0])).toEqual([
       expect.stringContaining('192.168.101.3 is outside segment "lan"'),
       expect.stringContaining('expected one of rr,'),
       expect.stringContaining('there is no node "lb9"'),
@@ -245,16 +262,16 @@ describe('lab file validation', () => {
   });
 
   it('accepts anchors and merge keys', () => {
-    const text = but(
+    const text = replaceInLab(
       'rs1:    { kind: realserver, lan: 192.168.100.2 }',
       'rs1: &rs { kind: realserver, lan: 192.168.100.2 }',
     ).replace('rs2:    { kind: realserver, lan: 192.168.100.3 }', 'rs2: { <<: *rs, lan: 192.168.100.3 }');
-    expect(mistakes(text)).toEqual([]);
+    expect(diagnostics(text)).toEqual([]);
   });
 });
 
 describe('unsupported configurations', () => {
-  const lab = (service: string, more = '') => `lab: x
+  const labYaml = (service: string, extraYaml = '') => `lab: x
 segments: { wan: [10.0.0.0/24, "2001:db8::/64"], lan: 192.168.100.0/24 }
 nodes:
   c:   { kind: client, wan: [10.0.0.9, "2001:db8::9"] }
@@ -263,48 +280,48 @@ nodes:
   rs2: { kind: realserver, wan: 10.0.0.2 }
 services:
   web: ${service}
-${more}`;
+${extraYaml}`;
   it.each([
     [
       'nat64',
-      lab('{ vip: "2001:db8::100", port: 80, mode: nat, reals: { rs1: 1 } }'),
+      labYaml('{ vip: "2001:db8::100", port: 80, mode: nat, reals: { rs1: 1 } }'),
       /does not translate between families \(that is nat64, which DPVS can\)/,
     ],
     [
       'FTP over fnat',
-      lab('{ vip: 10.0.0.100, port: 21, mode: fnat, persistence: 60s, reals: { rs1: 1 } }'),
+      labYaml('{ vip: 10.0.0.100, port: 21, mode: fnat, persistence: 60s, reals: { rs1: 1 } }'),
       /fnat translates port by port here; use nat, dr or tun with persistence/,
     ],
     [
       'FTP over dr without persistence',
-      lab('{ vip: 10.0.0.100, port: 21, mode: dr, reals: { rs1: 1 } }'),
+      labYaml('{ vip: 10.0.0.100, port: 21, mode: dr, reals: { rs1: 1 } }'),
       /without persistence they go to another real server/,
     ],
     [
       'port mapping in dr',
-      lab('{ vip: 10.0.0.100, port: 80, mode: dr, reals: { rs1: { weight: 1, port: 81 } } }'),
+      labYaml('{ vip: 10.0.0.100, port: 80, mode: dr, reals: { rs1: { weight: 1, port: 81 } } }'),
       /only nat and fnat map ports/,
     ],
     [
       'a TCP check of a UDP service',
-      lab(
+      labYaml(
         '{ vip: 10.0.0.100, port: 53, protocol: udp, mode: nat, reals: { rs1: 1 }, health: { tcp: 1s, interval: 1s } }',
       ),
       /needs a TCP port/,
     ],
     [
       'a banner over UDP',
-      lab('{ vip: 10.0.0.100, port: 53, protocol: udp, app: banner, mode: nat, reals: { rs1: 1 } }'),
+      labYaml('{ vip: 10.0.0.100, port: 53, protocol: udp, app: banner, mode: nat, reals: { rs1: 1 } }'),
       /the service is UDP/,
     ],
     [
       'fnat over IPv6 without an IPv6 LIP',
-      lab('{ vip: "2001:db8::100", port: 80, mode: fnat, reals: { rs1: 1 } }'),
+      labYaml('{ vip: "2001:db8::100", port: 80, mode: fnat, reals: { rs1: 1 } }'),
       /has no LIP of IPv6/,
     ],
     [
       'fnat and nat to the same port',
-      lab(
+      labYaml(
         '{ vip: 10.0.0.100, port: 80, mode: fnat, reals: { rs1: 1 } }',
         '  b: { vip: 10.0.0.101, port: 80, mode: nat, reals: { rs1: 1 } }',
       ),
@@ -312,7 +329,7 @@ ${more}`;
     ],
     [
       'a persistence step with a scheduler that may pick the same server',
-      lab(
+      labYaml(
         '{ vip: 10.0.0.100, port: 80, mode: nat, scheduler: sh, persistence: 3s, reals: { rs1: 1, rs2: 1 } }',
         'scenario: [{ persistence: web }]',
       ),
@@ -320,7 +337,7 @@ ${more}`;
     ],
     [
       'a persistence step where closed connections outlast persistence',
-      lab(
+      labYaml(
         '{ vip: 10.0.0.100, port: 80, mode: nat, persistence: 3s, reals: { rs1: 1, rs2: 1 } }',
         'scenario: [{ persistence: web }]',
       ),
@@ -328,7 +345,7 @@ ${more}`;
     ],
     [
       'a persistence step where the FIN timeout outlasts persistence',
-      lab(
+      labYaml(
         '{ vip: 10.0.0.100, port: 80, mode: dr, persistence: 3s, reals: { rs1: 1, rs2: 1 } }',
         'scenario: [{ persistence: web }]',
       ),
@@ -336,7 +353,7 @@ ${more}`;
     ],
     [
       'SNAT to an unassigned address',
-      lab(
+      labYaml(
         '{ vip: 10.0.0.100, port: 80, mode: nat, reals: { rs1: 1 } }',
         'snat: { o: { from: 192.168.100.0/24, to: 10.0.0.77, out: wan } }',
       ),
@@ -344,7 +361,7 @@ ${more}`;
     ],
     [
       'an unreachable gateway',
-      lab('{ vip: 10.0.0.100, port: 80, mode: nat, reals: { rs1: 1 } }').replace(
+      labYaml('{ vip: 10.0.0.100, port: 80, mode: nat, reals: { rs1: 1 } }').replace(
         'lan: 192.168.100.2 }',
         'lan: 192.168.100.2, routes: { default: 10.9.9.9 } }',
       ),
@@ -352,7 +369,7 @@ ${more}`;
     ],
     [
       'a bond without slaves',
-      lab('{ vip: 10.0.0.100, port: 80, mode: nat, reals: { rs1: 1 } }').replace(
+      labYaml('{ vip: 10.0.0.100, port: 80, mode: nat, reals: { rs1: 1 } }').replace(
         'lan: 192.168.100.2 }',
         'lan: 192.168.100.2, devices: { bond1: { bond: 4 } } }',
       ),
@@ -360,7 +377,7 @@ ${more}`;
     ],
     [
       'a device of two kinds',
-      lab('{ vip: 10.0.0.100, port: 80, mode: nat, reals: { rs1: 1 } }').replace(
+      labYaml('{ vip: 10.0.0.100, port: 80, mode: nat, reals: { rs1: 1 } }').replace(
         'lan: 192.168.100.2 }',
         'lan: 192.168.100.2, devices: { d: { bond: 4, vlan: 3, over: lan } } }',
       ),
@@ -368,7 +385,7 @@ ${more}`;
     ],
     [
       'cutting a nonexistent link',
-      lab(
+      labYaml(
         '{ vip: 10.0.0.100, port: 80, mode: nat, reals: { rs1: 1 } }',
         'scenario: [{ cut: { service: web, node: rs1, links: [wan], expect: unreachable } }]',
       ),
@@ -376,19 +393,19 @@ ${more}`;
     ],
     [
       'an invalid regular expression',
-      lab(
+      labYaml(
         '{ vip: 10.0.0.100, port: 80, mode: nat, reals: { rs1: 1 } }',
         'scenario: [{ run: { on: rs1, command: x, matches: "(" } }]',
       ),
       /expected a regular expression/,
     ],
-  ])('rejects %s with the reason', (_what, text, expected) => {
-    expect(mistakes(text).join('\n')).toMatch(expected);
+  ])('rejects %s with the reason', (_label, text, expected) => {
+    expect(diagnostics(text).join('\n')).toMatch(expected);
   });
 });
 
 describe('high availability validation', () => {
-  const lab = (more: string) => `lab: x
+  const labYaml = (extraYaml: string) => `lab: x
 segments: { lan: [192.168.100.0/24, "2001:db8::/64"], link: 172.10.0.0/30 }
 nodes:
   c:   { kind: client, lan: 192.168.100.9 }
@@ -399,18 +416,20 @@ nodes:
 services:
   web: { vip: 192.168.100.254, port: 80, mode: dr, reals: { rs1: 1 } }
   six: { vip: "2001:db8::254", port: 80, mode: dr, reals: { rs1: 1 } }
-${more}`;
-  const vrrp = (more: string, addresses = '[web]') =>
-    `vrrp:\n  V: { on: lan, id: 1, priorities: { lb1: 100, lb2: 80 }, addresses: ${addresses}${more} }\n  S: { on: lan, id: 2, priorities: { lb1: 100, lb2: 80 }, addresses: [six] }\n`;
+${extraYaml}`;
+  const vrrp = (extraYaml: string, addresses = '[web]') =>
+    `vrrp:\n  V: { on: lan, id: 1, priorities: { lb1: 100, lb2: 80 }, addresses: ${addresses}${extraYaml} }\n  S: { on: lan, id: 2, priorities: { lb1: 100, lb2: 80 }, addresses: [six] }\n`;
   const step = (text: string) => `${vrrp('')}scenario: [${text}]\n`;
   it('requires enough free client addresses for a step', () => {
-    const asking = lab(step('{ check: { responds: web, from: 32 } }'));
-    expect(mistakes(asking)).toEqual([]);
-    const small = asking.replaceAll(
+    const largeSubnetLab = labYaml(step('{ check: { responds: web, from: 32 } }'));
+    expect(diagnostics(largeSubnetLab)).toEqual([]);
+    const smallSubnetLab = largeSubnetLab.replaceAll(
       /192\.168\.100\.(0\/24|254)/g,
       (_, end) => `192.168.100.${end === '254' ? 14 : '0/28'}`,
     );
-    expect(mistakes(small).join()).toMatch(/takes 32 more addresses of the client, and its subnet has room for 8;/);
+    expect(diagnostics(smallSubnetLab).join()).toMatch(
+      /takes 32 more addresses of the client, and its subnet has room for 8;/,
+    );
   });
   it.each([
     ['accepts a valid configuration', vrrp(''), /^$/],
@@ -578,38 +597,38 @@ vrrp:`,
       ),
       /the sorry server is never used/,
     ],
-  ])('%s', (_what, text, expected) => expect(mistakes(lab(text)).join('\n')).toMatch(expected));
+  ])('%s', (_label, text, expected) => expect(diagnostics(labYaml(text)).join('\n')).toMatch(expected));
 });
 
 describe('the JSON schema', () => {
   it('matches the committed lab.schema.json', () =>
-    expect(JSON.parse(readFileSync('lab.schema.json', 'utf8'))).toEqual(jsonSchema()));
+    expect(JSON.parse(readFileSync('lab.schema.json', 'utf8'))).toEqual(buildJsonSchema()));
   it('matches the reference documentation', () =>
-    expect(readFileSync('docs/lab-file.md', 'utf8').trim()).toBe(reference().trim()));
+    expect(readFileSync('docs/lab-file.md', 'utf8').trim()).toBe(renderLabFileReference().trim()));
   it('accepts all of its examples', async () => {
     const { Ajv2020 } = await import('ajv/dist/2020.js');
     const ajv = new Ajv2020({ strict: false });
-    const wrong: unknown[] = [];
+    const invalidExamples: unknown[] = [];
     let count = 0;
     const walk = (schema: unknown) => {
       if (typeof schema !== 'object' || schema === null) return;
       const { examples } = schema as { examples?: unknown };
       if (Array.isArray(examples)) {
-        const check = ajv.compile(schema);
+        const validate = ajv.compile(schema);
         count += examples.length;
-        wrong.push(...examples.filter((example) => !check(example)));
+        invalidExamples.push(...examples.filter((example) => !validate(example)));
       }
-      for (const below of Object.values(schema)) walk(below);
+      for (const child of Object.values(schema)) walk(child);
     };
-    walk(jsonSchema());
-    expect(wrong).toEqual([]);
+    walk(buildJsonSchema());
+    expect(invalidExamples).toEqual([]);
     expect(count).toBeGreaterThan(10);
   });
   it('accepts a bundled lab and rejects an invalid port', async () => {
     const { Ajv2020 } = await import('ajv/dist/2020.js');
     const { parse } = await import('yaml');
-    const check = new Ajv2020({ strict: false }).compile(jsonSchema());
-    expect([check(parse(GOOD)), check.errors]).toEqual([true, null]);
-    expect(check(parse(but('port: 80', 'port: eighty')))).toBe(false);
+    const validate = new Ajv2020({ strict: false }).compile(buildJsonSchema());
+    expect([validate(parse(VALID_LAB)), validate.errors]).toEqual([true, null]);
+    expect(validate(parse(replaceInLab('port: 80', 'port: eighty')))).toBe(false);
   });
 });

@@ -1,8 +1,8 @@
 import { formatDiagnostic } from '../../src/lab/diagnostic.ts';
 import { readLab } from '../../src/lab/read.ts';
-import { checkLab } from '../../src/lab/resolve.ts';
+import { resolveLab } from '../../src/lab/resolve.ts';
 import type { ReferencedFileReader } from '../../src/lab/resolver.ts';
-import { readSource } from '../../src/lab/source.ts';
+import { parseLabSource } from '../../src/lab/source.ts';
 import type { Lab } from '../../src/model/lab.ts';
 import { fail } from '../../src/result.ts';
 
@@ -17,29 +17,29 @@ export function fnatLab(): Lab {
 }
 
 /** Returns the formatted errors of a lab file that references no other files. */
-export function mistakesOf(text: string | Buffer): string[] {
-  const source = readSource('lab.yaml', Buffer.from(text));
-  const lab = source.ok ? checkLab(source.value, NO_FILES) : source;
+export function collectLabErrors(text: string | Buffer): string[] {
+  const source = parseLabSource('lab.yaml', Buffer.from(text));
+  const lab = source.ok ? resolveLab(source.value, NO_FILES) : source;
   return lab.ok ? [] : lab.error.map(formatDiagnostic);
 }
 
 /** Builds a lab with one director, one real server and a service with the given extra keys. */
-export function oneServerLab(service: string): Lab {
-  return labOf(`lab: x
+export function oneServerLab(serviceKeys: string): Lab {
+  return labFromYaml(`lab: x
 segments: { lan: 10.0.0.0/24 }
 nodes:
   c: { kind: client, lan: 10.0.0.9 }
   lb: { kind: director, lan: 10.0.0.1 }
   rs: { kind: realserver, lan: 10.0.0.3 }
 services:
-  web: { vip: 10.0.0.100, port: 80, mode: dr, reals: { rs: 1 }, ${service} }
+  web: { vip: 10.0.0.100, port: 80, mode: dr, reals: { rs: 1 }, ${serviceKeys} }
 `);
 }
 
 /** Resolves a lab file that references no other files. Throws if it is invalid. */
-export function labOf(text: string): Lab {
-  const source = readSource('lab.yaml', Buffer.from(text));
-  const lab = source.ok ? checkLab(source.value, NO_FILES) : source;
+export function labFromYaml(text: string): Lab {
+  const source = parseLabSource('lab.yaml', Buffer.from(text));
+  const lab = source.ok ? resolveLab(source.value, NO_FILES) : source;
   if (!lab.ok) throw new Error(lab.error.map(formatDiagnostic).join('\n'));
   return lab.value;
 }

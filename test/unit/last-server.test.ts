@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
-import { labOf } from './lab.ts';
+import { labFromYaml } from './lab.ts';
 
 /** Returns the outage allowed for a fault step. */
-function allowed(fault: string, { reals = '{ rs1: 1, rs2: 0 }', more = '' } = {}): unknown {
-  const lab = labOf(`lab: x
+function resolveAllowedOutage(fault: string, { reals: realServers = '{ rs1: 1, rs2: 0 }', more = '' } = {}): unknown {
+  const lab = labFromYaml(`lab: x
 segments: { lan: 10.0.0.0/24 }
 nodes:
   c: { kind: client, lan: 10.0.0.9 }
@@ -12,7 +12,7 @@ nodes:
   rs2: { kind: realserver, lan: 10.0.0.3 }
   sorry: { kind: realserver, lan: 10.0.0.4, serve: [80/tcp] }
 services:
-  web: { vip: 10.0.0.100, port: 80, mode: dr, reals: ${reals}${more} }
+  web: { vip: 10.0.0.100, port: 80, mode: dr, reals: ${realServers}${more} }
 scenario:
   - fault: ${fault}
 `);
@@ -22,12 +22,15 @@ scenario:
 
 it.each(['kill:rs1', 'cut:rs1', 'stop:rs1/nginx', 'drain:rs1', '{ inject: kill:rs1, outage: until-healed }'])(
   'expects an outage until healed when %s removes the only real server',
-  (fault) => expect(allowed(fault)).toBe('lasts'),
+  (fault) => expect(resolveAllowedOutage(fault)).toBe('lasts'),
 );
 
 it('otherwise derives the allowed outage from timers unless the lab sets it', () => {
-  for (const fault of ['kill:rs2', 'kill:lb', 'slow:rs1', 'kill:lb/keepalived']) expect(allowed(fault)).toBe('budget');
-  expect(allowed('kill:rs1', { reals: '{ rs1: 1, rs2: 1 }' })).toBe('budget');
-  expect(allowed('kill:rs1', { more: ', health: { tcp: 1s, interval: 1s }, sorry: sorry' })).toBe('budget');
-  expect(allowed('{ inject: kill:rs1, outage: 3s }')).toBe(3000);
+  for (const fault of ['kill:rs2', 'kill:lb', 'slow:rs1', 'kill:lb/keepalived'])
+    expect(resolveAllowedOutage(fault)).toBe('budget');
+  expect(resolveAllowedOutage('kill:rs1', { reals: '{ rs1: 1, rs2: 1 }' })).toBe('budget');
+  expect(resolveAllowedOutage('kill:rs1', { more: ', health: { tcp: 1s, interval: 1s }, sorry: sorry' })).toBe(
+    'budget',
+  );
+  expect(resolveAllowedOutage('{ inject: kill:rs1, outage: 3s }')).toBe(3000);
 });

@@ -6,10 +6,10 @@ import type { CheckResult } from '../../src/events.ts';
 import type { Service } from '../../src/model/service.ts';
 import { StepContext } from '../../src/scenario/context.ts';
 
-const WITHIN = 30;
+const TIMEOUT_MS = 30;
 
 /** Runs a check in a timed step during which a node stalled. */
-async function judged(given: {
+async function runStalledCheck(setup: {
   stalled: number;
   lasting?: boolean;
   /** Whether the check passes once its first failure has been evaluated. */
@@ -18,32 +18,43 @@ async function judged(given: {
   excusable?: StallThresholds;
   excuse?: () => Promise<string | undefined>;
 }): Promise<CheckResult> {
-  const bed = {
+  const testbed = {
     signal: new AbortController().signal,
     lab: { nodes: [], vrrp: [] },
     running: { name: 'lab' },
     wire: { newest: 0, forget: () => undefined },
     newestPacket: async () => 0,
     stalls: {
-      since: async (_at: number, { least = 10 }: StallThresholds = {}) => {
-        isKnown = true;
-        return given.stalled >= least ? `lb was stalled for ${given.stalled}` : undefined;
+      since: async (_sinceUs: number, { least: minTotalMs = 10 }: StallThresholds = {}) => {
+        hasFailedOnce = true;
+        return setup.stalled >= minTotalMs ? `lb was stalled for ${setup.stalled}` : undefined;
       },
     },
   } as unknown as Testbed;
-  let isKnown = false;
+  let hasFailedOnce = false;
   const results: CheckResult[] = [];
   const options = { title: 'a step', slug: '1-step', bootDeadline: 0, timed: true };
-  const context = new StepContext(bed, () => undefined, options, results);
-  const look = async (): Promise<Observation> => ({
-    ok: given.holdsLater === true && isKnown,
+  const context = new StepContext(testbed, () => undefined, options, results);
+  const observe = async (): Promise<Observation> => ({
+    ok: setup.holdsLater === true && hasFailedOnce,
     seen: 'not yet',
-    final: given.final ?? false,
+    final: setup.final ?? false,
   });
-  const { lasting = false, excusable = {} } = given;
+  const { lasting = false, excusable = {} } = setup;
   await context.check(
-    [{ id: 'it', subject: 'web', promise: 'it holds', within: WITHIN, every: 5, lasting, excusable, look }],
-    given.excuse,
+    [
+      {
+        id: 'it',
+        subject: 'web',
+        promise: 'it holds',
+        within: TIMEOUT_MS,
+        every: 5,
+        lasting,
+        excusable,
+        look: observe,
+      },
+    ],
+    setup.excuse,
   );
   const [result] = results;
   if (results.length !== 1 || !result) throw new Error(`${results.length} results`);
@@ -52,33 +63,38 @@ async function judged(given: {
 
 describe('a check that failed while a node was stalled', () => {
   it('is inconclusive', async () => {
-    expect(await judged({ stalled: 20 })).toMatchObject({ verdict: 'inconclusive', stalled: true });
+    expect(await runStalledCheck({ stalled: 20 })).toMatchObject({ verdict: 'inconclusive', stalled: true });
   });
   it('fails if it observes current state and the failure outlasts the stall', async () => {
-    const { verdict, stalled, ms } = await judged({ stalled: 20, lasting: true });
+    const { verdict, stalled, ms } = await runStalledCheck({ stalled: 20, lasting: true });
     expect({ verdict, stalled }).toEqual({ verdict: 'failed', stalled: undefined });
-    expect(ms).toBeGreaterThanOrEqual(2 * WITHIN);
+    expect(ms).toBeGreaterThanOrEqual(2 * TIMEOUT_MS);
   });
   it('is inconclusive if it passes shortly afterwards', async () => {
-    expect(await judged({ stalled: 20, lasting: true, holdsLater: true })).toMatchObject({
+    expect(await runStalledCheck({ stalled: 20, lasting: true, holdsLater: true })).toMatchObject({
       verdict: 'inconclusive',
       actual: 'not yet; lb was stalled for 20',
     });
   });
   it('is inconclusive if the recheck ends immediately, which does not show a lasting failure', async () => {
-    expect(await judged({ stalled: 20, lasting: true, final: true })).toMatchObject({ verdict: 'inconclusive' });
+    expect(await runStalledCheck({ stalled: 20, lasting: true, final: true })).toMatchObject({
+      verdict: 'inconclusive',
+    });
   });
   it('is inconclusive if the stall was as long as its timeout', async () => {
-    expect(await judged({ stalled: WITHIN, lasting: true })).toMatchObject({ verdict: 'inconclusive', stalled: true });
+    expect(await runStalledCheck({ stalled: TIMEOUT_MS, lasting: true })).toMatchObject({
+      verdict: 'inconclusive',
+      stalled: true,
+    });
   });
   it('fails if the stall was too short to explain it', async () => {
-    expect(await judged({ stalled: 20, excusable: { least: 21 } })).toMatchObject({ verdict: 'failed' });
-    expect(await judged({ stalled: 20, excusable: { least: 20 } })).toMatchObject({ verdict: 'inconclusive' });
+    expect(await runStalledCheck({ stalled: 20, excusable: { least: 21 } })).toMatchObject({ verdict: 'failed' });
+    expect(await runStalledCheck({ stalled: 20, excusable: { least: 20 } })).toMatchObject({ verdict: 'inconclusive' });
   });
   it('is inconclusive only if its custom explanation applies, when it has one', async () => {
-    expect(await judged({ stalled: 20, excuse: async () => undefined })).toMatchObject({ verdict: 'failed' });
+    expect(await runStalledCheck({ stalled: 20, excuse: async () => undefined })).toMatchObject({ verdict: 'failed' });
     const seen = 'not yet; lb1 and lb2 were master';
-    expect(await judged({ stalled: 0, excuse: async () => 'lb1 and lb2 were master' })).toMatchObject({
+    expect(await runStalledCheck({ stalled: 0, excuse: async () => 'lb1 and lb2 were master' })).toMatchObject({
       ...{ verdict: 'inconclusive', stalled: true, actual: seen },
     });
   });
@@ -95,33 +111,33 @@ describe('a health check script that timed out', () => {
   const TIMED_OUT =
     'keepalived: Thu Dec 24 00:36:25 2026: Misc check for [[10.0.0.2]:tcp:80 VS [10.0.0.100]:tcp:80] by [/check] timed out with retry disabled.';
   /** Returns the explanation for a failure `seconds` into a step, with no stall in the last second. */
-  const excuse = (stalledMs: number, seconds = 20) => {
-    const wire = { newest: 0, forget: () => undefined };
-    const bed = {
+  const explainFailure = (stalledMs: number, seconds = 20) => {
+    const capture = { newest: 0, forget: () => undefined };
+    const testbed = {
       lab: { vrrp: [], nodes: [{ name: 'lb', kind: 'director' }] },
-      wire,
+      wire: capture,
       linesSince: async () => [TIMED_OUT],
       // The CPU is idle.
       tryRun: async () => ({ code: 0, stdout: 'some avg10=0.00 avg60=0.00 avg300=0.00 total=0', stderr: '' }),
       stalls: {
-        since: async (at: number, { least = 0 }: StallThresholds = {}) =>
-          at === 0 && stalledMs >= least ? `lb was stalled for ${stalledMs}` : undefined,
+        since: async (sinceUs: number, { least: minTotalMs = 0 }: StallThresholds = {}) =>
+          sinceUs === 0 && stalledMs >= minTotalMs ? `lb was stalled for ${stalledMs}` : undefined,
       },
     } as unknown as Testbed;
     const context = new StepContext(
-      bed,
+      testbed,
       () => undefined,
       { title: 'a step', slug: '1-step', bootDeadline: 0, timed: false },
       [],
     );
-    wire.newest = 1e6 * seconds;
+    capture.newest = 1e6 * seconds;
     return context.upset(SERVICE, 1e6 * (seconds - 1));
   };
   it('explains missing real servers if the director was starved of CPU', async () => {
-    expect(await excuse(1500)).toMatch(/^lb: Misc check .* timed out .*; lb was stalled for 1500$/);
+    expect(await explainFailure(1500)).toMatch(/^lb: Misc check .* timed out .*; lb was stalled for 1500$/);
   });
   it('explains nothing if the director had enough CPU time', async () => {
-    expect(await excuse(900)).toBeUndefined();
-    expect(await excuse(150, 2)).toBeUndefined();
+    expect(await explainFailure(900)).toBeUndefined();
+    expect(await explainFailure(150, 2)).toBeUndefined();
   });
 });

@@ -1,18 +1,18 @@
 import { describe, expect, it } from 'vitest';
 import type { Testbed } from '../../src/checks/bed.ts';
-import { lateKeepalived } from '../../src/checks/lateness.ts';
+import { detectStarvedKeepalived } from '../../src/checks/lateness.ts';
 import { readLab } from '../../src/lab/read.ts';
 import { ObservationError } from '../../src/plan/hand.ts';
 
-const made = readLab('labs/fnat-keepalived/lab.yaml');
-if (!made.ok) throw new Error('labs/fnat-keepalived is invalid');
-const lab = made.value;
+const result = readLab('labs/fnat-keepalived/lab.yaml');
+if (!result.ok) throw new Error('labs/fnat-keepalived is invalid');
+const lab = result.value;
 
 /**
  * Creates a testbed in which lb2 logs late timers and reports the given CPU pressure. `undefined` means the node is
  * gone.
  */
-function bedOf(pressure: string | undefined): Testbed {
+function createLateTestbed(pressure: string | undefined): Testbed {
   const lines = [3.308539, 7.62148].map(
     (s) => `keepalived: Thu Dec 24 08:59:45 2026: A thread timer expired ${s} seconds ago`,
   );
@@ -25,24 +25,27 @@ function bedOf(pressure: string | undefined): Testbed {
     },
   } as unknown as Testbed;
 }
-const some = (avg60: string) =>
+const cpuPressure = (avg60: string) =>
   `some avg10=90.98 avg60=${avg60} avg300=87.06 total=45976449773\nfull avg10=0.00 avg60=99.00 avg300=0.00 total=0\n`;
 
 describe('late keepalived timers', () => {
   it('explain a failure under CPU pressure', async () =>
-    expect(await lateKeepalived(bedOf(some('50.43')), 0, 5000)).toBe(
+    expect(await detectStarvedKeepalived(createLateTestbed(cpuPressure('50.43')), 0, 5000)).toBe(
       'lb2 was short of processor time: its keepalived was late by 7.62 s',
     ));
   it('are not inferred from CPU pressure alone', async () => {
-    const silent = { ...bedOf(some('99.00')), linesSince: async () => [] } as unknown as Testbed;
-    expect(await lateKeepalived(silent, 0, 0)).toBeUndefined();
+    const testbedWithoutLogs = {
+      ...createLateTestbed(cpuPressure('99.00')),
+      linesSince: async () => [],
+    } as unknown as Testbed;
+    expect(await detectStarvedKeepalived(testbedWithoutLogs, 0, 0)).toBeUndefined();
   });
   it.each<[string, string | undefined, number]>([
-    ['that is longer than the delay', some('50.43'), 8000],
-    ['if the CPU is idle', some('2.00'), 5000],
+    ['that is longer than the delay', cpuPressure('50.43'), 8000],
+    ['if the CPU is idle', cpuPressure('2.00'), 5000],
     ['if the kernel does not report CPU pressure', '', 5000],
     ['if the node is gone', undefined, 5000],
-  ])('do not explain a failure %s', async (_what, pressure, ms) =>
-    expect(await lateKeepalived(bedOf(pressure), 0, ms)).toBeUndefined(),
+  ])('do not explain a failure %s', async (_label, pressure, minDelayMs) =>
+    expect(await detectStarvedKeepalived(createLateTestbed(pressure), 0, minDelayMs)).toBeUndefined(),
   );
 });

@@ -1,50 +1,50 @@
 import { describe, expect, it } from 'vitest';
 import { formatDiagnostic } from '../../src/lab/diagnostic.ts';
-import { LIMITS } from '../../src/lab/limits.ts';
-import { checkLab } from '../../src/lab/resolve.ts';
-import { readSource } from '../../src/lab/source.ts';
+import { LAB_FILE_LIMITS } from '../../src/lab/limits.ts';
+import { resolveLab } from '../../src/lab/resolve.ts';
+import { parseLabSource } from '../../src/lab/source.ts';
 import { NO_FILES } from './lab.ts';
 
 /** Generous enough for a busy machine. Quadratic behaviour would take minutes. */
-const SOON = 10_000;
+const MAX_VALIDATION_MS = 10_000;
 
 /** Returns all errors in a lab file and asserts that validation finishes in time. */
-function mistakes(text: string): readonly string[] {
-  const began = performance.now();
-  const source = readSource('lab.yaml', Buffer.from(text));
-  const lab = source.ok ? checkLab(source.value, NO_FILES) : source;
-  expect(performance.now() - began).toBeLessThan(SOON);
+function validateInTime(text: string): readonly string[] {
+  const startMs = performance.now();
+  const source = parseLabSource('lab.yaml', Buffer.from(text));
+  const lab = source.ok ? resolveLab(source.value, NO_FILES) : source;
+  expect(performance.now() - startMs).toBeLessThan(MAX_VALIDATION_MS);
   return lab.ok ? [] : lab.error.map(formatDiagnostic);
 }
 
-const list = (n: number, line: (i: number) => string, between = '\n') =>
-  Array.from({ length: n }, (_, i) => line(i)).join(between);
+const repeatLines = (n: number, line: (i: number) => string, separator = '\n') =>
+  Array.from({ length: n }, (_, i) => line(i)).join(separator);
 
 /** Builds a lab with one segment and two nodes, plus extra sections and nodes. */
-const lab = (more: string, nodes = '') => `lab: x
+const labYaml = (extraYaml: string, nodes = '') => `lab: x
 segments: { lan: 10.0.0.0/8 }
 nodes:
   c: { kind: client, lan: 10.0.0.1 }
   lb: { kind: director, lan: 10.0.0.2 }
 ${nodes}
-${more}
+${extraYaml}
 `;
 
 describe('lab file limits', () => {
   it.each([
     [
       '60,000 keys',
-      list(60_000, (i) => `k${i}: 1`),
+      repeatLines(60_000, (i) => `k${i}: 1`),
       /^lab\.yaml:1001:1 more than 1,000 entries in one mapping or list/,
     ],
     [
       '50,000 keys of a node',
-      lab('', `  n: { kind: host, ${list(50_000, (i) => `k${i}: 10.0.0.1`, ', ')} }`),
+      labYaml('', `  n: { kind: host, ${repeatLines(50_000, (i) => `k${i}: 10.0.0.1`, ', ')} }`),
       /^lab\.yaml:6:\d+ more than 1,000 entries/,
     ],
     [
       '100,000 aliases in lists',
-      `a: &a 1\nb:\n${list(200, () => `- [${'*a,'.repeat(500)}]`)}`,
+      `a: &a 1\nb:\n${repeatLines(200, () => `- [${'*a,'.repeat(500)}]`)}`,
       /^lab\.yaml:5:.* more than 1,000 aliases/,
     ],
     [
@@ -56,7 +56,11 @@ describe('lab file limits', () => {
     ['nested mappings', '{a: '.repeat(200_000), /more than 32 levels of nested mappings and lists/],
     ['nested blocks', '- '.repeat(500_000), /more than 32 levels of nested mappings and lists/],
     ['nested keys', '? '.repeat(500_000), /more than 32 levels of nested mappings and lists/],
-    ['many small mappings', `x:\n${list(900, () => `- [${'{a: 1}, '.repeat(100)}]`)}`, /more than 60,000 YAML tokens/],
+    [
+      'many small mappings',
+      `x:\n${repeatLines(900, () => `- [${'{a: 1}, '.repeat(100)}]`)}`,
+      /more than 60,000 YAML tokens/,
+    ],
     ['comments', '#\n'.repeat(400_000), /more than 60,000 YAML tokens/],
     ['empty lines', '\n'.repeat(400_000), /more than 60,000 YAML tokens/],
     ['documents', '---\n'.repeat(200_000), /more than 60,000 YAML tokens/],
@@ -64,16 +68,18 @@ describe('lab file limits', () => {
     ['anchors', '&a '.repeat(300_000), /more than 60,000 YAML tokens/],
     [
       'values multiplied by aliases',
-      list(5, (i) => `a${i}: &a${i} [${i === 0 ? '1,'.repeat(99) : `*a${i - 1},`.repeat(10)}]`),
+      repeatLines(5, (i) => `a${i}: &a${i} [${i === 0 ? '1,'.repeat(99) : `*a${i - 1},`.repeat(10)}]`),
       /more than 20,000 keys and values, with its aliases followed/,
     ],
     [
       'merges of merges',
-      list(20, (i) => `a${i}: &a${i} { ${i === 0 ? 'k: 1' : `<<: [${`*a${i - 1},`.repeat(10)}]`} }`),
+      repeatLines(20, (i) => `a${i}: &a${i} { ${i === 0 ? 'k: 1' : `<<: [${`*a${i - 1},`.repeat(10)}]`} }`),
       /more than 20,000 keys and values, with its aliases followed/,
     ],
-    ['bytes', 'x'.repeat(LIMITS.bytes + 1), /the file has 1 MB; a lab file has at most 1 MB/],
-  ])('quickly rejects %s and names the limit', (_what, text, expected) => expect(mistakes(text)[0]).toMatch(expected));
+    ['bytes', 'x'.repeat(LAB_FILE_LIMITS.bytes + 1), /the file has 1 MB; a lab file has at most 1 MB/],
+  ])('quickly rejects %s and names the limit', (_label, text, expected) =>
+    expect(validateInTime(text)[0]).toMatch(expected),
+  );
 
   it.each([
     ['quotes', "'".repeat(1_000_000)],
@@ -87,95 +93,101 @@ describe('lab file limits', () => {
     ['backslashes', `"${'\\'.repeat(1_000_000)}`],
     ['ampersands', '&'.repeat(1_000_000)],
     ['block scalar text', `a: |\n${' x\n'.repeat(300_000)}`],
-  ])('quickly rejects a megabyte of %s', (_what, text) => expect(mistakes(text).length).toBeGreaterThan(0));
+  ])('quickly rejects a megabyte of %s', (_label, text) => expect(validateInTime(text).length).toBeGreaterThan(0));
 
   it.each([
     [
       'nodes',
       (n: number) =>
-        lab(
+        labYaml(
           '',
-          list(n, (i) => `  n${i}: { kind: host, lan: 10.1.${i >> 8}.${i & 255} }`),
+          repeatLines(n, (i) => `  n${i}: { kind: host, lan: 10.1.${i >> 8}.${i & 255} }`),
         ),
     ],
     [
       'segments',
       (n: number) =>
-        lab('').replace(
+        labYaml('').replace(
           '{ lan: 10.0.0.0/8 }',
-          `\n  lan: 10.0.0.0/8\n${list(n, (i) => `  s${i}: 11.${i >> 8}.${i & 255}.0/24`)}`,
+          `\n  lan: 10.0.0.0/8\n${repeatLines(n, (i) => `  s${i}: 11.${i >> 8}.${i & 255}.0/24`)}`,
         ),
     ],
     [
       'routes',
       (n: number) =>
-        lab('').replace(
+        labYaml('').replace(
           'lan: 10.0.0.1 }',
-          `lan: 10.0.0.1, routes: { ${list(n, (i) => `11.${i >> 8}.${i & 255}.0/24: 10.0.0.2`, ', ')} } }`,
+          `lan: 10.0.0.1, routes: { ${repeatLines(n, (i) => `11.${i >> 8}.${i & 255}.0/24: 10.0.0.2`, ', ')} } }`,
         ),
     ],
     [
       'addresses',
       (n: number) =>
-        lab('').replace('lan: 10.0.0.1 }', `lan: [${list(n, (i) => `10.1.${i >> 8}.${i & 255}`, ', ')}] }`),
+        labYaml('').replace('lan: 10.0.0.1 }', `lan: [${repeatLines(n, (i) => `10.1.${i >> 8}.${i & 255}`, ', ')}] }`),
     ],
-  ])('accepts %s up to the limit', (_what, made) => {
-    expect(mistakes(made(900))).toEqual([]);
-    expect(mistakes(made(1100))[0]).toMatch(/more than 1,000 entries/);
+  ])('accepts %s up to the limit', (_label, buildYaml) => {
+    expect(validateInTime(buildYaml(900))).toEqual([]);
+    expect(validateInTime(buildYaml(1100))[0]).toMatch(/more than 1,000 entries/);
   });
 });
 
 describe('a file with very many errors', () => {
   it.each([
-    ['syntax', list(900, () => '- @x')],
-    ['anchor', list(900, (i) => `k${i}: *a${i}`)],
-    ['key', lab(list(900, (i) => `k${i}: 1`))],
-    ['node key', lab('', `  n: { kind: host, lan: 10.0.0.3, ${list(900, (i) => `k${i}: 1`, ', ')} }`)],
+    ['syntax', repeatLines(900, () => '- @x')],
+    ['anchor', repeatLines(900, (i) => `k${i}: *a${i}`)],
+    ['key', labYaml(repeatLines(900, (i) => `k${i}: 1`))],
+    ['node key', labYaml('', `  n: { kind: host, lan: 10.0.0.3, ${repeatLines(900, (i) => `k${i}: 1`, ', ')} }`)],
     [
       'name',
-      lab(
+      labYaml(
         '',
-        list(900, (i) => `  N${i}: { kind: host, lan: 10.0.0.3 }`),
+        repeatLines(900, (i) => `  N${i}: { kind: host, lan: 10.0.0.3 }`),
       ),
     ],
     [
       'address',
-      lab(
+      labYaml(
         '',
-        list(900, (i) => `  n${i}: { kind: host, lan: 10.0.0.1 }`),
+        repeatLines(900, (i) => `  n${i}: { kind: host, lan: 10.0.0.1 }`),
       ),
     ],
     [
       'reference',
-      lab(
-        `services:\n${list(8, (s) => `  s${s}: { vip: 10.9.0.${s + 1}, port: 80, mode: dr, reals: { ${list(500, (i) => `x${i}: 1`, ', ')} } }`)}`,
-        list(900, (i) => `  n${i}: { kind: host, lan: 10.1.${i >> 8}.${i & 255} }`),
+      labYaml(
+        `services:\n${repeatLines(8, (s) => `  s${s}: { vip: 10.9.0.${s + 1}, port: 80, mode: dr, reals: { ${repeatLines(500, (i) => `x${i}: 1`, ', ')} } }`)}`,
+        repeatLines(900, (i) => `  n${i}: { kind: host, lan: 10.1.${i >> 8}.${i & 255} }`),
       ),
     ],
     [
       'overlap',
-      lab('').replace('{ lan: 10.0.0.0/8 }', `\n  lan: 10.0.0.0/8\n${list(900, (i) => `  s${i}: 10.0.0.0/9`)}`),
+      labYaml('').replace(
+        '{ lan: 10.0.0.0/8 }',
+        `\n  lan: 10.0.0.0/8\n${repeatLines(900, (i) => `  s${i}: 10.0.0.0/9`)}`,
+      ),
     ],
-  ])('quickly reports the first %s errors and counts the rest', (_what, text) => {
-    const found = mistakes(text);
-    expect(found).toHaveLength(51);
-    expect(found.at(-1)).toMatch(/^lab\.yaml: [\d,]+ more mistakes, not shown$/);
-    for (const one of found.slice(0, -1)) expect(one).toMatch(/^lab\.yaml:\d+:\d+ /);
+  ])('quickly reports the first %s errors and counts the rest', (_label, text) => {
+    const errors = validateInTime(text);
+    expect(errors).toHaveLength(51);
+    expect(errors.at(-1)).toMatch(/^lab\.yaml: [\d,]+ more mistakes, not shown$/);
+    for (const error of errors.slice(0, -1)) expect(error).toMatch(/^lab\.yaml:\d+:\d+ /);
   });
 });
 
 describe('names of built-in object properties', () => {
   const names = ['constructor', 'tostring', 'valueof', '__proto__', 'toString', 'hasOwnProperty', 'prototype'];
-  const places: readonly (readonly [string, (name: string) => string])[] = [
-    ['a segment', (n) => lab('').replace('{ lan: 10.0.0.0/8 }', `{ lan: 10.0.0.0/8, ${n}: 11.0.0.0/8 }`)],
-    ['a segment in use', (n) => lab('').replaceAll('lan: 10.0', `${n}: 10.0`)],
-    ['a node', (n) => lab('', `  ${n}: { kind: host, lan: 10.0.0.3 }`)],
-    ['a key of a node', (n) => lab('', `  n: { kind: host, lan: 10.0.0.3, ${n}: 10.0.0.4 }`)],
-    ['a device', (n) => lab('', `  n: { kind: host, lan: 10.0.0.3, devices: { ${n}: { bridge: true, over: lan } } }`)],
+  const usages: readonly (readonly [string, (name: string) => string])[] = [
+    ['a segment', (n) => labYaml('').replace('{ lan: 10.0.0.0/8 }', `{ lan: 10.0.0.0/8, ${n}: 11.0.0.0/8 }`)],
+    ['a segment in use', (n) => labYaml('').replaceAll('lan: 10.0', `${n}: 10.0`)],
+    ['a node', (n) => labYaml('', `  ${n}: { kind: host, lan: 10.0.0.3 }`)],
+    ['a key of a node', (n) => labYaml('', `  n: { kind: host, lan: 10.0.0.3, ${n}: 10.0.0.4 }`)],
+    [
+      'a device',
+      (n) => labYaml('', `  n: { kind: host, lan: 10.0.0.3, devices: { ${n}: { bridge: true, over: lan } } }`),
+    ],
     [
       'a service',
       (n) =>
-        lab(
+        labYaml(
           `services: { ${n}: { vip: 10.0.0.100, port: 80, mode: dr, reals: { ${n}: 1 } } }`,
           `  ${n}: { kind: realserver, lan: 10.0.0.3 }`,
         ),
@@ -183,27 +195,32 @@ describe('names of built-in object properties', () => {
     [
       'an instance',
       (n) =>
-        lab(
+        labYaml(
           `vrrp: { ${n}: { on: lan, id: 1, priorities: { ${n}: 100 }, addresses: [10.0.0.100] } }`,
           `  ${n}: { kind: director, lan: 10.0.0.3 }`,
         ),
     ],
-    ['an option', (n) => lab(`${n}: { a: 1 }`)],
+    ['an option', (n) => labYaml(`${n}: { a: 1 }`)],
   ];
-  it.each(places.flatMap(([place, text]) => names.map((name) => [place, name, text(name)] as const)))(
+  it.each(usages.flatMap(([usage, text]) => names.map((name) => [usage, name, text(name)] as const)))(
     'treats %s named %s like any other, or rejects it with a location',
-    (_place, name, text) => {
-      const other = mistakes(text.replaceAll(name, name === '__proto__' ? '_' : name.replace(/^./, 'q')));
-      const found = mistakes(text);
-      for (const one of found) expect(one).toMatch(/^lab\.yaml:\d+:\d+ /);
-      if (other.length > 0 || name === '__proto__') expect(found.length).toBeGreaterThan(0);
-      else expect(found).toEqual([]);
+    (_usage, name, text) => {
+      const baselineErrors = validateInTime(
+        text.replaceAll(name, name === '__proto__' ? '_' : name.replace(/^./, 'q')),
+      );
+      const errors = validateInTime(text);
+      for (const error of errors) expect(error).toMatch(/^lab\.yaml:\d+:\d+ /);
+      if (baselineErrors.length > 0 || name === '__proto__') expect(errors.length).toBeGreaterThan(0);
+      else expect(errors).toEqual([]);
     },
   );
 
   it('does not attach every node to a segment named constructor', () => {
-    const source = readSource('lab.yaml', Buffer.from(lab('').replace('{ lan:', '{ constructor: 11.0.0.0/8, lan:')));
-    const made = source.ok ? checkLab(source.value, NO_FILES) : source;
-    expect(made.ok && made.value.nodes.map((n) => n.interfaces.map((i) => i.segment))).toEqual([['lan'], ['lan']]);
+    const source = parseLabSource(
+      'lab.yaml',
+      Buffer.from(labYaml('').replace('{ lan:', '{ constructor: 11.0.0.0/8, lan:')),
+    );
+    const result = source.ok ? resolveLab(source.value, NO_FILES) : source;
+    expect(result.ok && result.value.nodes.map((n) => n.interfaces.map((i) => i.segment))).toEqual([['lan'], ['lan']]);
   });
 });

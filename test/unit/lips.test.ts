@@ -1,20 +1,20 @@
 import { describe, expect, it } from 'vitest';
-import { setupCommands } from '../../src/drivers/dpvs/commands.ts';
+import { buildDpvsSetupCommands } from '../../src/drivers/dpvs/commands.ts';
 import { dpvs } from '../../src/drivers/dpvs/driver.ts';
 import { ipvs } from '../../src/drivers/ipvs/driver.ts';
 import { KEEPALIVED_CONF } from '../../src/drivers/keepalived-conf.ts';
 import { formatDiagnostic } from '../../src/lab/diagnostic.ts';
-import { checkLab } from '../../src/lab/resolve.ts';
-import { readSource } from '../../src/lab/source.ts';
+import { resolveLab } from '../../src/lab/resolve.ts';
+import { parseLabSource } from '../../src/lab/source.ts';
 import type { Lab } from '../../src/model/lab.ts';
-import { nodeOf } from '../../src/model/lookup.ts';
-import { promisesOf } from '../../src/scenario/run.ts';
-import { mistakesOf, NO_FILES } from './lab.ts';
+import { getNode } from '../../src/model/lookup.ts';
+import { declareStepChecks } from '../../src/scenario/run.ts';
+import { collectLabErrors, NO_FILES } from './lab.ts';
 
 const FNAT = 'port: 80, mode: fnat, health: { tcp: 3s, interval: 3s }';
 
 /** Builds a lab with the given services and two directors, each with LIPs on two segments. */
-function text(services: string, driver = 'dpvs'): string {
+function labYaml(services: string, driver = 'dpvs'): string {
   return `lab: x
 driver: ${driver}
 segments: { wan: [10.0.0.0/16, "2001::/64"], lan: 192.168.100.0/24, dmz: 192.168.200.0/24, far: 172.16.0.0/24 }
@@ -33,30 +33,31 @@ vrrp: { V: { on: wan, id: 1, priorities: { lb1: 9, lb2: 8 }, addresses: [NAMES] 
 `.replace('NAMES', [...services.matchAll(/^ {2}(\w+):/gm)].map((m) => m[1]).join(', '));
 }
 
-function written(services: string, driver?: string): Lab {
-  const source = readSource('lab.yaml', Buffer.from(text(services, driver)));
-  const lab = source.ok ? checkLab(source.value, NO_FILES) : source;
+function labWithServices(services: string, driver?: string): Lab {
+  const source = parseLabSource('lab.yaml', Buffer.from(labYaml(services, driver)));
+  const lab = source.ok ? resolveLab(source.value, NO_FILES) : source;
   if (!lab.ok) throw new Error(lab.error.map(formatDiagnostic).join('\n'));
   return lab.value;
 }
 
 /** Returns the LIP groups in a director's keepalived.conf and the group that each service uses. */
-function groupsOf(lab: Lab, node: string): string {
-  const conf = String(dpvs.director(lab, nodeOf(lab, node)).files[KEEPALIVED_CONF]);
+function summarizeLipGroups(lab: Lab, node: string): string {
+  const conf = String(dpvs.director(lab, getNode(lab, node)).files[KEEPALIVED_CONF]);
   const groups = conf.match(/^local_address_group [^}]*}\n/gm)?.join('') ?? '';
-  const named = [...conf.matchAll(/^virtual_server group (\S+) {[^}]*?laddr_group_name (\S+)/gm)];
-  return `${groups}${named.map(([, service, group]) => `${service} ${group}\n`).join('')}`;
+  const references = [...conf.matchAll(/^virtual_server group (\S+) {[^}]*?laddr_group_name (\S+)/gm)];
+  return `${groups}${references.map(([, service, group]) => `${service} ${group}\n`).join('')}`;
 }
 
-const mistakesWith = (services: string, driver?: string) => mistakesOf(text(services, driver)).join('\n');
+const validateServices = (services: string, driver?: string) => collectLabErrors(labYaml(services, driver)).join('\n');
 
 describe('a service with explicit LIPs', () => {
-  const lab = written(`  web: { vip: 10.0.0.100, ${FNAT}, reals: { rs1: 1 }, lips: [192.168.100.201, 192.168.100.203] }
+  const lab =
+    labWithServices(`  web: { vip: 10.0.0.100, ${FNAT}, reals: { rs1: 1 }, lips: [192.168.100.201, 192.168.100.203] }
   app: { vip: 10.0.0.101, ${FNAT}, reals: { rs1: 1 }, lips: [192.168.100.202, 192.168.100.204] }
   dmz: { vip: 10.0.0.102, ${FNAT}, reals: { rs3: 1 } }`);
 
   it('gets a separate group in the DPVS keepalived.conf, with the LIPs of that director', () => {
-    expect(groupsOf(lab, 'lb1')).toBe(`local_address_group laddr_g1 {
+    expect(summarizeLipGroups(lab, 'lb1')).toBe(`local_address_group laddr_g1 {
     192.168.100.201 dpdk1
 }
 local_address_group laddr_g2 {
@@ -69,45 +70,49 @@ local_address_group laddr_g3 {
 10.0.0.101-80 laddr_g2
 10.0.0.102-80 laddr_g3
 `);
-    expect(groupsOf(lab, 'lb2')).toContain('laddr_g2 {\n    192.168.100.204 dpdk1\n}\n');
+    expect(summarizeLipGroups(lab, 'lb2')).toContain('laddr_g2 {\n    192.168.100.204 dpdk1\n}\n');
   });
 
   it('is expected to use only those LIPs, in captures and at the real servers', () => {
-    const promised = lab.scenario.flatMap((step) => promisesOf(lab, step)).filter((p) => p.subject === 'web');
-    expect(promised.find((p) => p.id === 'fnat.lip')?.expected).toMatch(
+    const expectations = lab.scenario
+      .flatMap((step) => declareStepChecks(lab, step))
+      .filter((p) => p.subject === 'web');
+    expect(expectations.find((p) => p.id === 'fnat.lip')?.expected).toMatch(
       /: 192\.168\.100\.201 on lb1, 192\.168\.100\.203 on lb2$/,
     );
-    expect(promised.map((p) => p.expected)).toContainEqual(
+    expect(expectations.map((p) => p.expected)).toContainEqual(
       expect.stringMatching(/come from a LIP of the service, 192\.168\.100\.201 or 192\.168\.100\.203,/),
     );
   });
 
   it('also works with ipvsadm, and with kernel LVS unless it shares a real server port', () => {
-    const services = (more: string) =>
+    const services = (realServerYaml: string) =>
       `  web: { vip: 10.0.0.100, port: 80, mode: fnat, reals: { rs1: 1 }, lips: [192.168.100.201, 192.168.100.203] }
-  app: { vip: 10.0.0.100, port: 81, mode: fnat, reals: { rs1: ${more} }, lips: [192.168.100.202, 192.168.100.204] }
+  app: { vip: 10.0.0.100, port: 81, mode: fnat, reals: { rs1: ${realServerYaml} }, lips: [192.168.100.202, 192.168.100.204] }
   dmz: { vip: 10.0.0.102, port: 80, mode: fnat, reals: { rs3: 1 } }`;
-    const one = text(services('1'))
+    const singleDirectorYaml = labYaml(services('1'))
       .replace(/ {2}lb2: .*\n/, '')
       .replace(/vrrp: .*\n/, '')
       .replaceAll(/, 192\.168\.100\.20[34]\]/g, ']');
-    const source = readSource('lab.yaml', Buffer.from(one));
-    const alone = source.ok ? checkLab(source.value, NO_FILES) : source;
-    if (!alone.ok) throw new Error(alone.error.map(formatDiagnostic).join('\n'));
-    const commands = setupCommands(alone.value, nodeOf(alone.value, 'lb1')).map((c) => c.join(' '));
+    const source = parseLabSource('lab.yaml', Buffer.from(singleDirectorYaml));
+    const singleDirector = source.ok ? resolveLab(source.value, NO_FILES) : source;
+    if (!singleDirector.ok) throw new Error(singleDirector.error.map(formatDiagnostic).join('\n'));
+    const commands = buildDpvsSetupCommands(singleDirector.value, getNode(singleDirector.value, 'lb1')).map((c) =>
+      c.join(' '),
+    );
     expect(commands.filter((c) => c.includes('--add-laddr'))).toEqual([
       'ipvsadm --add-laddr -z 192.168.100.201 -t 10.0.0.100:80 -F dpdk1',
       'ipvsadm --add-laddr -z 192.168.100.202 -t 10.0.0.100:81 -F dpdk1',
       'ipvsadm --add-laddr -z 192.168.200.201 -t 10.0.0.102:80 -F dpdk2',
     ]);
-    const kernel = written(services('1'), 'ipvs');
-    const tc = ipvs.director(kernel, nodeOf(kernel, 'lb1')).tc.filter((line) => line.includes('commit nat'));
+    const ipvsLab = labWithServices(services('1'), 'ipvs');
+    const tc = ipvs.director(ipvsLab, getNode(ipvsLab, 'lb1')).tc.filter((line) => line.includes('commit nat'));
     expect(tc.map((line) => /dst_port (\d+).* addr (\S+)/.exec(line)?.slice(1))).toEqual([
       ['80', '192.168.100.201'],
       ['81', '192.168.100.202'],
       ['80', '192.168.200.201'],
     ]);
-    expect(mistakesWith(services('{ weight: 1, port: 80 }'), 'ipvs')).toMatch(
+    expect(validateServices(services('{ weight: 1, port: 80 }'), 'ipvs')).toMatch(
       /service "app" sends to rs1 port 80 too, from 192\.168\.100\.202, 192\.168\.100\.204; the director cannot tell which LIP/,
     );
   });
@@ -116,8 +121,8 @@ local_address_group laddr_g3 {
 describe('a service without explicit LIPs', () => {
   it('shares a group with the services on the same segments', () =>
     expect(
-      groupsOf(
-        written(`  web: { vip: 10.0.0.100, ${FNAT}, reals: { rs1: 1 } }
+      summarizeLipGroups(
+        labWithServices(`  web: { vip: 10.0.0.100, ${FNAT}, reals: { rs1: 1 } }
   app: { vip: 10.0.0.101, ${FNAT}, reals: { rs2: 1 } }
   dmz: { vip: 10.0.0.102, ${FNAT}, reals: { rs3: 1 } }
   far: { vip: 10.0.0.103, ${FNAT}, reals: { rs4: 1 } }
@@ -145,9 +150,9 @@ local_address_group laddr_g3 {
 });
 
 describe('service LIP validation', () => {
-  const web = (lips: string, more = `${FNAT}, reals: { rs1: 1 }`) =>
-    mistakesWith(
-      `  web: { vip: 10.0.0.100, ${more}, lips: ${lips} }\n  all: { vip: 10.0.0.101, ${FNAT}, reals: { rs1: 1 } }`,
+  const validateLips = (lips: string, serviceKeys = `${FNAT}, reals: { rs1: 1 }`) =>
+    validateServices(
+      `  web: { vip: 10.0.0.100, ${serviceKeys}, lips: ${lips} }\n  all: { vip: 10.0.0.101, ${FNAT}, reals: { rs1: 1 } }`,
     );
   it.each<[string, string, RegExp]>([
     [
@@ -163,13 +168,15 @@ describe('service LIP validation', () => {
     ],
     ['an empty list', '[]', /expected at least one LIP/],
     ['an invalid address', '[lb1]', /expected an address such as/],
-  ])('rejects %s', (_what, lips, words) => expect(web(lips)).toMatch(words));
+  ])('rejects %s', (_label, lips, expected) => expect(validateLips(lips)).toMatch(expected));
   it('rejects LIPs in a mode that does not use them', () =>
-    expect(web('[192.168.100.201]', 'port: 80, mode: dr, reals: { rs1: 1 }')).toMatch(
+    expect(validateLips('[192.168.100.201]', 'port: 80, mode: dr, reals: { rs1: 1 }')).toMatch(
       /dr uses no LIP; only fnat does/,
     ));
   it('reports a LIP that no service uses', () =>
     expect(
-      mistakesWith(`  web: { vip: 10.0.0.100, ${FNAT}, reals: { rs1: 1 }, lips: [192.168.100.201, 192.168.100.203] }`),
+      validateServices(
+        `  web: { vip: 10.0.0.100, ${FNAT}, reals: { rs1: 1 }, lips: [192.168.100.201, 192.168.100.203] }`,
+      ),
     ).toMatch(/every service has other LIPs of its own: the LIP 192\.168\.100\.202 is never used/));
 });

@@ -37,22 +37,22 @@ describe('lab files in the live page', () => {
   );
 
   it('rejects a symlink that leaves the lab folder', () => {
-    const other = join(folder, 'other.yaml');
-    writeFileSync(other, LAB);
+    const outsidePath = join(folder, 'other.yaml');
+    writeFileSync(outsidePath, LAB);
     rmSync(path);
-    symlinkSync(other, path);
+    symlinkSync(outsidePath, path);
     const files = new LabFiles([path]);
     expect(() => files.read('own')).toThrow("is outside the lab's folder");
     expect(() => files.save('own', 'x', '')).toThrow("is outside the lab's folder");
-    expect(readFileSync(other, 'utf8')).toBe(LAB);
+    expect(readFileSync(outsidePath, 'utf8')).toBe(LAB);
   });
 
   it('validates unsaved text and locates each error', () => {
     const files = new LabFiles([path]);
-    const wrong = LAB.replace(/kind: client/, 'kind: cleint');
-    const line = wrong.split('\n').findIndex((text) => text.includes('cleint')) + 1;
+    const invalidYaml = LAB.replace(/kind: client/, 'kind: cleint');
+    const line = invalidYaml.split('\n').findIndex((text) => text.includes('cleint')) + 1;
     expect(files.check('mine', LAB).filter((r) => r.kind === 'mistake')).toEqual([]);
-    expect(files.check('mine', wrong)).toMatchObject([{ kind: 'mistake', line, length: 6 }]);
+    expect(files.check('mine', invalidYaml)).toMatchObject([{ kind: 'mistake', line, length: 6 }]);
     expect(readFileSync(path, 'utf8')).toBe(LAB);
   });
 

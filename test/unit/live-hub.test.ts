@@ -6,20 +6,23 @@ import { LABEL } from '../../src/model/docker-labels.ts';
 
 it('lists a lab started by another process on the engine event, without waiting for the next poll', async () => {
   const names: string[] = [];
-  let event = (_: ContainerEvent) => {};
+  let emitEvent = (_: ContainerEvent) => {};
   const list = async () => names.map((name) => ({ name: `lvslab.${name}`, labels: { [LABEL.lab]: name } }));
-  const follow = (_label: string, onEvent: typeof event, signal: AbortSignal) => {
-    event = onEvent;
-    return new Promise<void>((over) => signal.addEventListener('abort', () => over()));
+  const follow = (_label: string, onEvent: typeof emitEvent, signal: AbortSignal) => {
+    emitEvent = onEvent;
+    return new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve()));
   };
-  const told: PageMessage[] = [];
+  const messages: PageMessage[] = [];
   const engine = { list, follow } as unknown as Engine;
   const hub = new UiHub({ engine, files: { names: [] }, probe: true } as unknown as UiHubOptions);
-  hub.join({ tell: (message) => told.push(message) });
-  const within = { timeout: 5000, interval: 10 }; // Half the polling interval.
-  await vi.waitFor(() => expect(told).toMatchObject([{ type: 'labs', labs: [] }]), within);
+  hub.join({ tell: (message) => messages.push(message) });
+  const waitOptions = { timeout: 5000, interval: 10 }; // Half the polling interval.
+  await vi.waitFor(() => expect(messages).toMatchObject([{ type: 'labs', labs: [] }]), waitOptions);
   names.push('mine');
-  event({ id: 'x', what: 'other' });
-  await vi.waitFor(() => expect(told.at(-1)).toMatchObject({ type: 'labs', labs: [{ name: 'mine' }] }), within);
+  emitEvent({ id: 'x', what: 'other' });
+  await vi.waitFor(
+    () => expect(messages.at(-1)).toMatchObject({ type: 'labs', labs: [{ name: 'mine' }] }),
+    waitOptions,
+  );
   await hub.close();
 });

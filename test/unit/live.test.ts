@@ -1,17 +1,17 @@
 import { describe, expect, it } from 'vitest';
-import { screenText } from '../../src/commands/watch.ts';
-import { graphOf } from '../../src/graph/graph.ts';
-import { readAsked } from '../../src/live/asked.ts';
-import { changesBetween } from '../../src/live/changes.ts';
+import { renderWatchScreen } from '../../src/commands/watch.ts';
+import { buildGraph } from '../../src/graph/graph.ts';
+import { parseUiRequest } from '../../src/live/asked.ts';
+import { describeStateChanges } from '../../src/live/changes.ts';
 import type { LiveState } from '../../src/live/data.ts';
 import { GapDetector } from '../../src/live/gaps.ts';
-import { flowsOf, signsOf } from '../../src/live/signs.ts';
-import { stripText } from '../../src/live/strip-text.ts';
+import { buildNodeBadges, describeServiceTraffic } from '../../src/live/signs.ts';
+import { renderTimelineText } from '../../src/live/strip-text.ts';
 import type { Timeline } from '../../src/page/data.ts';
-import { pictureOf } from '../../src/page/picture.ts';
+import { buildDiagram } from '../../src/page/picture.ts';
 import { fnatLab } from './lab.ts';
 
-const real = (node: string, weight: number) => ({
+const realServer = (node: string, weight: number) => ({
   ...{ node, address: `${node}:80`, forward: 'Masq', weight, active: 1, inactive: 2, rate: 3 },
 });
 const STATE: LiveState = {
@@ -23,19 +23,24 @@ const STATE: LiveState = {
     {
       node: 'lb1',
       services: [
-        { name: 'web', entry: 'tcp 10.0.0.1:80', scheduler: 'rr', reals: [real('rs1', 100), real('rs2', 100)] },
+        {
+          name: 'web',
+          entry: 'tcp 10.0.0.1:80',
+          scheduler: 'rr',
+          reals: [realServer('rs1', 100), realServer('rs2', 100)],
+        },
       ],
     },
   ],
   active: [],
   probe: 'client asks every 50 ms',
 };
-const withReals = (...reals: ReturnType<typeof real>[]): LiveState => ({
+const withRealServers = (...realServers: ReturnType<typeof realServer>[]): LiveState => ({
   ...STATE,
-  tables: STATE.tables.map((t) => ({ ...t, services: t.services.map((s) => ({ ...s, reals })) })),
+  tables: STATE.tables.map((t) => ({ ...t, services: t.services.map((s) => ({ ...s, reals: realServers })) })),
 });
 const changeTexts = (before: LiveState | undefined, after: LiveState) =>
-  changesBetween(before, after).map((c) => c.text);
+  describeStateChanges(before, after).map((c) => c.text);
 
 describe('live state changes', () => {
   it('reports nothing for an unchanged state', () => expect(changeTexts(STATE, STATE)).toEqual([]));
@@ -48,16 +53,16 @@ describe('live state changes', () => {
     ]));
 
   it('reports master changes', () => {
-    const none = { ...STATE, masters: [{ instance: 'VI_1', nodes: [] }] };
-    expect(changeTexts(STATE, none)).toEqual(['VI_1 has no master']);
-    expect(changeTexts(none, { ...STATE, masters: [{ instance: 'VI_1', nodes: ['lb1', 'lb2'] }] })).toEqual([
+    const noMaster = { ...STATE, masters: [{ instance: 'VI_1', nodes: [] }] };
+    expect(changeTexts(STATE, noMaster)).toEqual(['VI_1 has no master']);
+    expect(changeTexts(noMaster, { ...STATE, masters: [{ instance: 'VI_1', nodes: ['lb1', 'lb2'] }] })).toEqual([
       'lb1 and lb2 are masters of VI_1',
     ]);
   });
 
   it('reports an exited node and a new fault', () =>
     expect(
-      changesBetween(STATE, {
+      describeStateChanges(STATE, {
         ...STATE,
         nodes: [{ name: 'lb1', kind: 'director', state: 'ended' }],
         active: ['kill:lb1'],
@@ -68,23 +73,23 @@ describe('live state changes', () => {
     ]));
 
   it('reports a fault and its healing, with the effect on the lab', () => {
-    const hurt: LiveState = { ...STATE, trouble: 'lb1 has ended', active: ['kill:lb1'] };
-    expect(changeTexts(hurt, STATE)).toEqual(['the lab runs', 'kill:lb1 is healed']);
-    expect(changeTexts(STATE, hurt)).toEqual(['lb1 has ended', 'kill:lb1 is active']);
+    const faulted: LiveState = { ...STATE, trouble: 'lb1 has ended', active: ['kill:lb1'] };
+    expect(changeTexts(faulted, STATE)).toEqual(['the lab runs', 'kill:lb1 is healed']);
+    expect(changeTexts(STATE, faulted)).toEqual(['lb1 has ended', 'kill:lb1 is active']);
   });
 
   it('reports removed, added and reweighted real servers', () => {
-    expect(changeTexts(STATE, withReals(real('rs1', 100)))).toEqual(['lb1 takes rs2 out of web']);
-    expect(changeTexts(withReals(real('rs1', 100)), STATE)).toEqual(['lb1 takes rs2 into web, weight 100']);
-    expect(changeTexts(STATE, withReals(real('rs1', 0), real('rs2', 100)))).toEqual([
+    expect(changeTexts(STATE, withRealServers(realServer('rs1', 100)))).toEqual(['lb1 takes rs2 out of web']);
+    expect(changeTexts(withRealServers(realServer('rs1', 100)), STATE)).toEqual(['lb1 takes rs2 into web, weight 100']);
+    expect(changeTexts(STATE, withRealServers(realServer('rs1', 0), realServer('rs2', 100)))).toEqual([
       'lb1 gives rs1 in web weight 0, before 100',
     ]);
   });
 
   it('reports losing and regaining the engine connection', () => {
-    const lost: LiveState = { ...STATE, up: 'unknown', trouble: 'no engine answers', masters: [], tables: [] };
-    expect(changeTexts(STATE, lost)).toEqual(['no engine answers']);
-    expect(changeTexts({ ...lost, active: ['kill:lb1'] }, STATE)).toEqual([
+    const disconnected: LiveState = { ...STATE, up: 'unknown', trouble: 'no engine answers', masters: [], tables: [] };
+    expect(changeTexts(STATE, disconnected)).toEqual(['no engine answers']);
+    expect(changeTexts({ ...disconnected, active: ['kill:lb1'] }, STATE)).toEqual([
       'the lab runs',
       'lb1 is master of VI_1',
       'kill:lb1 is healed',
@@ -94,35 +99,43 @@ describe('live state changes', () => {
 });
 
 it('shows traffic for each director and its real servers', () => {
-  expect(flowsOf(STATE.tables)).toEqual({ web: ['→ lb1 (2 open, 6/s) → rs1 (1 open, 3/s), rs2 (1 open, 3/s)'] });
-  expect(signsOf(STATE)['lb1']).toEqual({ tone: 'master', text: 'master', more: '2 open, 6/s' });
+  expect(describeServiceTraffic(STATE.tables)).toEqual({
+    web: ['→ lb1 (2 open, 6/s) → rs1 (1 open, 3/s), rs2 (1 open, 3/s)'],
+  });
+  expect(buildNodeBadges(STATE)['lb1']).toEqual({ tone: 'master', text: 'master', more: '2 open, 6/s' });
 });
 
 it('makes a node box wide enough for its name and status', () => {
-  const real = pictureOf(fnatLab()).boxes.find((b) => b.name === 'rs1');
-  expect(real?.width).toBeGreaterThan(14 + 'rs1'.length * 8.6 + 'weight 100'.length * 7.3 + 12);
+  const box = buildDiagram(fnatLab()).boxes.find((b) => b.name === 'rs1');
+  expect(box?.width).toBeGreaterThan(14 + 'rs1'.length * 8.6 + 'weight 100'.length * 7.3 + 12);
 });
 
 describe('gaps', () => {
-  const run = (text: string) => {
+  const gapMessages = (pattern: string) => {
     const gaps = new GapDetector('client');
-    return [...text].flatMap((c, i) => gaps.next({ at: i * 50_000, ok: c === '.' })?.text ?? []);
+    return [...pattern].flatMap((c, i) => gaps.next({ at: i * 50_000, ok: c === '.' })?.text ?? []);
   };
 
   it('are reported when they start and end', () =>
-    expect(run('....xxxx....')).toEqual(['client gets no answer', 'client is answered again: 4 lost in 200 ms']));
+    expect(gapMessages('....xxxx....')).toEqual([
+      'client gets no answer',
+      'client is answered again: 4 lost in 200 ms',
+    ]));
 
   it('start at the second loss and end only after steady responses', () => {
-    expect(run('..x.......')).toEqual([]);
-    expect(run('..xx.x..xx...')).toEqual(['client gets no answer', 'client is answered again: 5 lost in 400 ms']);
+    expect(gapMessages('..x.......')).toEqual([]);
+    expect(gapMessages('..xx.x..xx...')).toEqual([
+      'client gets no answer',
+      'client is answered again: 5 lost in 400 ms',
+    ]);
   });
 
-  it('are reported separately', () => expect(run('.xx...xx...')).toHaveLength(4));
+  it('are reported separately', () => expect(gapMessages('.xx...xx...')).toHaveLength(4));
 });
 
 describe('page requests', () => {
   it('must have a known type and exactly the required fields', () => {
-    expect(readAsked('{"type":"fault","id":1,"lab":"mine","fault":"kill:lb1"}')).toMatchObject({ ok: true });
+    expect(parseUiRequest('{"type":"fault","id":1,"lab":"mine","fault":"kill:lb1"}')).toMatchObject({ ok: true });
     for (const text of [
       'x',
       '[]',
@@ -133,7 +146,7 @@ describe('page requests', () => {
       '{"type":"weight","id":1,"lab":"mine","service":"web","real":"rs1","weight":-1}',
       `{"type":"watch","id":1,"lab":"${'x'.repeat(81)}"}`,
     ])
-      expect([text, readAsked(text).ok]).toEqual([text, false]);
+      expect([text, parseUiRequest(text).ok]).toEqual([text, false]);
   });
 });
 
@@ -164,14 +177,14 @@ const TIMELINE: Timeline = {
 
 describe('the terminal view', () => {
   it('draws the timeline as text', () => {
-    const [, client = '', lb1 = ''] = stripText(TIMELINE);
+    const [, client = '', lb1 = ''] = renderTimelineText(TIMELINE);
     expect(client.slice(0, 17)).toBe('client       ▂×▂ ');
     expect(lb1.slice(0, 18)).toBe('lb1          ███··');
   });
 
   it('shows status, masters, faults, tables and events', () => {
     const state = { ...STATE, active: ['cut:lb2'] };
-    const text = screenText(state, undefined, TIMELINE, [{ at: 0, kind: 'told', text: 'hello' }]);
+    const text = renderWatchScreen(state, undefined, TIMELINE, [{ at: 0, kind: 'told', text: 'hello' }]);
     for (const part of [
       'mine  running, 1 of 1 node run',
       'lb1 is master of VI_1',
@@ -186,7 +199,7 @@ describe('the terminal view', () => {
   it('draws the topology with the status of each node', () => {
     const lab = fnatLab();
     const nodes = lab.nodes.map(({ name, kind }) => ({ name, kind, state: name === 'lb2' ? 'ended' : 'running' }));
-    const text = screenText({ ...STATE, nodes }, graphOf(lab), undefined, []);
+    const text = renderWatchScreen({ ...STATE, nodes }, buildGraph(lab), undefined, []);
     expect(text).toContain(`
                   client   lb1      lb2     rs1          rs2
                   client   master   ended   weight 100   weight 100

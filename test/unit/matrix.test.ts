@@ -1,12 +1,12 @@
 import { describe, expect, it, vi } from 'vitest';
-import { cellsOf, parseAxis } from '../../src/commands/matrix.ts';
+import { expandMatrix, parseAxis } from '../../src/commands/matrix.ts';
 import { loadLab } from '../../src/library/load-lab.ts';
-import { matrixText } from '../../src/output/lines.ts';
+import { formatMatrixSummary } from '../../src/output/lines.ts';
 import type { Report } from '../../src/report/report-types.ts';
 
-const axes = (...written: string[]) =>
-  written.map((w) => {
-    const axis = parseAxis(w);
+const axes = (...specs: string[]) =>
+  specs.map((spec) => {
+    const axis = parseAxis(spec);
     if (typeof axis === 'string') throw new Error(axis);
     return axis;
   });
@@ -23,7 +23,7 @@ it.each([
 
 describe('a test matrix', () => {
   it('lists every combination with the last axis varying fastest; a qemu axis implies the QEMU kernel', () => {
-    const cells = cellsOf(axes('qemu=5.10,6.1', 'keepalived=image,./mine'), {});
+    const cells = expandMatrix(axes('qemu=5.10,6.1', 'keepalived=image,./mine'), {});
     expect(cells.map((c) => c.words)).toEqual([
       'qemu=5.10 keepalived=image',
       'qemu=5.10 keepalived=./mine',
@@ -34,17 +34,17 @@ describe('a test matrix', () => {
   });
 
   it('respects an explicit kernel axis or option', () => {
-    expect(cellsOf(axes('kernel=uml,qemu', 'qemu=6.1'), {}).map((c) => c.options.kernel)).toEqual(['uml', 'qemu']);
-    expect(cellsOf(axes('qemu=6.1'), { kernel: 'auto' })[0]?.options.kernel).toBeUndefined();
+    expect(expandMatrix(axes('kernel=uml,qemu', 'qemu=6.1'), {}).map((c) => c.options.kernel)).toEqual(['uml', 'qemu']);
+    expect(expandMatrix(axes('qemu=6.1'), { kernel: 'auto' })[0]?.options.kernel).toBeUndefined();
   });
 
   it('runs a kernel version under QEMU', () => {
-    const cells = cellsOf(axes('kernel=uml,5.10'), {});
+    const cells = expandMatrix(axes('kernel=uml,5.10'), {});
     expect(cells.map((c) => [c.words, c.options])).toEqual([
       ['kernel=uml', { kernel: 'uml' }],
       ['kernel=5.10', { kernel: 'qemu', qemu: '5.10' }],
     ]);
-    expect(() => cellsOf(axes('kernel=uml,5.10', 'qemu=6.1'), {})).toThrow('both name versions of the kernel');
+    expect(() => expandMatrix(axes('kernel=uml,5.10', 'qemu=6.1'), {})).toThrow('both name versions of the kernel');
   });
 
   it.each([
@@ -56,16 +56,16 @@ describe('a test matrix', () => {
       'keepalived=image,',
       /^each value of keepalived is `image` for the image’s own, a version that Debian carries, such as 2.2.7, or a program/,
     ],
-  ])('rejects %s and lists the valid values', (written, expected) => expect(parseAxis(written)).toMatch(expected));
+  ])('rejects %s and lists the valid values', (spec, expected) => expect(parseAxis(spec)).toMatch(expected));
 
   it('prints the verdict, counts and outages of each combination', () => {
-    const report = (cell: string, outage: number, failed: number) =>
+    const report = (cell: string, outageMs: number, failed: number) =>
       ({
         ...{ lab: `pair-${cell.length}`, cell, ms: 1000, interrupted: false },
         counts: { passed: 3, failed, inconclusive: 0, skipped: 0 },
-        results: [{ id: 'fault.outage', metrics: { outageMs: outage } }],
+        results: [{ id: 'fault.outage', metrics: { outageMs } }],
       }) as unknown as Report;
-    const text = matrixText(
+    const text = formatMatrixSummary(
       [report('qemu=6.1', 3000, 0), report('qemu=5.10', 3500, 1)],
       { passed: 6, failed: 1, inconclusive: 0, skipped: 0 },
       2000,
@@ -75,15 +75,15 @@ describe('a test matrix', () => {
       'FAIL  qemu=5.10  pair-9  3 passed, 1 failed  outage 3.50 s',
       '1 of 2 runs passed: 6 passed, 1 failed in 2.00 s',
     ]);
-    const { counts: _, results: __, ...none } = report('frr=9', 0, 0);
+    const { counts: _, results: __, ...baseReport } = report('frr=9', 0, 0);
     const skipped = { passed: 0, failed: 0, inconclusive: 0, skipped: 3 };
-    const cannot = {
-      ...none,
+    const skippedReport = {
+      ...baseReport,
       counts: skipped,
       results: [],
       error: 'it has no such version\nin more words',
     } as unknown as Report;
-    expect(matrixText([cannot], skipped, 0).split('\n')).toEqual([
+    expect(formatMatrixSummary([skippedReport], skipped, 0).split('\n')).toEqual([
       expect.stringMatching(/^skip +frr=9 +pair-5 .*it has no such version$/),
       expect.stringContaining('0 of 1 run passed, 1 skipped'),
     ]);

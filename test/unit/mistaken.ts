@@ -1,8 +1,8 @@
 import { expect } from 'vitest';
-import { mistakesOf } from './lab.ts';
+import { collectLabErrors } from './lab.ts';
 
 /** A valid lab that tests edit to provoke errors. */
-export const LAB = `lab: x
+export const VALID_LAB_YAML = `lab: x
 segments: { bare: none, lan: [10.0.0.0/24, "fd00::/64"], wan: [172.16.0.0/24, "fd01::/64"] }
 nodes:
   c: { kind: client, lan: [10.0.0.9, "fd00::9"] }
@@ -15,17 +15,18 @@ services:
 `;
 
 /** Replaces a substring of the valid lab. Returns the new text and the edited line number. */
-export function change(from: string, to: string): { text: string; line: number } {
-  const at = LAB.indexOf(from);
-  if (at < 0) throw new Error(`the lab does not contain ${from}`);
-  return { text: LAB.replace(from, to), line: LAB.slice(0, at).split('\n').length };
+export function editValidLab(from: string, to: string): { text: string; line: number } {
+  const index = VALID_LAB_YAML.indexOf(from);
+  if (index < 0) throw new Error(`the lab does not contain ${from}`);
+  return { text: VALID_LAB_YAML.replace(from, to), line: VALID_LAB_YAML.slice(0, index).split('\n').length };
 }
 
 /** Returns the errors caused by an edit. Asserts that there is at least one and that all point to the edited line. */
-export function mistakesAfter(from: string, to: string): string {
-  const { text, line } = change(from, to);
-  const found = mistakesOf(text);
-  expect(found).not.toEqual([]);
-  for (const mistake of found) expect(mistake).toMatch(new RegExp(`^lab\\.yaml:${line}:\\d+ [^\n]+\n +[^\n]+\n +~+`));
-  return found.map((m) => m.split('\n')[0]).join('\n');
+export function errorsAfterEdit(from: string, to: string): string {
+  const { text, line } = editValidLab(from, to);
+  const errors = collectLabErrors(text);
+  expect(errors).not.toEqual([]);
+  for (const diagnostic of errors)
+    expect(diagnostic).toMatch(new RegExp(`^lab\\.yaml:${line}:\\d+ [^\n]+\n +[^\n]+\n +~+`));
+  return errors.map((m) => m.split('\n')[0]).join('\n');
 }

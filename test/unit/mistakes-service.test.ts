@@ -1,27 +1,29 @@
 import { describe, expect, it } from 'vitest';
-import { DIALECT } from '../../src/drivers/ipvs/dialect.ts';
-import { KEEPALIVED_CONF, keepalivedPart } from '../../src/drivers/keepalived-conf.ts';
-import { checkLab } from '../../src/lab/resolve.ts';
-import { readSource } from '../../src/lab/source.ts';
+import { IPVS_DIALECT } from '../../src/drivers/ipvs/dialect.ts';
+import { buildKeepalivedSetup, KEEPALIVED_CONF } from '../../src/drivers/keepalived-conf.ts';
+import { resolveLab } from '../../src/lab/resolve.ts';
+import { parseLabSource } from '../../src/lab/source.ts';
 import type { Lab } from '../../src/model/lab.ts';
-import { nodeOf } from '../../src/model/lookup.ts';
-import { mistakesOf, NO_FILES } from './lab.ts';
-import { change, LAB, mistakesAfter } from './mistaken.ts';
+import { getNode } from '../../src/model/lookup.ts';
+import { collectLabErrors, NO_FILES } from './lab.ts';
+import { editValidLab, errorsAfterEdit, VALID_LAB_YAML } from './mistaken.ts';
 
 const SERVICE = 'mode: nat, reals: { rs: 1 } }';
 /** Returns the errors after adding keys to the NAT service. */
-const service = (more: string) => mistakesAfter(SERVICE, SERVICE.replace(' }', '').replace(' }', ` }, ${more} }`));
-const fine = (more: string) => mistakesOf(change(SERVICE, `mode: nat, reals: { rs: 1 }, ${more} }`).text);
+const serviceErrors = (extraYaml: string) =>
+  errorsAfterEdit(SERVICE, SERVICE.replace(' }', '').replace(' }', ` }, ${extraYaml} }`));
+const validateServiceKeys = (extraYaml: string) =>
+  collectLabErrors(editValidLab(SERVICE, `mode: nat, reals: { rs: 1 }, ${extraYaml} }`).text);
 
-function read(text: string): Lab {
-  const source = readSource('lab.yaml', Buffer.from(text));
-  const lab = source.ok ? checkLab(source.value, NO_FILES) : source;
+function resolveYaml(text: string): Lab {
+  const source = parseLabSource('lab.yaml', Buffer.from(text));
+  const lab = source.ok ? resolveLab(source.value, NO_FILES) : source;
   if (!lab.ok) throw new Error('the lab is invalid');
   return lab.value;
 }
 
 /** Each duration key with its YAML and limits. `T` is the placeholder for the duration. */
-const TIMES: readonly (readonly [where: string, text: string, least: string, most: string])[] = [
+const DURATION_KEYS: readonly (readonly [where: string, text: string, min: string, max: string])[] = [
   ['health.tcp', 'health: { tcp: T, interval: 1s }', '10ms', '60m'],
   ['health.udp', 'health: { udp: T, interval: 1s }', '10ms', '60m'],
   ['health.timeout', 'health: { http: /, timeout: T, interval: 1s }', '10ms', '60m'],
@@ -30,11 +32,11 @@ const TIMES: readonly (readonly [where: string, text: string, least: string, mos
   ['persistence', 'persistence: T', '1s', '44640m'],
   ['persistence.time', 'persistence: { time: T, mask: 24 }', '1s', '44640m'],
 ];
-const BELOW = TIMES.flatMap(([where, text, least]) =>
-  (least === '0s' ? [] : ['0s', '0.0001ms', least === '1s' ? '900ms' : '9ms']).map((time) => ({ where, text, time })),
+const TOO_SHORT = DURATION_KEYS.flatMap(([where, text, min]) =>
+  (min === '0s' ? [] : ['0s', '0.0001ms', min === '1s' ? '900ms' : '9ms']).map((time) => ({ where, text, time })),
 );
-const ABOVE = TIMES.flatMap(([where, text, , most]) =>
-  [`${Number.parseInt(most, 10) + 1}m`, '100000000000000000000s', '1e20s', '1e20', '-1s', 'soon'].map((time) => ({
+const TOO_LONG_OR_INVALID = DURATION_KEYS.flatMap(([where, text, , max]) =>
+  [`${Number.parseInt(max, 10) + 1}m`, '100000000000000000000s', '1e20s', '1e20', '-1s', 'soon'].map((time) => ({
     where,
     text,
     time,
@@ -42,12 +44,12 @@ const ABOVE = TIMES.flatMap(([where, text, , most]) =>
 );
 
 describe('durations', () => {
-  it.each([...BELOW, ...ABOVE])('rejects $time for $where', ({ text, time }) =>
-    expect(service(text.replace('T', `"${time}"`))).toMatch(/expected a time such as .*, from \d+\w+ to \d+m/),
+  it.each([...TOO_SHORT, ...TOO_LONG_OR_INVALID])('rejects $time for $where', ({ text, time }) =>
+    expect(serviceErrors(text.replace('T', `"${time}"`))).toMatch(/expected a time such as .*, from \d+\w+ to \d+m/),
   );
-  it.each(TIMES.flatMap(([where, text, ...ends]) => ends.map((time) => ({ where, text, time }))))(
+  it.each(DURATION_KEYS.flatMap(([where, text, ...bounds]) => bounds.map((time) => ({ where, text, time }))))(
     'accepts $time for $where',
-    ({ text, time }) => expect(fine(text.replace('T', time))).toEqual([]),
+    ({ text, time }) => expect(validateServiceKeys(text.replace('T', time))).toEqual([]),
   );
   it.each([
     ['persistence: 1.5s', /in steps of 1s/],
@@ -55,58 +57,64 @@ describe('durations', () => {
     ['health: { http: [], interval: 1s }', /expected one to 100 pages/],
     ['health: { custom: 1s, interval: 1s }', /no director has a configuration of its own, whose checks these would be/],
     ['health: { custom: 1s, interval: 1s, port: 81 }', /own configurations say which ports they check; leave it out/],
-  ])('%s', (text, what) => expect(service(text)).toMatch(what));
+  ])('%s', (text, expected) => expect(serviceErrors(text)).toMatch(expected));
 });
 
 describe('real server connection limits', () => {
-  const limited = (limit: string) =>
-    mistakesOf(change(SERVICE, `mode: nat, reals: { rs: { weight: 1, limit: ${limit} } } }`).text).join('\n');
+  const limitErrors = (limit: string) =>
+    collectLabErrors(editValidLab(SERVICE, `mode: nat, reals: { rs: { weight: 1, limit: ${limit} } } }`).text).join(
+      '\n',
+    );
   it.each([
     ['few', /expected a number of connections, or \{ upper: 1000, lower: 800 \}, not "few"/],
     ['0', /expected a whole number from 1 to 2147483647, not 0/],
     ['{ upper: 9 }', /"services\.old\.reals\.rs\.limit" has no "lower"/],
     ['{ upper: 9, lower: 10 }', /it cannot be more than the upper limit, 9/],
-  ])('rejects a limit of %s', (limit, what) => expect(limited(limit)).toMatch(what));
-  it('accepts equal upper and lower limits', () => expect(limited('{ upper: 9, lower: 9 }')).toBe(''));
+  ])('rejects a limit of %s', (limit, expected) => expect(limitErrors(limit)).toMatch(expected));
+  it('accepts equal upper and lower limits', () => expect(limitErrors('{ upper: 9, lower: 9 }')).toBe(''));
   it('allows fallback only with a hashing scheduler', () => {
-    expect(service('fallback: true')).toMatch(/only sh and mh keep clients at a real server that takes no more; rr/);
-    expect(fine('fallback: true, scheduler: mh')).toEqual([]);
+    expect(serviceErrors('fallback: true')).toMatch(
+      /only sh and mh keep clients at a real server that takes no more; rr/,
+    );
+    expect(validateServiceKeys('fallback: true, scheduler: mh')).toEqual([]);
   });
 });
 
 describe('a director address used as the VIP', () => {
-  const old = 'old: { vip: 10.0.0.99,';
+  const natServicePrefix = 'old: { vip: 10.0.0.99,';
   it('is accepted in NAT with a single director', () =>
-    expect(mistakesOf(change(old, 'old: { vip: 10.0.0.1,').text)).toEqual([]));
+    expect(collectLabErrors(editValidLab(natServicePrefix, 'old: { vip: 10.0.0.1,').text)).toEqual([]));
   it('is rejected if the real servers also have the VIP', () =>
-    expect(mistakesAfter(`${old} port: 81, mode: nat`, 'old: { vip: 10.0.0.1, port: 81, mode: dr')).toMatch(
-      /10\.0\.0\.1 is the address of "lb" itself: in dr real servers have the VIP, too/,
-    ));
+    expect(
+      errorsAfterEdit(`${natServicePrefix} port: 81, mode: nat`, 'old: { vip: 10.0.0.1, port: 81, mode: dr'),
+    ).toMatch(/10\.0\.0\.1 is the address of "lb" itself: in dr real servers have the VIP, too/));
   it('is rejected with two directors', () => {
-    const two = LAB.replace('  rs: {', '  lb2: { kind: director, lan: 10.0.0.3 }\n  rs: {');
-    expect(mistakesOf(two.replace(old, 'old: { vip: 10.0.0.1,')).join()).toContain('10.0.0.1 is taken already');
+    const twoDirectors = VALID_LAB_YAML.replace('  rs: {', '  lb2: { kind: director, lan: 10.0.0.3 }\n  rs: {');
+    expect(collectLabErrors(twoDirectors.replace(natServicePrefix, 'old: { vip: 10.0.0.1,')).join()).toContain(
+      '10.0.0.1 is taken already',
+    );
   });
 });
 
 describe('the director as sorry server', () => {
-  const web = (more: string, serve = '') =>
-    mistakesOf(
-      LAB.replace('lips: [10.0.0.200]', `lips: [10.0.0.200]${serve}`).replace(
+  const sorryServerErrors = (extraYaml: string, serve = '') =>
+    collectLabErrors(
+      VALID_LAB_YAML.replace('lips: [10.0.0.200]', `lips: [10.0.0.200]${serve}`).replace(
         'old: { vip: 10.0.0.99, port: 81, mode: nat, reals: { rs: 1 } }',
-        `old: { vip: 10.0.0.99, port: 81, reals: { rs: 1 }, health: { tcp: 1s, interval: 1s }, ${more} }`,
+        `old: { vip: 10.0.0.99, port: 81, reals: { rs: 1 }, health: { tcp: 1s, interval: 1s }, ${extraYaml} }`,
       ),
     ).join('\n');
   it('accepts a director that serves the port', () =>
-    expect(web('mode: dr, sorry: 127.0.0.1', ', serve: [81/tcp]')).toBe(''));
+    expect(sorryServerErrors('mode: dr, sorry: 127.0.0.1', ', serve: [81/tcp]')).toBe(''));
   it.each([
     ['mode: dr, sorry: 127.0.0.1', '', /"lb" does not serve port 81; add serve: \[81\/tcp\] to it/],
     ['mode: nat, sorry: 127.0.0.1', ', serve: [81/tcp]', /in nat a director sends nothing to 127\.0\.0\.1; use dr/],
     ['mode: dr, sorry: "::1"', ', serve: [81/tcp]', /::1 is not of the VIP’s family/],
-  ])('rejects %s%s', (more, serve, what) => expect(web(more, serve)).toMatch(what));
+  ])('rejects %s%s', (extraYaml, serve, expected) => expect(sorryServerErrors(extraYaml, serve)).toMatch(expected));
 });
 
 describe('values written to keepalived.conf', () => {
-  const http = (path: string) => service(`health: { http: ${JSON.stringify(path)}, interval: 1s }`);
+  const httpPathErrors = (path: string) => serviceErrors(`health: { http: ${JSON.stringify(path)}, interval: 1s }`);
   it.each([
     '/a b',
     '/a\nb',
@@ -122,48 +130,48 @@ describe('values written to keepalived.conf', () => {
     '/$x',
     'a',
     '',
-  ])('rejects the path %j', (path) => expect(http(path)).toMatch(/expected a path such as/));
+  ])('rejects the path %j', (path) => expect(httpPathErrors(path)).toMatch(/expected a path such as/));
   it.each(['/a b', '/}'])('rejects the SSL_GET path %j', (path) =>
-    expect(service(`health: { ssl: { path: "${path}", status: 200 }, interval: 1s }`)).toMatch(
+    expect(serviceErrors(`health: { ssl: { path: "${path}", status: 200 }, interval: 1s }`)).toMatch(
       /expected a path such as/,
     ),
   );
   it.each(['/', '/health?deep=1&x=%20', '/a/b-c_d.e~f:g@h(i)*j+k,l;m=n'])('accepts the path %s', (path) =>
-    expect(fine(`health: { http: "${path}", interval: 1s }`)).toEqual([]),
+    expect(validateServiceKeys(`health: { http: "${path}", interval: 1s }`)).toEqual([]),
   );
   it.each(['a b', 'a}', 'a"', 'a\n', '', 'a..b', `${'x'.repeat(64)}.lab`, 'x.'.repeat(128)])(
     'rejects the DNS name %j',
     (name) =>
-      expect(service(`health: { dns: { name: ${JSON.stringify(name)} }, interval: 1s }`)).toMatch(
+      expect(serviceErrors(`health: { dns: { name: ${JSON.stringify(name)} }, interval: 1s }`)).toMatch(
         /expected a name such as/,
       ),
   );
   it.each(['.', 'www.lab', 'www.lab.', '_sip._udp.lab', '99.lab', 'x'])('accepts the DNS name %s', (name) =>
-    expect(fine(`health: { dns: { name: "${name}" }, interval: 1s }`)).toEqual([]),
+    expect(validateServiceKeys(`health: { dns: { name: "${name}" }, interval: 1s }`)).toEqual([]),
   );
   it.each(['', ' ', '\n', 'a\u0000b'])('rejects the command %j', (command) => {
     const text = JSON.stringify(command);
-    expect(service(`health: { misc: ${text}, interval: 1s }`)).toMatch(/expected a command/);
-    expect(service(`health: { tcp: 1s, interval: 1s }, quorum: { weight: 1, up: ${text} }`)).toMatch(
+    expect(serviceErrors(`health: { misc: ${text}, interval: 1s }`)).toMatch(/expected a command/);
+    expect(serviceErrors(`health: { tcp: 1s, interval: 1s }, quorum: { weight: 1, up: ${text} }`)).toMatch(
       /expected a command/,
     );
   });
   it('writes every command to a script file instead of inlining it', () => {
-    const nasty = 'echo "a\'}" {address}:{port} # !\n} $(x) \\" @ $HOME\n';
-    const text = JSON.stringify(nasty);
-    const lab = read(
-      change(
+    const hostileCommand = 'echo "a\'}" {address}:{port} # !\n} $(x) \\" @ $HOME\n';
+    const text = JSON.stringify(hostileCommand);
+    const lab = resolveYaml(
+      editValidLab(
         SERVICE,
         `mode: nat, reals: { rs: 1 }, health: { misc: ${text}, interval: 1s }, quorum: { weight: 1, up: ${text}, down: ${text} } }`,
       ).text +
         `vrrp: { V: { on: lan, id: 1, priorities: { lb: 9 }, addresses: [web], track: [{ script: ${text} }] } }\n`,
     );
-    const { [KEEPALIVED_CONF]: conf, ...scripts } = keepalivedPart(lab, nodeOf(lab, 'lb'), DIALECT).files;
+    const { [KEEPALIVED_CONF]: conf, ...scripts } = buildKeepalivedSetup(lab, getNode(lab, 'lb'), IPVS_DIALECT).files;
     expect(scripts).toEqual({
-      '/lab/scripts/track.V.1.sh': `#!/usr/bin/dash\n${nasty}\n`,
-      '/lab/scripts/quorum.old.up.sh': `#!/usr/bin/dash\n${nasty}\n`,
-      '/lab/scripts/quorum.old.down.sh': `#!/usr/bin/dash\n${nasty}\n`,
-      '/lab/scripts/check.old.rs.sh': `#!/usr/bin/dash\n${nasty.replace('{address}:{port}', '10.0.0.2:81')}\n`,
+      '/lab/scripts/track.V.1.sh': `#!/usr/bin/dash\n${hostileCommand}\n`,
+      '/lab/scripts/quorum.old.up.sh': `#!/usr/bin/dash\n${hostileCommand}\n`,
+      '/lab/scripts/quorum.old.down.sh': `#!/usr/bin/dash\n${hostileCommand}\n`,
+      '/lab/scripts/check.old.rs.sh': `#!/usr/bin/dash\n${hostileCommand.replace('{address}:{port}', '10.0.0.2:81')}\n`,
     });
     for (const path of Object.keys(scripts)) expect(conf).toContain(`"${path}"\n`);
     expect(conf).not.toContain('echo');
@@ -205,29 +213,36 @@ describe('service validation', () => {
       'lips: [10.0.0.200, "fd00::200"]',
       /no service is fnat over IPv6/,
     ],
-  ])('rejects %s', (_what, from, to, what) => expect(mistakesOf(change(from, to).text).join('\n')).toMatch(what));
+  ])('rejects %s', (_label, from, to, expected) =>
+    expect(collectLabErrors(editValidLab(from, to).text).join('\n')).toMatch(expected),
+  );
   it('rejects connection timeouts without a service', () =>
     expect(
-      mistakesOf(
+      collectLabErrors(
         'lab: x\nsegments: { lan: 10.0.0.0/24 }\nnodes: { a: { kind: host, lan: 10.0.0.1 } }\ntimeouts: { tcp: 1s, fin: 1s, udp: 1s }\n',
       ).join(),
     ).toMatch(/^lab\.yaml:4:1 the lab has no service/));
   it.each(['900ms', '44641m', '0s'])('rejects a connection timeout of %s', (time) =>
-    expect(mistakesOf(`${LAB}timeouts: { tcp: 1s, fin: ${time}, udp: 1s }\n`).join()).toMatch(
+    expect(collectLabErrors(`${VALID_LAB_YAML}timeouts: { tcp: 1s, fin: ${time}, udp: 1s }\n`).join()).toMatch(
       /^lab\.yaml:11:\d+ expected a time/,
     ),
   );
   it('rejects an SNAT source with host bits set', () =>
     expect(
-      mistakesOf(`${LAB}snat: { o: { from: 10.0.0.9/24, to: 172.16.0.1, out: wan, outside: rs } }\n`).join(),
+      collectLabErrors(
+        `${VALID_LAB_YAML}snat: { o: { from: 10.0.0.9/24, to: 172.16.0.1, out: wan, outside: rs } }\n`,
+      ).join(),
     ).toMatch(/^lab\.yaml:11:\d+ 10\.0\.0\.9\/24 has host bits set/));
 });
 
 describe('VRRP', () => {
-  const MORE = LAB.replace('  rs:', '  lb2: { kind: director, lan: [10.0.0.3, "fd00::3"], lips: [10.0.0.201] }\n  rs:');
-  const vrrp = (more: string, second = '') =>
-    mistakesOf(
-      `${MORE}vrrp:\n  V: { on: lan, id: 1, priorities: { lb: 9, lb2: 8 }, addresses: [web]${more} }\n  W: { on: lan, id: 2, priorities: { lb: 9, lb2: 8 }, addresses: [six] }\n  X: { on: lan, id: 3, priorities: { lb: 9, lb2: 8 }, addresses: [old] }\n${second}`,
+  const TWO_DIRECTORS = VALID_LAB_YAML.replace(
+    '  rs:',
+    '  lb2: { kind: director, lan: [10.0.0.3, "fd00::3"], lips: [10.0.0.201] }\n  rs:',
+  );
+  const vrrpErrors = (extraYaml: string, extraInstance = '') =>
+    collectLabErrors(
+      `${TWO_DIRECTORS}vrrp:\n  V: { on: lan, id: 1, priorities: { lb: 9, lb2: 8 }, addresses: [web]${extraYaml} }\n  W: { on: lan, id: 2, priorities: { lb: 9, lb2: 8 }, addresses: [six] }\n  X: { on: lan, id: 3, priorities: { lb: 9, lb2: 8 }, addresses: [old] }\n${extraInstance}`,
     ).join('\n');
   it.each([
     ['a correct configuration', '', '', /^$/],
@@ -282,56 +297,67 @@ describe('VRRP', () => {
       '  Y: { on: lan, id: 4, priorities: { lb: 9, lb2: 8 }, addresses: [web, web] }\n',
       /"web" is listed twice/,
     ],
-  ])('validates %s', (_what, more, second, what) => expect(vrrp(more, second)).toMatch(what));
+  ])('validates %s', (_label, extraYaml, extraInstance, expected) =>
+    expect(vrrpErrors(extraYaml, extraInstance)).toMatch(expected),
+  );
   it('requires unicast members to have an address of the VIP family', () =>
     expect(
-      mistakesOf(
-        `${MORE.replace('lan: [10.0.0.3, "fd00::3"]', 'lan: 10.0.0.3')}vrrp: { W: { on: lan, id: 2, unicast: true, priorities: { lb: 9, lb2: 8 }, addresses: [six] } }\n`,
+      collectLabErrors(
+        `${TWO_DIRECTORS.replace('lan: [10.0.0.3, "fd00::3"]', 'lan: 10.0.0.3')}vrrp: { W: { on: lan, id: 2, unicast: true, priorities: { lb: 9, lb2: 8 }, addresses: [six] } }\n`,
       ).join('\n'),
     ).toMatch(/"lb2" has no IPv6 address on this segment/));
   it('requires all sync daemons to use the same segment', () =>
     expect(
-      mistakesOf(
-        `${LAB}vrrp:\n  V: { on: lan, id: 1, priorities: { lb: 9 }, addresses: [web], syncdaemon: true }\n  W: { on: wan, id: 2, priorities: { lb: 9 }, addresses: [old], syncdaemon: true }\n`,
+      collectLabErrors(
+        `${VALID_LAB_YAML}vrrp:\n  V: { on: lan, id: 1, priorities: { lb: 9 }, addresses: [web], syncdaemon: true }\n  W: { on: wan, id: 2, priorities: { lb: 9 }, addresses: [old], syncdaemon: true }\n`,
       ).join('\n'),
     ).toMatch(/^lab\.yaml:13:\d+ instance "V" has its sync daemon on segment "lan"/));
 });
 
 describe('sync daemons', () => {
-  const SYNC = LAB.replace('  rs:', '  lb2: { kind: director, lan: [10.0.0.3, "fd00::3"], lips: [10.0.0.201] }\n  rs:');
-  const daemon = (...members: readonly (readonly [name: string, priorities: string, sync: boolean])[]) => {
+  const TWO_DIRECTORS = VALID_LAB_YAML.replace(
+    '  rs:',
+    '  lb2: { kind: director, lan: [10.0.0.3, "fd00::3"], lips: [10.0.0.201] }\n  rs:',
+  );
+  const syncDaemonLines = (...members: readonly (readonly [name: string, priorities: string, sync: boolean])[]) => {
     const services = ['web', 'old', 'six'];
     const vrrp = members.map(
       ([name, priorities, sync], i) =>
         `  ${name}: { on: lan, id: ${i + 7}, priorities: { ${priorities} }, addresses: [${services[i]}], syncdaemon: ${sync} }\n`,
     );
-    const lab = read(
-      `${SYNC}vrrp:\n${vrrp.join('')}  Z: { on: lan, id: 99, priorities: { lb: 9, lb2: 8 }, addresses: [${services.slice(members.length).join()}] }\n`,
+    const lab = resolveYaml(
+      `${TWO_DIRECTORS}vrrp:\n${vrrp.join('')}  Z: { on: lan, id: 99, priorities: { lb: 9, lb2: 8 }, addresses: [${services.slice(members.length).join()}] }\n`,
     );
     return ['lb', 'lb2'].map(
-      (n) => /lvs_sync_daemon.*/.exec(String(keepalivedPart(lab, nodeOf(lab, n), DIALECT).files[KEEPALIVED_CONF]))?.[0],
+      (n) =>
+        /lvs_sync_daemon.*/.exec(
+          String(buildKeepalivedSetup(lab, getNode(lab, n), IPVS_DIALECT).files[KEEPALIVED_CONF]),
+        )?.[0],
     );
   };
   it('always run on both directors, independent of any instance', () => {
-    expect(daemon(['A', 'lb: 9, lb2: 8', true], ['B', 'lb: 8, lb2: 9', false])).toEqual(
+    expect(syncDaemonLines(['A', 'lb: 9, lb2: 8', true], ['B', 'lb: 8, lb2: 9', false])).toEqual(
       Array(2).fill('lvs_sync_daemon eth0 id 7'),
     );
-    expect(daemon(['A', 'lb: 9, lb2: 8', true], ['B', 'lb: 8, lb2: 9', true])).toEqual(
+    expect(syncDaemonLines(['A', 'lb: 9, lb2: 8', true], ['B', 'lb: 8, lb2: 9', true])).toEqual(
       Array(2).fill('lvs_sync_daemon eth0 id 7'),
     );
   });
   it('share one ID across the lab', () =>
-    expect(daemon(['A', 'lb: 9', true], ['B', 'lb: 8, lb2: 9', true])).toEqual([
+    expect(syncDaemonLines(['A', 'lb: 9', true], ['B', 'lb: 8, lb2: 9', true])).toEqual([
       'lvs_sync_daemon eth0 id 7',
       'lvs_sync_daemon eth0 id 7',
     ]));
   it('are off unless requested', () =>
-    expect(daemon(['A', 'lb: 9, lb2: 8', false], ['B', 'lb: 8, lb2: 9', false])).toEqual([undefined, undefined]));
+    expect(syncDaemonLines(['A', 'lb: 9, lb2: 8', false], ['B', 'lb: 8, lb2: 9', false])).toEqual([
+      undefined,
+      undefined,
+    ]));
 });
 
 describe('OSPF', () => {
-  const ROUTED = LAB.replace('  rs:', '  sw: { kind: switch, wan: 172.16.0.9, lan: 10.0.0.4 }\n  rs:');
-  const ospf = (domains: string) => mistakesOf(`${ROUTED}ospf: { ${domains} }\n`).join('\n');
+  const ROUTED = VALID_LAB_YAML.replace('  rs:', '  sw: { kind: switch, wan: 172.16.0.9, lan: 10.0.0.4 }\n  rs:');
+  const ospfErrors = (domains: string) => collectLabErrors(`${ROUTED}ospf: { ${domains} }\n`).join('\n');
   it.each([
     ['o: { on: [wan], addresses: [web] }', /^$/],
     ['o: { on: [wan], addresses: [six] }', /^$/],
@@ -354,11 +380,11 @@ describe('OSPF', () => {
     ['o: { on: [wan], area: "4294967296", addresses: [web] }', /expected an area/],
     ['o: { on: [wan], area: "1.2", addresses: [web] }', /expected an area/],
     ['o: { on: [wan], area: "4294967295", addresses: [web] }', /^$/],
-  ])('%s', (domains, what) => expect(ospf(domains)).toMatch(what));
+  ])('%s', (domains, expected) => expect(ospfErrors(domains)).toMatch(expected));
 });
 
 describe('step validation', () => {
-  const step = (text: string) => mistakesOf(`${LAB}scenario: [${text}]\n`).join('\n');
+  const stepErrors = (text: string) => collectLabErrors(`${VALID_LAB_YAML}scenario: [${text}]\n`).join('\n');
   it.each([
     ['{ check: { responds: web, instance: V } }', /"instance" belongs to master/],
     ['{ check: { unreachable: web, by: rs } }', /"by" belongs to responds/],
@@ -369,34 +395,34 @@ describe('step validation', () => {
     ['{ check: { responds: web, for: 100000m } }', /from 0s to 1440m/],
     ['{ run: { on: rs, command: "" } }', /expected a command/],
     ['{ run: { on: rs, command: "a\\0b" } }', /expected a command/],
-  ])('%s', (text, what) => expect(step(text)).toMatch(what));
+  ])('%s', (text, expected) => expect(stepErrors(text)).toMatch(expected));
 });
 
 describe('direct routing on a segment with two subnets', () => {
-  const lab = (more: string) => `lab: two
+  const labYaml = (extraYaml: string) => `lab: two
 segments: { lan: [10.0.0.0/24, 10.0.1.0/24] }
 nodes:
   client: { kind: client, lan: 10.0.0.48 }
-  lb: { kind: director, lan: 10.0.0.1${more} }
+  lb: { kind: director, lan: 10.0.0.1${extraYaml} }
   rs: { kind: realserver, lan: 10.0.1.2 }
 services: { web: { vip: 10.0.0.100, port: 80, mode: dr, reals: { rs: 1 } } }
 `;
   it('requires the director to reach the real server directly', () =>
-    expect(mistakesOf(lab('')).join()).toMatch(
+    expect(collectLabErrors(labYaml('')).join()).toMatch(
       /"lb" is in no subnet of rs \(10\.0\.1\.2\), .* or a route: \{ 10\.0\.1\.2\/32: lan \}/,
     ));
   it.each([', routes: { 10.0.1.2/32: lan }', ', routes: { 10.0.1.0/24: lan }'])('accepts %s', (route) =>
-    expect(mistakesOf(lab(route))).toEqual([]),
+    expect(collectLabErrors(labYaml(route))).toEqual([]),
   );
   it('rejects a route to another segment', () => {
-    const apart = lab(', wan: 10.0.2.1, routes: { 10.0.1.2/32: wan }').replace(
+    const routedElsewhere = labYaml(', wan: 10.0.2.1, routes: { 10.0.1.2/32: wan }').replace(
       'segments: {',
       'segments: { wan: 10.0.2.0/24,',
     );
-    expect(mistakesOf(apart).join()).toMatch(/"lb" is in no subnet of rs/);
+    expect(collectLabErrors(routedElsewhere).join()).toMatch(/"lb" is in no subnet of rs/);
   });
   it('rejects a route through a router', () =>
-    expect(mistakesOf(lab(', routes: { 10.0.1.0/24: 10.0.0.48 }')).join()).toMatch(/to a router/));
+    expect(collectLabErrors(labYaml(', routes: { 10.0.1.0/24: 10.0.0.48 }')).join()).toMatch(/to a router/));
 });
 
 describe('sysctl validation', () => {
@@ -412,19 +438,23 @@ describe('sysctl validation', () => {
     ['net.ipv4.ip_forward: banana', /expected a whole number from -2147483648 to 2147483647, not banana/],
     ['net.ipv4.conf.all.rp_filter: 99999999999', /expected a whole number/],
     ['net.ipv4.vs.conntrack: ""', /expected a whole number .*, not nothing/],
-  ])('%s', (sysctl, what) => expect(mistakesAfter(NODE, `bare: none, sysctls: { ${sysctl} } }`)).toMatch(what));
+  ])('%s', (sysctl, expected) =>
+    expect(errorsAfterEdit(NODE, `bare: none, sysctls: { ${sysctl} } }`)).toMatch(expected),
+  );
   it.each([
     'net.ipv4.conf.eth0.rp_filter: 0',
     'net/ipv4/neigh/tunl0/ucast_solicit: 0',
     'net.ipv4.conf.all.rp_filter: 0',
     'net.ipv4.vs.sync_threshold: "3 50"',
     'net.ipv4.vs.est_cpulist: 0-1',
-  ])('%s', (sysctl) => expect(mistakesOf(change(NODE, `bare: none, sysctls: { ${sysctl} } }`).text)).toEqual([]));
+  ])('%s', (sysctl) =>
+    expect(collectLabErrors(editValidLab(NODE, `bare: none, sysctls: { ${sysctl} } }`).text)).toEqual([]),
+  );
 });
 
 describe('BGP', () => {
-  const ROUTED = LAB.replace('  rs:', '  sw: { kind: switch, wan: 172.16.0.9, lan: 10.0.0.4 }\n  rs:');
-  const bgp = (domains: string) => mistakesOf(`${ROUTED}bgp: { ${domains} }\n`).join('\n');
+  const ROUTED = VALID_LAB_YAML.replace('  rs:', '  sw: { kind: switch, wan: 172.16.0.9, lan: 10.0.0.4 }\n  rs:');
+  const bgpErrors = (domains: string) => collectLabErrors(`${ROUTED}bgp: { ${domains} }\n`).join('\n');
   it.each([
     ['o: { on: [wan], as: 64512, addresses: [web] }', /^$/],
     ['o: { on: [wan], addresses: [web] }', /has no "as"/],
@@ -445,5 +475,5 @@ describe('BGP', () => {
       /has other autonomous systems/,
     ],
     ['o: { on: [wan], as: 64512, dead: 3s, addresses: [web] }', /unknown key "dead"/],
-  ])('%s', (domains, what) => expect(bgp(domains)).toMatch(what));
+  ])('%s', (domains, expected) => expect(bgpErrors(domains)).toMatch(expected));
 });

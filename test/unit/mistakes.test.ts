@@ -1,20 +1,20 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { takenName } from '../../src/kernels/device-names.ts';
+import { getDeviceNameConflict } from '../../src/kernels/device-names.ts';
 import { kernels } from '../../src/kernels/index.ts';
-import { checkLab } from '../../src/lab/resolve.ts';
-import { readSource } from '../../src/lab/source.ts';
-import { mistakesOf, NO_FILES } from './lab.ts';
-import { change, LAB, mistakesAfter } from './mistaken.ts';
+import { resolveLab } from '../../src/lab/resolve.ts';
+import { parseLabSource } from '../../src/lab/source.ts';
+import { collectLabErrors, NO_FILES } from './lab.ts';
+import { editValidLab, errorsAfterEdit, VALID_LAB_YAML } from './mistaken.ts';
 
 const NODE = '  rs: { kind: realserver, lan: [10.0.0.2, "fd00::2"], bare: none }';
 /** Returns the YAML of the real server with extra keys. */
-const rs = (more: string) => NODE.replace(', bare: none }', `, bare: none, ${more} }`);
+const realServerWith = (extraYaml: string) => NODE.replace(', bare: none }', `, bare: none, ${extraYaml} }`);
 
-it('accepts the unmodified lab', () => expect(mistakesOf(LAB)).toEqual([]));
+it('accepts the unmodified lab', () => expect(collectLabErrors(VALID_LAB_YAML)).toEqual([]));
 
 describe('unassignable addresses', () => {
-  const kinds: readonly (readonly [address: string, what: RegExp])[] = [
+  const specialAddresses: readonly (readonly [address: string, expected: RegExp])[] = [
     ['224.0.0.18', /a multicast address/],
     ['239.255.0.1', /a multicast address/],
     ['0.0.0.0', /the unspecified address/],
@@ -27,12 +27,12 @@ describe('unassignable addresses', () => {
     ['::1', /a loopback address/],
     ['::ffff:10.0.0.5', /mapped into IPv6/],
   ];
-  const reserved: readonly (readonly [address: string, what: RegExp])[] = [
+  const reserved: readonly (readonly [address: string, expected: RegExp])[] = [
     ['10.0.0.0', /the network’s own address of segment "lan"/],
     ['10.0.0.255', /the broadcast address of segment "lan"/],
     ['fd00::', /the routers’ anycast address of segment "lan"/],
   ];
-  const places: readonly (readonly [
+  const usages: readonly (readonly [
     where: string,
     from: (address: string) => string,
     to: (address: string) => string,
@@ -44,15 +44,21 @@ describe('unassignable addresses', () => {
     ['a LIP', () => 'lips: [10.0.0.200]', (a) => `lips: [10.0.0.200, "${a}"]`],
     ['a VIP', (a) => `vip: ${a.includes(':') ? '"fd00::100"' : '10.0.0.100'}`, (a) => `vip: "${a}"`],
   ];
-  const rows = places.flatMap(([where, from, to]) =>
-    [...kinds, ...reserved].map(([address, what]) => ({ where, address, from: from(address), to: to(address), what })),
+  const rows = usages.flatMap(([where, from, to]) =>
+    [...specialAddresses, ...reserved].map(([address, expected]) => ({
+      where,
+      address,
+      from: from(address),
+      to: to(address),
+      what: expected,
+    })),
   );
-  it.each(rows)('rejects $address on $where', ({ from, to, what }) => {
-    expect(mistakesAfter(from, to)).toMatch(what);
+  it.each(rows)('rejects $address on $where', ({ from, to, what: expected }) => {
+    expect(errorsAfterEdit(from, to)).toMatch(expected);
   });
-  it.each([...kinds, ...reserved])('rejects %s as a VRRP address', (address, what) => {
+  it.each([...specialAddresses, ...reserved])('rejects %s as a VRRP address', (address, expected) => {
     const vrrp = `vrrp: { V: { on: lan, id: 1, priorities: { lb: 9 }, addresses: ["${address}"] } }\n`;
-    expect(mistakesOf(LAB + vrrp).join('\n')).toMatch(what);
+    expect(collectLabErrors(VALID_LAB_YAML + vrrp).join('\n')).toMatch(expected);
   });
   it.each([
     ['10.0.7.127/25', /the broadcast address of its own subnet \/25/],
@@ -60,20 +66,21 @@ describe('unassignable addresses', () => {
     ['fd07::/64', /the routers’ anycast address of its own subnet/],
     ['10.0.7.1/0', /a prefix of 0/],
     ['fd07::1/0', /a prefix of 0/],
-  ])('rejects %s because of its prefix', (address, what) =>
-    expect(mistakesAfter('bare: none }', `bare: "${address}" }`)).toMatch(what),
+  ])('rejects %s because of its prefix', (address, expected) =>
+    expect(errorsAfterEdit('bare: none }', `bare: "${address}" }`)).toMatch(expected),
   );
   it.each(['10.0.7.0/31', '10.0.7.1/32', 'fd07::/127', 'fd07::1/128', '240.0.0.1/24'])('accepts %s', (address) =>
-    expect(mistakesOf(change('bare: none }', `bare: "${address}" }`).text)).toEqual([]),
+    expect(collectLabErrors(editValidLab('bare: none }', `bare: "${address}" }`).text)).toEqual([]),
   );
   it.each(['224.0.0.0/24', '127.0.0.0/8', '0.0.0.0/0', '"::/0"', '"ff00::/16"'])('rejects %s as a segment', (subnet) =>
-    expect(mistakesAfter('bare: none,', `bare: ${subnet},`)).toMatch(/cannot be a subnet|overlaps/),
+    expect(errorsAfterEdit('bare: none,', `bare: ${subnet},`)).toMatch(/cannot be a subnet|overlaps/),
   );
-  it('rejects a link-local VIP', () => expect(mistakesAfter('"fd00::100"', '"fe80::1"')).toMatch(/is link-local/));
+  it('rejects a link-local VIP', () => expect(errorsAfterEdit('"fd00::100"', '"fe80::1"')).toMatch(/is link-local/));
 });
 
 describe('routes', () => {
-  const by = (to: string, gateway: string) => mistakesAfter(NODE, rs(`routes: { "${to}": "${gateway}" }`));
+  const routeErrors = (to: string, gateway: string) =>
+    errorsAfterEdit(NODE, realServerWith(`routes: { "${to}": "${gateway}" }`));
   it.each([
     ['10.9.0.0/16', 'fd00::9', /gateway fd00::9 is IPv6, but the route is IPv4/],
     ['fd09::/64', '10.0.0.9', /gateway 10\.0\.0\.9 is IPv4, but the route is IPv6/],
@@ -97,40 +104,42 @@ describe('routes', () => {
     ['fd00::/64', 'blackhole', /"rs" is itself on fd00::\/64/],
     ['127.0.0.0/8', '10.0.0.9', /never routed/],
     ['::1', 'fd00::9', /never routed/],
-  ])('rejects %s via %s', (to, gateway, what) => expect(by(to, gateway)).toMatch(what));
+  ])('rejects %s via %s', (to, gateway, expected) => expect(routeErrors(to, gateway)).toMatch(expected));
   it.each([
     ['default: 10.0.0.9, 0.0.0.0/0: blackhole', /0\.0\.0\.0\/0 has a route already: "default"/],
     ['10.9.9.9: 10.0.0.9, 10.9.9.9/32: 10.0.0.1', /10\.9\.9\.9\/32 has a route already/],
     ['"fd09::/64": "fd00::9", "FD09:0::/64": "fd00::1"', /FD09:0::\/64 has a route already: "fd09::\/64"/],
     ['default: "fd00::9", "::/0": "fd00::1"', /::\/0 has a route already: "default"/],
-  ])('rejects duplicates: %s', (routes, what) =>
-    expect(mistakesAfter(NODE, rs(`routes: { ${routes} }`))).toMatch(what),
+  ])('rejects duplicates: %s', (routes, expected) =>
+    expect(errorsAfterEdit(NODE, realServerWith(`routes: { ${routes} }`))).toMatch(expected),
   );
   it.each([
     ['fd00::9', { to: '::/0', via: 'fd00::9' }],
     ['fe80::1', { to: '::/0', via: 'fe80::1', dev: 'eth1' }],
   ])('accepts an IPv6 default route via %s', (gateway, route) => {
     const vrrp = 'vrrp: { G: { on: lan, id: 1, version: 3, priorities: { lb: 9 }, addresses: ["fe80::1"] } }\n';
-    const text = change(NODE, rs(`routes: { default: "${gateway}" }`)).text + vrrp;
-    const source = readSource('lab.yaml', Buffer.from(text));
-    const lab = source.ok ? checkLab(source.value, NO_FILES) : source;
+    const text = editValidLab(NODE, realServerWith(`routes: { default: "${gateway}" }`)).text + vrrp;
+    const source = parseLabSource('lab.yaml', Buffer.from(text));
+    const lab = source.ok ? resolveLab(source.value, NO_FILES) : source;
     expect(lab.ok && lab.value.nodes.find((n) => n.name === 'rs')?.routes).toEqual([route]);
   });
   it('rejects the same link-local gateway in two VRRP instances on one segment', () => {
-    const move = (name: string, id: number, on: string) =>
-      `  ${name}: { on: ${on}, id: ${id}, version: 3, priorities: { lb: 9 }, addresses: ["fe80::1"] }\n`;
-    const mistakes = (on: string) =>
-      mistakesOf(`${change(NODE, NODE).text}vrrp:\n${move('A', 1, 'lan')}${move('B', 2, on)}`);
-    expect(mistakes('lan').join()).toMatch(/fe80::1%lan is taken already/);
-    expect(mistakes('wan').join()).not.toMatch(/taken/);
+    const instanceYaml = (name: string, id: number, segment: string) =>
+      `  ${name}: { on: ${segment}, id: ${id}, version: 3, priorities: { lb: 9 }, addresses: ["fe80::1"] }\n`;
+    const errorsOnSegment = (segment: string) =>
+      collectLabErrors(
+        `${editValidLab(NODE, NODE).text}vrrp:\n${instanceYaml('A', 1, 'lan')}${instanceYaml('B', 2, segment)}`,
+      );
+    expect(errorsOnSegment('lan').join()).toMatch(/fe80::1%lan is taken already/);
+    expect(errorsOnSegment('wan').join()).not.toMatch(/taken/);
   });
   it('requires a subnet if a link-local gateway is ambiguous', () =>
     expect(
-      mistakesAfter('wan: [172.16.0.1, "fd01::1"]', 'wan: [172.16.0.1, "fd01::1"], routes: { default: "fe80::1" }'),
+      errorsAfterEdit('wan: [172.16.0.1, "fd01::1"]', 'wan: [172.16.0.1, "fd01::1"], routes: { default: "fe80::1" }'),
     ).toMatch(/write fe80::\/64 as a subnet/));
   it.each(['224.0.0.0/4: lan', '"ff00::/8": lan', '10.9.0.0/16: blackhole', '10.0.0.77: 10.0.0.9'])(
     'accepts %s',
-    (route) => expect(mistakesOf(change(NODE, rs(`routes: { ${route} }`)).text)).toEqual([]),
+    (route) => expect(collectLabErrors(editValidLab(NODE, realServerWith(`routes: { ${route} }`)).text)).toEqual([]),
   );
 });
 
@@ -139,37 +148,38 @@ describe('empty lists', () => {
     ['bare: none }', 'bare: [] }', /expected at least one address, or none/],
     ['bare: none,', 'bare: [],', /expected at least one subnet, or none/],
     ['bare: none }', 'bare: none, devices: { b: { bridge: true, over: [] } } }', /expected at least one of them/],
-  ])('rejects replacing %s with %s', (from, to, what) => expect(mistakesAfter(from, to)).toMatch(what));
+  ])('rejects replacing %s with %s', (from, to, expected) => expect(errorsAfterEdit(from, to)).toMatch(expected));
 });
 
 describe('device validation', () => {
-  const named = (name: string) => mistakesAfter(NODE, rs(`devices: { ${name}: { bridge: true } }`));
+  const deviceNameErrors = (name: string) =>
+    errorsAfterEdit(NODE, realServerWith(`devices: { ${name}: { bridge: true } }`));
   it.each(['eth0', 'eth17', 'plug1', 'vec1', 'tap1', 'wire1', 'mgmt0'])('rejects the reserved name %s', (name) =>
-    expect(named(name)).toMatch(/reserved for lab’s own devices/),
+    expect(deviceNameErrors(name)).toMatch(/reserved for lab’s own devices/),
   );
   it.each(['lo', 'tunl0', 'gre0', 'gretap0', 'erspan0', 'sit0', 'ip6tnl0', 'ip6gre0'])(
     'rejects the kernel device name %s',
-    (name) => expect(named(name)).toMatch(/the kernel has a device of this name/),
+    (name) => expect(deviceNameErrors(name)).toMatch(/the kernel has a device of this name/),
   );
   it.each(['all', 'default'])('rejects the sysctl wildcard name %s', (name) =>
-    expect(named(name)).toMatch(/means all devices/),
+    expect(deviceNameErrors(name)).toMatch(/means all devices/),
   );
   it.each(['all', 'lo', 'tunl0', 'wire1'])('rejects a segment named %s', (name) =>
-    expect(mistakesAfter('{ bare: none,', `{ bare: none, ${name}: none,`)).toMatch(/a segment cannot be called/),
+    expect(errorsAfterEdit('{ bare: none,', `{ bare: none, ${name}: none,`)).toMatch(/a segment cannot be called/),
   );
   it.each(['ip_vti0', 'bonding_masters'])('rejects an interface named %s', (name) =>
-    expect(mistakesAfter('bare: none }', `bare: none, interface_names: { bare: ${name} } }`)).toMatch(
+    expect(errorsAfterEdit('bare: none }', `bare: none, interface_names: { bare: ${name} } }`)).toMatch(
       /the kernel has a device of this name/,
     ),
   );
   it('rejects a device named like a segment of its node', () =>
-    expect(named('bare')).toMatch(/already the name of a segment/));
+    expect(deviceNameErrors('bare')).toMatch(/already the name of a segment/));
   it('reserves every device name that a guest kernel uses', () => {
-    const source = readSource(
+    const source = parseLabSource(
       'lab.yaml',
-      Buffer.from(change(NODE, rs('devices: { br0: { bridge: true, over: bare } }')).text),
+      Buffer.from(editValidLab(NODE, realServerWith('devices: { br0: { bridge: true, over: bare } }')).text),
     );
-    const lab = source.ok ? checkLab(source.value, NO_FILES) : source;
+    const lab = source.ok ? resolveLab(source.value, NO_FILES) : source;
     const node = lab.ok ? lab.value.nodes.find((n) => n.name === 'rs') : undefined;
     if (!node) throw new Error('the lab is invalid');
     // The boot script creates numbered devices for each interface.
@@ -177,13 +187,13 @@ describe('device validation', () => {
       .split('\n')
       .flatMap((line) => node.interfaces.map((_, i) => line.replaceAll('$n', String(i + 1))));
     const script = [...boot, ...kernels.uml.cards(node).ip].join('\n');
-    const made = [...script.matchAll(/(?:\bname|\bdev|link add|link set|\btap=|\bwire=)[ =]?([a-z]+\d+p?)\b/g)].map(
-      (m) => m[1],
-    );
-    expect(new Set(made)).toEqual(
+    const deviceNames = [
+      ...script.matchAll(/(?:\bname|\bdev|link add|link set|\btap=|\bwire=)[ =]?([a-z]+\d+p?)\b/g),
+    ].map((m) => m[1]);
+    expect(new Set(deviceNames)).toEqual(
       new Set(['eth0', 'eth1', 'plug1', 'plug2', 'mgmt0', 'tap1', 'tap2', 'vec1', 'vec2', 'wire1', 'wire2']),
     );
-    for (const name of made) expect(takenName(name ?? '')).toBeDefined();
+    for (const name of deviceNames) expect(getDeviceNameConflict(name ?? '')).toBeDefined();
   });
 
   it.each([
@@ -242,15 +252,21 @@ describe('device validation', () => {
       'a: { gre: { local: 10.0.0.2, remote: 10.0.0.9 } }, b: { gre: { local: 10.0.0.2, remote: 10.0.0.9 } }',
       /tunnel "a" \(gre\) already connects the same addresses/,
     ],
-  ])('%s', (_what, devices, what) => expect(mistakesAfter(NODE, rs(`devices: { ${devices} }`))).toMatch(what));
+  ])('%s', (_label, devices, expected) =>
+    expect(errorsAfterEdit(NODE, realServerWith(`devices: { ${devices} }`))).toMatch(expected),
+  );
 });
 
 describe('interfaces', () => {
-  const SIDE = 'wan: [172.16.0.1, "fd01::1"]';
-  const names = (cards: string) => mistakesAfter(SIDE, `${SIDE}, interface_names: { ${cards} }`);
+  const WAN_ADDRESSES = 'wan: [172.16.0.1, "fd01::1"]';
+  const interfaceNameErrors = (interfaces: string) =>
+    errorsAfterEdit(WAN_ADDRESSES, `${WAN_ADDRESSES}, interface_names: { ${interfaces} }`);
   it.each(['ens192', 'enP4p65s0', 'bond0.100', 'eth7', 'wan', 'a_b-c.15-letters'.slice(0, 15)])(
     'accepts the name %s',
-    (name) => expect(mistakesOf(change(SIDE, `${SIDE}, interface_names: { wan: ${name} }`).text)).toEqual([]),
+    (name) =>
+      expect(
+        collectLabErrors(editValidLab(WAN_ADDRESSES, `${WAN_ADDRESSES}, interface_names: { wan: ${name} }`).text),
+      ).toEqual([]),
   );
   it.each([
     ['wan: ens192, lan: ens192', /"lb" has a card "ens192" already, on segment "lan"/],
@@ -262,27 +278,32 @@ describe('interfaces', () => {
     ['wan: abcdefghijklmnop', /expected a name of at most 15 letters/],
     ['wann: ens1', /there is no segment "wann"; did you mean "wan"\?/],
     ['bare: ens1', /"lb" has no address on segment "bare", so no card there; add bare: ADDRESS to it/],
-  ])('rejects the names %s', (cards, what) => expect(names(cards)).toMatch(what));
+  ])('rejects the names %s', (interfaces, expected) => expect(interfaceNameErrors(interfaces)).toMatch(expected));
   it('rejects a name shared with a device', () =>
-    expect(mistakesAfter(SIDE, `${SIDE}, interface_names: { wan: br0 }, devices: { br0: { bridge: true } }`)).toMatch(
-      /"br0" is already the name of a card of "lb"/,
-    ));
+    expect(
+      errorsAfterEdit(
+        WAN_ADDRESSES,
+        `${WAN_ADDRESSES}, interface_names: { wan: br0 }, devices: { br0: { bridge: true } }`,
+      ),
+    ).toMatch(/"br0" is already the name of a card of "lb"/));
   it('rejects duplicate names in an interface list', () =>
-    expect(mistakesAfter(SIDE, `${SIDE}, interfaces: [{ on: wan, name: a }, { on: wan, name: a }]`)).toMatch(
-      /"lb" has a card "a" already, on segment "wan"/,
-    ));
-  const cards = (n: number) => `interfaces: [${Array(n).fill('{ on: bare }').join(', ')}]`;
-  const long = (n: number) => change('  c: {', `  twelve-chars: { kind: host, ${cards(n)} }\n  c: {`).text;
+    expect(
+      errorsAfterEdit(WAN_ADDRESSES, `${WAN_ADDRESSES}, interfaces: [{ on: wan, name: a }, { on: wan, name: a }]`),
+    ).toMatch(/"lb" has a card "a" already, on segment "wan"/));
+  const interfaces = (n: number) => `interfaces: [${Array(n).fill('{ on: bare }').join(', ')}]`;
+  const labWithLongNodeName = (n: number) =>
+    editValidLab('  c: {', `  twelve-chars: { kind: host, ${interfaces(n)} }\n  c: {`).text;
   it('limits their number by the length of the node name', () => {
-    expect(mistakesOf(long(100))).toEqual([]);
-    expect(mistakesOf(long(101)).join()).toMatch(
+    expect(collectLabErrors(labWithLongNodeName(100))).toEqual([]);
+    expect(collectLabErrors(labWithLongNodeName(101)).join()).toMatch(
       /lab\.yaml:4:3 node "twelve-chars" has 101 cards, and a name of this length allows only 100/,
     );
   });
 });
 
 describe('file destination paths', () => {
-  const at = (place: string) => mistakesAfter(NODE, rs(`files: { ${JSON.stringify(place)}: ./x }`));
+  const filePathErrors = (path: string) =>
+    errorsAfterEdit(NODE, realServerWith(`files: { ${JSON.stringify(path)}: ./x }`));
   it.each([
     ['/etc', /a directory/],
     ['/', /a directory/],
@@ -306,9 +327,9 @@ describe('file destination paths', () => {
     ['/usr/local/bin/nodectl', /a program of lab/],
     [`/root/${'é'.repeat(128)}`, /a name in it 255/],
     [`/${'x/'.repeat(2050)}y`, /at most 4000 bytes/],
-  ])('%j', (place, what) => expect(at(place)).toMatch(what));
+  ])('%j', (path, expected) => expect(filePathErrors(path)).toMatch(expected));
   it('rejects a path below another file', () =>
-    expect(mistakesAfter(NODE, rs('files: { /root/a: ./x, /root/a/b: ./x }'))).toMatch(
+    expect(errorsAfterEdit(NODE, realServerWith('files: { /root/a: ./x, /root/a/b: ./x }'))).toMatch(
       /"\/root\/a" is a file, not a directory/,
     ));
   it.each([
@@ -319,15 +340,15 @@ describe('file destination paths', () => {
     '/root/.hidden',
     '/etc/keepalived/conf.d/a.conf',
     '/root/it’s $(x).sh',
-  ])('accepts %s', (place) =>
-    expect(mistakesOf(change(NODE, rs(`files: { ${JSON.stringify(place)}: ./x }`)).text).join()).not.toMatch(
-      /no file can be/,
-    ),
+  ])('accepts %s', (path) =>
+    expect(
+      collectLabErrors(editValidLab(NODE, realServerWith(`files: { ${JSON.stringify(path)}: ./x }`)).text).join(),
+    ).not.toMatch(/no file can be/),
   );
 });
 
 describe('served ports', () => {
-  const serve = (ports: string) => mistakesAfter(NODE, rs(`serve: [${ports}]`));
+  const portErrors = (ports: string) => errorsAfterEdit(NODE, realServerWith(`serve: [${ports}]`));
   it.each([
     ['99999/tcp', /expected a port such as/],
     ['65536/udp', /expected a port such as/],
@@ -340,14 +361,14 @@ describe('served ports', () => {
     ['53/dns, 5353/dns', /"rs" runs only one name server/],
     [Array.from({ length: 65 }, (_, i) => `${1000 + i}/udp`).join(), /serves 65 UDP ports; at most 64/],
     [Array.from({ length: 400 }, (_, i) => `${1000 + i}/tls`).join(), /serves 402 TCP ports; at most 400/],
-  ])('%s', (ports, what) => expect(serve(ports)).toMatch(what));
+  ])('%s', (ports, expected) => expect(portErrors(ports)).toMatch(expected));
   it.each(['80/tcp', '80/tls', '53/tcp, 53/udp', '65535/tcp', '80/udp'])('accepts %s', (ports) =>
-    expect(mistakesOf(change(NODE, rs(`serve: [${ports}]`)).text)).toEqual([]),
+    expect(collectLabErrors(editValidLab(NODE, realServerWith(`serve: [${ports}]`)).text)).toEqual([]),
   );
   it('rejects two databases on one node', () => {
     const database = (name: string, port: number) =>
       `  ${name}: { vip: 10.0.0.101, port: ${port}, app: mysql, mode: nat, reals: { rs: 1 } }\n`;
-    expect(mistakesOf(LAB + database('d1', 3306) + database('d2', 3307)).join('\n')).toMatch(
+    expect(collectLabErrors(VALID_LAB_YAML + database('d1', 3306) + database('d2', 3307)).join('\n')).toMatch(
       /^lab\.yaml:12:\d+ "rs" runs only one database, on one port; port 3306 is given already[\s\S]*3306 is given here \(line 11\)$/,
     );
   });
@@ -381,21 +402,21 @@ describe('MTU', () => {
       'lips: [10.0.0.200], driver: dpvs, devices: { t: { vlan: 3, over: wan, mtu: 1400 } }',
       /no MTU here/,
     ],
-  ])('rejects replacing %s with %s', (from, to, what) =>
-    expect(mistakesOf(LAB.replace(from, to)).join('\n')).toMatch(what),
+  ])('rejects replacing %s with %s', (from, to, expected) =>
+    expect(collectLabErrors(VALID_LAB_YAML.replace(from, to)).join('\n')).toMatch(expected),
   );
 
   it('is inherited from the segment by interfaces and the devices on them', () => {
-    const source = readSource(
+    const source = parseLabSource(
       'lab.yaml',
       Buffer.from(
-        LAB.replace('bare: none,', 'bare: { subnet: none, mtu: 9000 },').replace(
+        VALID_LAB_YAML.replace('bare: none,', 'bare: { subnet: none, mtu: 9000 },').replace(
           'bare: none }',
           'bare: none, devices: { b: { bond: 1, over: bare }, v: { vlan: 3, over: b }, w: { vlan: 4, over: b, mtu: 1400 } } }',
         ),
       ),
     );
-    const lab = source.ok ? checkLab(source.value, NO_FILES) : source;
+    const lab = source.ok ? resolveLab(source.value, NO_FILES) : source;
     const rs = lab.ok ? lab.value.nodes.find((n) => n.name === 'rs') : undefined;
     expect(rs?.interfaces.map((i) => i.mtu)).toEqual([9000, undefined]);
     expect(rs?.devices.map((d) => d.mtu)).toEqual([9000, 9000, 1400]);
@@ -403,8 +424,8 @@ describe('MTU', () => {
 });
 
 describe('reload fault validation', () => {
-  const step = (inject: string, more = '') =>
-    mistakesOf(`${LAB}scenario: [{ fault: { inject: ${inject}${more} } }]\n`).join();
+  const stepErrors = (inject: string, extraYaml = '') =>
+    collectLabErrors(`${VALID_LAB_YAML}scenario: [{ fault: { inject: ${inject}${extraYaml} } }]\n`).join();
   it.each([
     ['reload:lb/keepalived', '', /^$/],
     ['reload:lb/nginx', '', /reload is for keepalived of a director; write reload:DIRECTOR\/keepalived/],
@@ -412,5 +433,5 @@ describe('reload fault validation', () => {
     ['reload:rs/keepalived', '', /for keepalived of a director/],
     ['reload:lb/keepalived', ', with: ./new.conf', /the file ".\/new.conf" is not there/],
     ['kill:lb', ', with: ./new.conf', /kill takes no file; only reload does/],
-  ])('%s%s', (inject, more, what) => expect(step(inject, more)).toMatch(what));
+  ])('%s%s', (inject, extraYaml, expected) => expect(stepErrors(inject, extraYaml)).toMatch(expected));
 });

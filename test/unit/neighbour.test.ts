@@ -1,17 +1,17 @@
 import { expect, it } from 'vitest';
 import type { Testbed } from '../../src/checks/bed.ts';
-import { askNeighbours } from '../../src/checks/neighbour.ts';
-import { linksOf, nodeOf } from '../../src/model/lookup.ts';
-import { labOf } from './lab.ts';
+import { queryNeighbours } from '../../src/checks/neighbour.ts';
+import { getLinks, getNode } from '../../src/model/lookup.ts';
+import { labFromYaml } from './lab.ts';
 
 it('recognizes an ARP reply sent to the bond MAC address of a client', async () => {
-  const lab = labOf(`lab: x
+  const lab = labFromYaml(`lab: x
 segments: { left: none, right: none }
 nodes:
   client: { kind: client, left: none, right: none, devices: { bond0: { bond: 1, over: [left, right], address: 10.0.0.9/24 } } }
 `);
-  const client = nodeOf(lab, 'client');
-  const bond = linksOf(client).find((l) => l.name === 'bond0');
+  const client = getNode(lab, 'client');
+  const bond = getLinks(client).find((l) => l.name === 'bond0');
   const reply = {
     kind: 'arp',
     op: 'reply',
@@ -20,10 +20,10 @@ nodes:
     senderMac: 'vip',
     dstMac: bond?.mac,
   };
-  const bed = {
+  const testbed = {
     newestPacket: async () => 0,
     run: async () => '',
     packetsSince: async () => [reply],
   } as unknown as Testbed;
-  expect((await askNeighbours(bed, client, ['10.0.0.100'])).get('10.0.0.100')?.macs).toEqual(['vip']);
+  expect((await queryNeighbours(testbed, client, ['10.0.0.100'])).get('10.0.0.100')?.macs).toEqual(['vip']);
 });

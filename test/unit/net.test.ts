@@ -1,6 +1,14 @@
 import { describe, expect, it } from 'vitest';
-import { nearest } from '../../src/nearest.ts';
-import { contains, formatAddress, networkOf, overlaps, parseAddress, parseSubnet, ranges } from '../../src/net/cidr.ts';
+import { findClosestMatch } from '../../src/nearest.ts';
+import {
+  formatAddress,
+  parseAddress,
+  parseSubnet,
+  subnetContains,
+  subnetsOverlap,
+  toAddressRanges,
+  toNetwork,
+} from '../../src/net/cidr.ts';
 import { formatMs, parseDuration } from '../../src/net/duration.ts';
 import { parsePacket } from '../../src/net/parse-packet.ts';
 import { PcapReader } from '../../src/net/pcap.ts';
@@ -22,14 +30,14 @@ describe('addresses', () => {
     expect(parseAddress(text)).toBeUndefined(),
   );
   it('computes subnet membership, overlap and network address', () => {
-    expect(contains(subnet('192.168.229.0/23'), address('192.168.228.1'))).toBe(true);
-    expect(contains(subnet('10.0.0.0/8'), address('11.0.0.1'))).toBe(false);
-    expect(overlaps(subnet('10.0.0.0/8'), subnet('10.9.0.0/16'))).toBe(true);
-    expect(overlaps(subnet('10.0.0.0/9'), subnet('10.128.0.0/9'))).toBe(false);
-    expect(formatAddress(networkOf(subnet('10.140.18.33/20')).address.value, 4)).toBe('10.140.16.0');
+    expect(subnetContains(subnet('192.168.229.0/23'), address('192.168.228.1'))).toBe(true);
+    expect(subnetContains(subnet('10.0.0.0/8'), address('11.0.0.1'))).toBe(false);
+    expect(subnetsOverlap(subnet('10.0.0.0/8'), subnet('10.9.0.0/16'))).toBe(true);
+    expect(subnetsOverlap(subnet('10.0.0.0/9'), subnet('10.128.0.0/9'))).toBe(false);
+    expect(formatAddress(toNetwork(subnet('10.140.18.33/20')).address.value, 4)).toBe('10.140.16.0');
   });
   it('merges consecutive addresses into ranges', () => {
-    expect(ranges(['10.0.0.3', '10.0.0.1', '10.0.0.2', '10.0.0.9'])).toEqual([
+    expect(toAddressRanges(['10.0.0.3', '10.0.0.1', '10.0.0.2', '10.0.0.9'])).toEqual([
       { first: '10.0.0.1', last: '10.0.0.3' },
       { first: '10.0.0.9', last: '10.0.0.9' },
     ]);
@@ -51,14 +59,14 @@ describe('durations', () => {
 
 describe('packet parsing', () => {
   const hex = (text: string) => Buffer.from(text.replaceAll(/\s/g, ''), 'hex');
-  const head = hex('d4c3b2a1 0200 0400 00000000 00000000 00000400 01000000');
+  const pcapHeader = hex('d4c3b2a1 0200 0400 00000000 00000000 00000400 01000000');
   const record = (bytes: Buffer) => {
-    const h = Buffer.alloc(16);
-    h.writeUInt32LE(7, 0);
-    h.writeUInt32LE(500_000, 4);
-    h.writeUInt32LE(bytes.length, 8);
-    h.writeUInt32LE(bytes.length, 12);
-    return Buffer.concat([h, bytes]);
+    const header = Buffer.alloc(16);
+    header.writeUInt32LE(7, 0);
+    header.writeUInt32LE(500_000, 4);
+    header.writeUInt32LE(bytes.length, 8);
+    header.writeUInt32LE(bytes.length, 12);
+    return Buffer.concat([header, bytes]);
   };
   const eth = 'ffffffffffff 0200c0a8640c';
   const arp = hex(`${eth} 0806 0001 0800 06 04 0001 0200c0a8640c c0a864fe 000000000000 c0a864fe`);
@@ -70,11 +78,12 @@ describe('packet parsing', () => {
   );
 
   it('reads pcap data in chunks of any size', () => {
-    const bytes = Buffer.concat([head, record(arp), record(syn)]);
+    const bytes = Buffer.concat([pcapHeader, record(arp), record(syn)]);
     for (const size of [1, 7, 40, bytes.length]) {
       const reader = new PcapReader();
       const frames = [];
-      for (let at = 0; at < bytes.length; at += size) frames.push(...reader.push(bytes.subarray(at, at + size)));
+      for (let offset = 0; offset < bytes.length; offset += size)
+        frames.push(...reader.push(bytes.subarray(offset, offset + size)));
       expect(frames.map((f) => [f.at, f.bytes.length])).toEqual([
         [7_500_000, arp.length],
         [7_500_000, syn.length],
@@ -103,10 +112,10 @@ describe('packet parsing', () => {
       interval: 1000,
     });
     // Version 3 encodes the interval as 12 bits of centiseconds.
-    const third = Buffer.from(vrrp);
-    third.writeUInt8(0x31, 34);
-    third.writeUInt16BE(0x0032, 38);
-    expect(parsePacket({ at: 1, bytes: third }, 'lan')).toMatchObject({ version: 3, interval: 500 });
+    const version3 = Buffer.from(vrrp);
+    version3.writeUInt8(0x31, 34);
+    version3.writeUInt16BE(0x0032, 38);
+    expect(parsePacket({ at: 1, bytes: version3 }, 'lan')).toMatchObject({ version: 3, interval: 500 });
   });
   it('parses a TCP SYN', () => {
     expect(parsePacket({ at: 1, bytes: syn }, 'lan')).toMatchObject({
@@ -164,42 +173,46 @@ describe('packet parsing', () => {
     expect(parsePacket({ at: 1, bytes: frame }, 'lan')).toMatchObject({ kind: 'icmp', type: 3, code: 4, mtu: 1480 });
   });
   it('parses the packet quoted in an ICMP error if enough of it is present', () => {
-    const quote = '4500 05dc 0000 4000 40 06 0000 0a000064 0a150030 0050 a5b6 00000001';
+    const quotedPacket = '4500 05dc 0000 4000 40 06 0000 0a000064 0a150030 0050 a5b6 00000001';
     const error = (data: string) => {
       const bytes = hex(`${eth} 0800 ${ip4('01', '00ff', `0304 0000 0000 0514 ${data}`)}`);
       return parsePacket({ at: 1, bytes }, 'lan');
     };
     const about = { src: '10.0.0.100', dst: '10.21.0.48', srcPort: 80, dstPort: 42422, length: 1500 };
-    expect(error(quote)).toMatchObject({ kind: 'icmp', mtu: 1300, about });
-    for (const part of ['', quote.slice(0, 40), quote.replace('40 06', '40 01')]) {
-      const seen = error(part);
-      expect(seen).toMatchObject({ kind: 'icmp', mtu: 1300 });
-      expect(seen).not.toHaveProperty('about');
+    expect(error(quotedPacket)).toMatchObject({ kind: 'icmp', mtu: 1300, about });
+    for (const part of ['', quotedPacket.slice(0, 40), quotedPacket.replace('40 06', '40 01')]) {
+      const parsed = error(part);
+      expect(parsed).toMatchObject({ kind: 'icmp', mtu: 1300 });
+      expect(parsed).not.toHaveProperty('about');
     }
   });
   it('parses neighbour discovery and skips IPv6 extension headers', () => {
-    const six = (next: string, length: string, rest: string) =>
+    const ipv6Frame = (next: string, length: string, rest: string) =>
       hex(
         `${eth} 86dd 60000000 ${length} ${next} ff 24070000000000000000000000000001 24070000000000000000000000000002 ${rest}`,
       );
-    const advert = six('3a', '0018', '8800 0000 60000000 24070000000000000000000000000201');
+    const advert = ipv6Frame('3a', '0018', '8800 0000 60000000 24070000000000000000000000000201');
     expect(parsePacket({ at: 1, bytes: advert }, 'lan')).toMatchObject({
       kind: 'neighbour',
       op: 'advertisement',
       target: '2407::201',
     });
-    const behind = six('3c', '0013', '11 00 04 01 04 01 01 00 a5b60035 000b0000 61736b');
-    expect(parsePacket({ at: 1, bytes: behind }, 'lan')).toMatchObject({ kind: 'udp', dstPort: 53, src: '2407::1' });
+    const withExtensionHeader = ipv6Frame('3c', '0013', '11 00 04 01 04 01 01 00 a5b60035 000b0000 61736b');
+    expect(parsePacket({ at: 1, bytes: withExtensionHeader }, 'lan')).toMatchObject({
+      kind: 'udp',
+      dstPort: 53,
+      src: '2407::1',
+    });
   });
   describe('client address options', () => {
     // Captured from DPVS: the handshake ACK and the start of the first data segment.
-    const plain = hex(
+    const handshakeAck = hex(
       '2247c58a1a1f a2376e29ab1a 0800 4500 0030 308d 4000 4006 c01f c0a864c8 c0a86402 0401 0050 f4d1fb66 cc3359be 7010 003f 8fc8 0000 fe08 92f4 0a000030',
     );
     const data = hex(
       '2247c58a1a1f a2376e29ab1a 0800 4500 0037 308e 4000 4006 bfd4 c0a864c8 c0a86402 0401 0050 f4d1fb66 cc3359be 7018 003f 8d80 0000 fe08 92f4 0a000030 474554202f2048',
     );
-    const six = '24080000000000000000000000000001';
+    const ipv6ClientHex = '24080000000000000000000000000001';
     const tcp4 = (options: string) => {
       const bytes = hex(options);
       const offset = (0x50 + bytes.length * 4).toString(16);
@@ -208,35 +221,35 @@ describe('packet parsing', () => {
     };
     const udp4 = (options: string) => {
       const bytes = hex(options);
-      const first = (0x45 + bytes.length / 4).toString(16);
+      const versionAndIhl = (0x45 + bytes.length / 4).toString(16);
       const length = (31 + bytes.length).toString(16).padStart(4, '0');
       return hex(
-        `${eth} 0800 ${first} 00 ${length} 0001 4000 40 11 0000 c0a86401 c0a86402 ${options} a5b60035 000b0000 61736b`,
+        `${eth} 0800 ${versionAndIhl} 00 ${length} 0001 4000 40 11 0000 c0a86401 c0a86402 ${options} a5b60035 000b0000 61736b`,
       );
     };
     const toa = (bytes: Buffer) => {
-      const p = parsePacket({ at: 1, bytes }, 'lan');
-      return p.kind === 'tcp' ? [p.toa, p.payload.toString()] : p.kind;
+      const packet = parsePacket({ at: 1, bytes }, 'lan');
+      return packet.kind === 'tcp' ? [packet.toa, packet.payload.toString()] : packet.kind;
     };
     const uoa = (bytes: Buffer) => {
-      const p = parsePacket({ at: 1, bytes }, 'lan');
-      return p.kind === 'udp' ? [p.uoa, p.payload.toString()] : p.kind;
+      const packet = parsePacket({ at: 1, bytes }, 'lan');
+      return packet.kind === 'udp' ? [packet.uoa, packet.payload.toString()] : packet.kind;
     };
 
     it('parses TOA in the handshake ACK and the first data segment', () => {
-      expect(toa(plain)).toEqual([{ address: '10.0.0.48', port: 37_620 }, '']);
+      expect(toa(handshakeAck)).toEqual([{ address: '10.0.0.48', port: 37_620 }, '']);
       expect(toa(data)).toEqual([{ address: '10.0.0.48', port: 37_620 }, 'GET / H']);
     });
     it('parses an IPv6 client address in IPv4 and IPv6 packets', () => {
       const client = [{ address: '2408::1', port: 37_620 }, 'GET'];
-      expect(toa(tcp4(`fe14 92f4 ${six}`))).toEqual(client);
-      const segment = `04010050 f4d1fb66 cc3359be a010 003f 0000 0000 fe14 92f4 ${six} 474554`;
+      expect(toa(tcp4(`fe14 92f4 ${ipv6ClientHex}`))).toEqual(client);
+      const segment = `04010050 f4d1fb66 cc3359be a010 003f 0000 0000 fe14 92f4 ${ipv6ClientHex} 474554`;
       const ip6 = `86dd 60000000 002b 06 40 24070000000000000000000000000201 24070000000000000000000000000002`;
       expect(toa(hex(`${eth} ${ip6} ${segment}`))).toEqual(client);
     });
     it('parses UOA', () => {
       expect(uoa(udp4('1f08 92f4 0a000030'))).toEqual([{ address: '10.0.0.48', port: 37_620 }, 'ask']);
-      expect(uoa(udp4(`1f14 92f4 ${six}`))).toEqual([{ address: '2408::1', port: 37_620 }, 'ask']);
+      expect(uoa(udp4(`1f14 92f4 ${ipv6ClientHex}`))).toEqual([{ address: '2408::1', port: 37_620 }, 'ask']);
       expect(uoa(udp4('07 04 04 00 1f08 92f4 0a000030'))).toEqual([{ address: '10.0.0.48', port: 37_620 }, 'ask']);
     });
     it('finds TOA after other options', () => {
@@ -254,14 +267,14 @@ describe('packet parsing', () => {
       ['begins at the end of the header', '010101fe'],
       ['follows the end of the option list', '0000 0000 fe08 92f4 0a000030'],
       ['follows a zero-length option', '0800 0101 fe08 92f4 0a000030'],
-    ])('ignores an option that %s', (_what, options) => {
+    ])('ignores an option that %s', (_label, options) => {
       expect(toa(tcp4(options))).toEqual([undefined, 'GET']);
       expect(uoa(udp4(options.replaceAll('fe', '1f')))).toEqual([undefined, 'ask']);
     });
     it('tolerates packets truncated at any offset', () => {
-      for (const whole of [data, udp4('1f08 92f4 0a000030')])
-        for (let n = 0; n < whole.length; n++)
-          expect(parsePacket({ at: 1, bytes: whole.subarray(0, n) }, 'lan').kind).toMatch(/other|tcp|udp/);
+      for (const frame of [data, udp4('1f08 92f4 0a000030')])
+        for (let n = 0; n < frame.length; n++)
+          expect(parsePacket({ at: 1, bytes: frame.subarray(0, n) }, 'lan').kind).toMatch(/other|tcp|udp/);
     });
   });
   it('parses lvslab marker frames', () => {
@@ -283,6 +296,6 @@ describe('spelling suggestions', () => {
     ['fnat-keep', 'fnat-keepalived'],
     ['zzz', undefined],
   ])('corrects %s to %s', (word, expected) => {
-    expect(nearest(word, ['fnat-keepalived', 'fnat-ospf', 'lb1', 'client'])).toBe(expected);
+    expect(findClosestMatch(word, ['fnat-keepalived', 'fnat-ospf', 'lb1', 'client'])).toBe(expected);
   });
 });

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { noticed } from '../../src/scenario/noticed.ts';
-import { endsIn, type ProbeSample } from '../../src/scenario/outage.ts';
+import { observeOutage } from '../../src/scenario/noticed.ts';
+import { latestSamplesMatch, type ProbeSample } from '../../src/scenario/outage.ts';
 
 it('ignores losses that occur while waiting for long-lived connections to report', async () => {
   const samples: ProbeSample[] = [{ kind: 'held', n: 0, at: 1, end: 2, lag: 0, ok: true }];
@@ -10,19 +10,19 @@ it('ignores losses that occur while waiting for long-lived connections to report
   };
   const probe = {
     samples,
-    steady: async (after: number) => {
-      while (!endsIn(samples, after, (s) => s.ok)) connect(true);
+    steady: async (afterUs: number) => {
+      while (!latestSamplesMatch(samples, afterUs, (s) => s.ok)) connect(true);
       return true;
     },
-    heldReported: async (after: number) => {
+    heldReported: async (afterUs: number) => {
       connect(false);
-      samples.push({ kind: 'held', n: 0, at: after + 1, end: after + 2, lag: 0, ok: true });
+      samples.push({ kind: 'held', n: 0, at: afterUs + 1, end: afterUs + 2, lag: 0, ok: true });
       return true;
     },
   };
   const context = { bed: { signal: new AbortController().signal }, stall: async () => undefined };
   const budget = { ms: 1000, words: '' };
   connect(false);
-  const outage = await noticed(context, probe, { since: 0, settled: 0, budget, held: true });
+  const outage = await observeOutage(context, probe, { since: 0, settled: 0, budget, held: true });
   expect(outage).toMatchObject({ lost: 1, outage: 25, over: true, flows: { open: 1, survived: 1 } });
 });

@@ -11,17 +11,17 @@ interface ZodDefinition {
 }
 
 /** Lists the path of every optional key, such as `services.*.health.retry`. `*` is any name and `[]` any list item. */
-export function optionalKeys(schema: z.ZodType, path = ''): readonly string[] {
+export function listOptionalKeys(schema: z.ZodType, path = ''): readonly string[] {
   const def = schema.def as unknown as ZodDefinition;
-  const found: string[] = [];
+  const paths: string[] = [];
   for (const [key, value] of Object.entries(def.shape ?? {})) {
-    const at = path === '' ? key : `${path}.${key}`;
-    if ((value.def as unknown as ZodDefinition).type === 'optional') found.push(at);
-    found.push(...optionalKeys(value, at));
+    const keyPath = path === '' ? key : `${path}.${key}`;
+    if ((value.def as unknown as ZodDefinition).type === 'optional') paths.push(keyPath);
+    paths.push(...listOptionalKeys(value, keyPath));
   }
-  if (def.innerType) found.push(...optionalKeys(def.innerType, path));
-  if (def.valueType) found.push(...optionalKeys(def.valueType, `${path}.*`));
-  if (def.element) found.push(...optionalKeys(def.element, `${path}[]`));
-  for (const option of def.options ?? []) found.push(...optionalKeys(option, path));
-  return [...new Set(found)];
+  if (def.innerType) paths.push(...listOptionalKeys(def.innerType, path));
+  if (def.valueType) paths.push(...listOptionalKeys(def.valueType, `${path}.*`));
+  if (def.element) paths.push(...listOptionalKeys(def.element, `${path}[]`));
+  for (const option of def.options ?? []) paths.push(...listOptionalKeys(option, path));
+  return [...new Set(paths)];
 }

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import type { Testbed } from '../../src/checks/bed.ts';
-import { outOfTurn, schedulerChecks } from '../../src/checks/scheduler.ts';
+import { buildRoundRobinChecks, countRotationBreaks } from '../../src/checks/scheduler.ts';
 import type { Traffic } from '../../src/checks/traffic.ts';
 import { readLab } from '../../src/lab/read.ts';
 
@@ -14,8 +14,8 @@ it.each([
   ['abcdabdabcd', 4, 1],
   ['aaabbbccc', 3, 3],
   ['aaaaaaaabc', 3, 4],
-])('sequence %s over %i servers has %i round-robin violations', (order, n, times) =>
-  expect(outOfTurn([...order], n)).toBe(times),
+])('sequence %s over %i servers has %i round-robin violations', (order, serverCount, expected) =>
+  expect(countRotationBreaks([...order], serverCount)).toBe(expected),
 );
 
 it('expects an even distribution with multiple workers, allowing one incomplete round per worker', async () => {
@@ -28,7 +28,7 @@ it('expects an even distribution with multiple workers, allowing one incomplete 
     const lab = { ...file.value, nodes: file.value.nodes.map((n) => (n.kind === 'director' ? { ...n, workers } : n)) };
     const requests = [...order].map((c) => ({ server: c === 'a' ? 'rs1' : 'rs2', status: 200 }));
     const traffic = { stretches: [{ requests }], directors: [{}], evidence: [] } as unknown as Traffic;
-    const [check] = schedulerChecks(lab, service, async () => traffic);
+    const [check] = buildRoundRobinChecks(lab, service, async () => traffic);
     return (await check?.look({ lab } as unknown as Testbed))?.ok;
   };
   expect(await passes('abababababababababab', 1)).toBe(true);

@@ -1,22 +1,29 @@
 import { describe, expect, it } from 'vitest';
-import { masterDownInterval } from '../../src/model/vrrp-timers.ts';
-import { junit } from '../../src/report/report.ts';
+import { masterDownIntervalMs } from '../../src/model/vrrp-timers.ts';
+import { formatJunit } from '../../src/report/report.ts';
 import type { Report } from '../../src/report/report-types.ts';
-import { endsIn, measure, type ProbeSample, parseSample } from '../../src/scenario/outage.ts';
+import { latestSamplesMatch, measureOutage, type ProbeSample, parseProbeSample } from '../../src/scenario/outage.ts';
 import { fnatLab } from './lab.ts';
 
 /** Builds one connection attempt every 25 ms from time 0. Attempts in the given ranges are lost. */
-function samples(...lost: readonly [number, number][]): ProbeSample[] {
+function buildSamples(...lossRangesMs: readonly [number, number][]): ProbeSample[] {
   return Array.from({ length: 400 }, (_, i) => {
-    const at = i * 25;
-    const ok = !lost.some(([from, to]) => at >= from && at < to);
-    return { kind: 'new', n: i + 1, at: at * 1000, end: (at + (ok ? 2 : 800)) * 1000, lag: i === 3 ? 4000 : 0, ok };
+    const timeMs = i * 25;
+    const ok = !lossRangesMs.some(([from, to]) => timeMs >= from && timeMs < to);
+    return {
+      kind: 'new',
+      n: i + 1,
+      at: timeMs * 1000,
+      end: (timeMs + (ok ? 2 : 800)) * 1000,
+      lag: i === 3 ? 4000 : 0,
+      ok,
+    };
   });
 }
 
 describe('outage measurement', () => {
   it('spans from the first loss to the first success after the last loss', () => {
-    expect(measure(samples([1000, 4250]), 990_000)).toMatchObject({
+    expect(measureOutage(buildSamples([1000, 4250]), 990_000)).toMatchObject({
       outage: 3250,
       lost: 130,
       firstLossAfter: 10,
@@ -26,54 +33,58 @@ describe('outage measurement', () => {
     });
   });
   it('is zero without losses', () =>
-    expect(measure(samples(), 0)).toMatchObject({ outage: 0, lost: 0, over: true, worstLag: 4 }));
-  it('ignores losses before the fault', () => expect(measure(samples([0, 500]), 600_000)).toMatchObject({ lost: 0 }));
+    expect(measureOutage(buildSamples(), 0)).toMatchObject({ outage: 0, lost: 0, over: true, worstLag: 4 }));
+  it('ignores losses before the fault', () =>
+    expect(measureOutage(buildSamples([0, 500]), 600_000)).toMatchObject({ lost: 0 }));
   it('counts a recurrence as a flap', () =>
-    expect(measure(samples([1000, 2000], [3000, 3500]), 0)).toMatchObject({ flaps: 1, outage: 2500 }));
+    expect(measureOutage(buildSamples([1000, 2000], [3000, 3500]), 0)).toMatchObject({ flaps: 1, outage: 2500 }));
   it('reports an ongoing outage as not over', () =>
-    expect(measure(samples([1000, 99_999]), 0)).toMatchObject({ over: false }));
+    expect(measureOutage(buildSamples([1000, 99_999]), 0)).toMatchObject({ over: false }));
   it('requires ten consecutive successes for recovery', () => {
-    const every = samples().map((s) => ({ ...s, ok: s.at < 1_000_000 || s.n % 2 === 0 }));
-    expect(measure(every, 0)).toMatchObject({ over: false, recoveredAt: 9_975_000 });
-    expect(measure(samples([1000, 9750]), 0)).toMatchObject({ over: true, outage: 8750 });
-    expect(measure(samples([1000, 9775]), 0)).toMatchObject({ over: false });
+    const alternating = buildSamples().map((s) => ({ ...s, ok: s.at < 1_000_000 || s.n % 2 === 0 }));
+    expect(measureOutage(alternating, 0)).toMatchObject({ over: false, recoveredAt: 9_975_000 });
+    expect(measureOutage(buildSamples([1000, 9750]), 0)).toMatchObject({ over: true, outage: 8750 });
+    expect(measureOutage(buildSamples([1000, 9775]), 0)).toMatchObject({ over: false });
   });
   it('does not mistake unreported losses for recovery', () => {
-    const every = samples().map((s) => (s.n % 2 === 0 ? { ...s, ok: false, end: s.at + 800_000 } : s));
-    const reported = every.filter((s) => s.end <= 9_000_000);
-    expect(measure(reported, 0)).toMatchObject({ over: false, lost: 164 });
+    const alternating = buildSamples().map((s) => (s.n % 2 === 0 ? { ...s, ok: false, end: s.at + 800_000 } : s));
+    const reported = alternating.filter((s) => s.end <= 9_000_000);
+    expect(measureOutage(reported, 0)).toMatchObject({ over: false, lost: 164 });
     // Every other attempt is lost until 4.25 s. Those of the last 0.8 s are not reported yet and count as lost.
-    const half = every.map((s) => (s.at < 4_250_000 ? s : { ...s, ok: true, end: s.at + 2000 }));
+    const recovering = alternating.map((s) => (s.at < 4_250_000 ? s : { ...s, ok: true, end: s.at + 2000 }));
     expect(
-      measure(
-        half.filter((s) => s.end <= 4_600_000),
+      measureOutage(
+        recovering.filter((s) => s.end <= 4_600_000),
         0,
       ),
     ).toMatchObject({ over: true, recoveryAfter: 4250 });
-    const back = samples([1000, 4250]).map((s) => (s.ok ? s : { ...s, end: s.at + 800_000 }));
-    const soon = back.filter((s) => s.end <= 4_600_000);
-    expect(measure(soon, 990_000)).toMatchObject({ over: true, outage: 3250 });
+    const recovered = buildSamples([1000, 4250]).map((s) => (s.ok ? s : { ...s, end: s.at + 800_000 }));
+    const reportedSoFar = recovered.filter((s) => s.end <= 4_600_000);
+    expect(measureOutage(reportedSoFar, 990_000)).toMatchObject({ over: true, outage: 3250 });
   });
   it('sees no recovery while every other connection is lost and reported late', () => {
-    const every = samples().map((s) => (s.n % 2 === 0 ? { ...s, ok: false, end: s.at + 800_000 } : s));
-    for (let now = 0; now < 10_000_000; now += 10_000)
+    const alternating = buildSamples().map((s) => (s.n % 2 === 0 ? { ...s, ok: false, end: s.at + 800_000 } : s));
+    for (let nowUs = 0; nowUs < 10_000_000; nowUs += 10_000)
       expect(
-        endsIn(
-          every.filter((s) => s.end <= now),
+        latestSamplesMatch(
+          alternating.filter((s) => s.end <= nowUs),
           0,
           (s) => s.ok,
         ),
       ).toBe(false);
-    expect(endsIn(samples([0, 9000]), 0, (s) => s.ok)).toBe(true);
-    expect(endsIn(samples([0, 9775]), 0, (s) => s.ok)).toBe(false);
+    expect(latestSamplesMatch(buildSamples([0, 9000]), 0, (s) => s.ok)).toBe(true);
+    expect(latestSamplesMatch(buildSamples([0, 9775]), 0, (s) => s.ok)).toBe(false);
   });
   it('records when a long-lived connection broke', () => {
     const held: ProbeSample = { kind: 'held', n: 0, at: 1_000_000, end: 4_000_000, lag: 0, ok: false, why: 'reset' };
-    const { flows } = measure([...samples(), held], 990_000);
+    const { flows } = measureOutage([...buildSamples(), held], 990_000);
     expect(flows).toEqual({ open: 1, survived: 0, broken: 1, first: { after: 3010, why: 'reset' } });
-    expect(measure(samples(), 0)).toMatchObject({ flows: { open: 0 }, stream: undefined });
-    const answered = { ...held, ok: true, end: 5_000_000 };
-    expect(measure([...samples([1000, 4250]), answered], 990_000).flows).toMatchObject({ open: 1, survived: 1 });
+    expect(measureOutage(buildSamples(), 0)).toMatchObject({ flows: { open: 0 }, stream: undefined });
+    const survivor = { ...held, ok: true, end: 5_000_000 };
+    expect(measureOutage([...buildSamples([1000, 4250]), survivor], 990_000).flows).toMatchObject({
+      open: 1,
+      survived: 1,
+    });
   });
   it('counts surviving, broken and silent long-lived connections', () => {
     const held = (n: number, end: number, ok: boolean): ProbeSample => ({ kind: 'held', n, at: end, end, lag: 0, ok });
@@ -84,7 +95,7 @@ describe('outage measurement', () => {
       held(2, 2_000_000, true), // Responds during the outage, then never again.
       held(3, 950_000, false), // Broke before the fault, so it does not count.
     ];
-    expect(measure([...samples([1000, 4250]), ...flows], 990_000).flows).toMatchObject({
+    expect(measureOutage([...buildSamples([1000, 4250]), ...flows], 990_000).flows).toMatchObject({
       open: 3,
       survived: 1,
       broken: 1,
@@ -92,22 +103,22 @@ describe('outage measurement', () => {
   });
   it('counts lost and duplicated datagrams of a stream', () => {
     const stream = Array.from({ length: 40 }, (_, i): ProbeSample => {
-      const at = i * 25_000;
-      return { kind: 'stream', n: i + 1, at, end: at + 500, lag: 0, ok: i < 10 || i >= 14 };
+      const timeUs = i * 25_000;
+      return { kind: 'stream', n: i + 1, at: timeUs, end: timeUs + 500, lag: 0, ok: i < 10 || i >= 14 };
     });
-    const again: ProbeSample = { kind: 'again', n: 3, at: 50_000, end: 51_000, lag: 0, ok: true };
-    expect(measure([...stream, again], 0).stream).toEqual({ sent: 40, lost: 4, again: 1, gap: 125 });
+    const duplicate: ProbeSample = { kind: 'again', n: 3, at: 50_000, end: 51_000, lag: 0, ok: true };
+    expect(measureOutage([...stream, duplicate], 0).stream).toEqual({ sent: 40, lost: 4, again: 1, gap: 125 });
     // A stream that ends during the gap still reports it.
-    expect(measure(stream.slice(0, 14), 0).stream).toMatchObject({ sent: 14, lost: 4, gap: 100 });
+    expect(measureOutage(stream.slice(0, 14), 0).stream).toMatchObject({ sent: 14, lost: 4, gap: 100 });
   });
-  it('ignores an incomplete sample line', () => expect(parseSample('{"kind":"new","at":1')).toBeUndefined());
+  it('ignores an incomplete sample line', () => expect(parseProbeSample('{"kind":"new","at":1')).toBeUndefined());
 });
 
 describe('the VRRP budget', () => {
   it('is three advert intervals plus skew', () => {
     const [vrrp] = fnatLab().vrrp;
-    expect(masterDownInterval(vrrp as never, 80)).toBe(3687.5);
-    expect(masterDownInterval(vrrp as never, 100)).toBe(3609.375);
+    expect(masterDownIntervalMs(vrrp as never, 80)).toBe(3687.5);
+    expect(masterDownIntervalMs(vrrp as never, 100)).toBe(3609.375);
   });
 });
 
@@ -140,7 +151,7 @@ describe('a JUnit report', () => {
     })),
   };
   it('escapes text, counts each verdict and records an interruption', () => {
-    const xml = junit([report]);
+    const xml = formatJunit([report]);
     expect(xml).toContain('tests="5" failures="1" errors="2" skipped="1"');
     expect(xml).toContain('message="x &lt; y &amp; &quot;z&quot;\ufffd"');
     expect(xml).toContain('interrupted before the end of the scenario');

@@ -4,16 +4,16 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { formatDiagnostic } from '../../src/lab/diagnostic.ts';
 import { readLab } from '../../src/lab/read.ts';
-import { partOf } from '../../src/layout/part-of.ts';
+import { buildNodeConfig } from '../../src/layout/part-of.ts';
 import type { Lab } from '../../src/model/lab.ts';
-import { nodeOf } from '../../src/model/lookup.ts';
-import { promisesOf } from '../../src/scenario/run.ts';
+import { getNode } from '../../src/model/lookup.ts';
+import { declareStepChecks } from '../../src/scenario/run.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-commands-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 /** Builds a lab in which a command adds the second service between two contract steps. */
-function lab(command: string): Lab {
+function labWithCommand(command: string): Lab {
   writeFileSync(join(folder, 'k.conf'), 'global_defs { router_id lb }\n');
   writeFileSync(
     join(folder, 'lab.yaml'),
@@ -37,33 +37,39 @@ scenario:
   return result.value;
 }
 
-function catalogued(name: string): Lab {
-  const read = readLab(`labs/${name}/lab.yaml`);
-  if (!read.ok) throw new Error(name);
-  return read.value;
+function loadBundledLab(name: string): Lab {
+  const result = readLab(`labs/${name}/lab.yaml`);
+  if (!result.ok) throw new Error(name);
+  return result.value;
 }
 
 describe('a lab that runs commands in its nodes', () => {
-  const reload = lab('{ on: lb, command: reload }');
-  const services = (of: Lab) =>
-    of.scenario.flatMap((step) => promisesOf(of, step).flatMap((p) => (p.id === 'table.services' ? [p.expected] : [])));
+  const reloadLab = labWithCommand('{ on: lb, command: reload }');
+  const expectedServices = (testLab: Lab) =>
+    testLab.scenario.flatMap((step) =>
+      declareStepChecks(testLab, step).flatMap((p) => (p.id === 'table.services' ? [p.expected] : [])),
+    );
 
   it('expects a service added by a command only from its contract step onwards', () => {
-    expect(services(reload)).toEqual([
+    expect(expectedServices(reloadLab)).toEqual([
       'services on lb: tcp 10.0.0.10:80',
       'services on lb: tcp 10.0.0.10:80, tcp 10.0.0.10:81',
     ]);
-    const all = 'services on lb: tcp 10.0.0.10:80, tcp 10.0.0.10:81';
-    expect(services(lab('{ on: client, command: reload }'))).toEqual([all, all]);
+    const bothServices = 'services on lb: tcp 10.0.0.10:80, tcp 10.0.0.10:81';
+    expect(expectedServices(labWithCommand('{ on: client, command: reload }'))).toEqual([bothServices, bothServices]);
   });
 
   it('grants the usual root capabilities to those nodes, and only DAC_OVERRIDE to others', () => {
-    expect(partOf(reload, nodeOf(reload, 'lb')).capabilities).toContain('KILL');
-    expect(partOf(reload, nodeOf(reload, 'client')).capabilities).toEqual(['DAC_OVERRIDE']);
+    expect(buildNodeConfig(reloadLab, getNode(reloadLab, 'lb')).capabilities).toContain('KILL');
+    expect(buildNodeConfig(reloadLab, getNode(reloadLab, 'client')).capabilities).toEqual(['DAC_OVERRIDE']);
   });
   it('grants SETUID and SETGID only where keepalived runs health check scripts', () => {
-    const [checked, plain] = [catalogued('sctp'), catalogued('dr-one-arm')];
-    expect(partOf(checked, nodeOf(checked, 'lb')).capabilities).toEqual(['SETGID', 'SETUID', 'DAC_OVERRIDE']);
-    expect(partOf(plain, nodeOf(plain, 'lb')).capabilities).toEqual(['DAC_OVERRIDE']);
+    const [scriptCheckLab, plainLab] = [loadBundledLab('sctp'), loadBundledLab('dr-one-arm')];
+    expect(buildNodeConfig(scriptCheckLab, getNode(scriptCheckLab, 'lb')).capabilities).toEqual([
+      'SETGID',
+      'SETUID',
+      'DAC_OVERRIDE',
+    ]);
+    expect(buildNodeConfig(plainLab, getNode(plainLab, 'lb')).capabilities).toEqual(['DAC_OVERRIDE']);
   });
 });

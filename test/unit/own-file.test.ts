@@ -10,9 +10,9 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 it('writes only inside the report folder despite existing symlinks, FIFOs and files', () => {
   const report = join(folder, 'report');
-  const victims = ['a', 'b'].map((name) => join(folder, name));
+  const outsideFiles = ['a', 'b'].map((name) => join(folder, name));
   mkdirSync(report);
-  for (const victim of victims) writeFileSync(victim, 'mine');
+  for (const file of outsideFiles) writeFileSync(file, 'mine');
   symlinkSync('../a', join(report, 'check.txt'));
   symlinkSync('../b', join(report, 'lan.pcap'));
   symlinkSync('../nothing', join(report, 'log.txt'));
@@ -23,10 +23,10 @@ it('writes only inside the report folder despite existing symlinks, FIFOs and fi
   for (const text of ['one ', 'two']) evidence.keepPacket('lan', Buffer.from(text));
   evidence.append('events.ndjson', 'after\n');
   expect(evidence.trouble).toBeUndefined();
-  expect(victims.map((victim) => readFileSync(victim, 'utf8'))).toEqual(['mine', 'mine']);
+  expect(outsideFiles.map((file) => readFileSync(file, 'utf8'))).toEqual(['mine', 'mine']);
   expect(existsSync(join(folder, 'nothing'))).toBe(false);
-  const held = ['check.txt', 'log.txt', 'results.json', 'lan.pcap', 'events.ndjson'];
-  expect(held.map((name) => readFileSync(join(report, name), 'utf8'))).toEqual([
+  const reportFiles = ['check.txt', 'log.txt', 'results.json', 'lan.pcap', 'events.ndjson'];
+  expect(reportFiles.map((name) => readFileSync(join(report, name), 'utf8'))).toEqual([
     ...['said', 'said', 'said', 'one two', 'before\nafter\n'],
   ]);
 });

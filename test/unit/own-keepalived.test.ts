@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, it } from 'vitest';
 import { drivers } from '../../src/drivers/index.ts';
-import { imageTag, inOrder, LACKS, NODE } from '../../src/engine/images.ts';
+import { getImageTag, LIBRARY_CHECK_FILES, NODE_IMAGE, sortInBuildOrder } from '../../src/engine/images.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-own-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -16,23 +16,30 @@ const ELF = '\x7fELF';
 
 describe('a custom keepalived', () => {
   it('replaces the default director image with one tagged by content', () => {
-    expect(ipvs.image()).toBe(NODE);
+    expect(ipvs.image()).toBe(NODE_IMAGE);
     const tags = ['one', 'other'].map((content) => {
       const file = join(folder, content);
       writeFileSync(file, `${ELF}${content}`);
       process.env['LAB_KEEPALIVED'] = file;
       expect(ipvs.missing()).toBeUndefined();
-      expect(ipvs.image()).toEqual({ name: 'keepalived', on: NODE, brings: { keepalived: file }, holds: LACKS });
-      return imageTag(ipvs.image());
+      expect(ipvs.image()).toEqual({
+        name: 'keepalived',
+        on: NODE_IMAGE,
+        brings: { keepalived: file },
+        holds: LIBRARY_CHECK_FILES,
+      });
+      return getImageTag(ipvs.image());
     });
-    expect(new Set([...tags, imageTag(NODE)]).size).toBe(3);
+    expect(new Set([...tags, getImageTag(NODE_IMAGE)]).size).toBe(3);
   });
   it('uses the Debian package for a version number', () => {
     process.env['LAB_KEEPALIVED'] = '2.2.7';
     expect(ipvs.missing()).toBeUndefined();
-    const older = { name: 'debian', on: NODE, arguments: { PROGRAM: 'keepalived', VERSION: '2.2.7' } };
-    expect(ipvs.image()).toEqual(older);
-    expect(inOrder([ipvs.image(), { ...older, arguments: { PROGRAM: 'frr', VERSION: '8.4.4' } }])).toHaveLength(3);
+    const debianImage = { name: 'debian', on: NODE_IMAGE, arguments: { PROGRAM: 'keepalived', VERSION: '2.2.7' } };
+    expect(ipvs.image()).toEqual(debianImage);
+    expect(
+      sortInBuildOrder([ipvs.image(), { ...debianImage, arguments: { PROGRAM: 'frr', VERSION: '8.4.4' } }]),
+    ).toHaveLength(3);
   });
   it('is found in a build folder, along with its libraries', () => {
     mkdirSync(join(folder, 'tree/usr/sbin'), { recursive: true });
@@ -47,12 +54,12 @@ describe('a custom keepalived', () => {
     ['nothing-there', 'which does not exist'],
     ['empty', 'in which there is no program keepalived'],
     ['script', 'which is a script, or something else that is no program'],
-  ])('reports why the path %s is unusable', (name, why) => {
+  ])('reports why the path %s is unusable', (name, reason) => {
     mkdirSync(join(folder, 'empty'), { recursive: true });
     writeFileSync(join(folder, 'script'), '#!/bin/sh\nexec keepalived "$@"\n');
     process.env['LAB_KEEPALIVED'] = join(folder, name);
     expect(ipvs.missing()).toContain(
-      `LAB_KEEPALIVED or --keepalived names ${join(folder, name)}, ${why}; name the program`,
+      `LAB_KEEPALIVED or --keepalived names ${join(folder, name)}, ${reason}; name the program`,
     );
   });
 });

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, it } from 'vitest';
-import { imageTag, NODE } from '../../src/engine/images.ts';
+import { getImageTag, NODE_IMAGE } from '../../src/engine/images.ts';
 import { kernels } from '../../src/kernels/index.ts';
 import { STOCK_KERNELS } from '../../src/model/words.ts';
 
@@ -12,14 +12,14 @@ afterEach(() => {
   delete process.env['LAB_QEMU'];
 });
 const { qemu } = kernels;
-const STOCK = { name: 'qemu', on: NODE };
+const DEFAULT_IMAGE = { name: 'qemu', on: NODE_IMAGE };
 
 describe('the QEMU guest kernel', () => {
   it('uses the requested Debian kernel version', () => {
-    expect(qemu.image?.(NODE)).toEqual(STOCK);
+    expect(qemu.image?.(NODE_IMAGE)).toEqual(DEFAULT_IMAGE);
     process.env['LAB_QEMU'] = '6.1';
     expect(qemu.missing?.()).toBeUndefined();
-    expect(qemu.image?.(NODE)).toEqual({ ...STOCK, arguments: { KERNEL: '6.1' } });
+    expect(qemu.image?.(NODE_IMAGE)).toEqual({ ...DEFAULT_IMAGE, arguments: { KERNEL: '6.1' } });
   });
 
   it('tags a custom kernel by content, ignoring dangling symlinks', () => {
@@ -27,7 +27,7 @@ describe('the QEMU guest kernel', () => {
     writeFileSync(join(folder, 'bzImage'), 'kernel');
     process.env['LAB_QEMU'] = folder;
     expect(qemu.missing?.()).toBeUndefined();
-    const tag = () => imageTag(qemu.image?.(NODE) ?? NODE);
+    const tag = () => getImageTag(qemu.image?.(NODE_IMAGE) ?? NODE_IMAGE);
     const before = tag();
     symlinkSync('/nowhere', join(folder, 'lib/modules/7.0-mine/build'));
     expect(tag()).toBe(before);
@@ -52,6 +52,6 @@ describe('the QEMU guest kernel', () => {
     expect(qemu.missing?.()).toMatch(
       /^LAB_QEMU or --qemu names \S+, which has not both bzImage and lib\/modules; name /,
     );
-    expect(qemu.image?.(NODE)).toEqual(STOCK);
+    expect(qemu.image?.(NODE_IMAGE)).toEqual(DEFAULT_IMAGE);
   });
 });

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { made } from './imported.ts';
-import { labOf, mistakesOf } from './lab.ts';
+import { importFixture } from './imported.ts';
+import { collectLabErrors, labFromYaml } from './lab.ts';
 
-const text = (vrrp: string) => `lab: x
+const labYaml = (vrrp: string) => `lab: x
 segments: { lan: 10.0.0.0/24 }
 nodes:
   lb1: { kind: director, lan: 10.0.0.11 }
@@ -11,7 +11,7 @@ vrrp: { V: { on: lan, id: 1, addresses: [10.0.0.100], ${vrrp} } }
 `;
 
 it('accepts an address owner with priority 255', () =>
-  expect(labOf(text('priorities: { lb1: 100, lb2: 255 }')).vrrp[0]?.members).toMatchObject([
+  expect(labFromYaml(labYaml('priorities: { lb1: 100, lb2: 255 }')).vrrp[0]?.members).toMatchObject([
     { node: 'lb2', priority: 255 },
     { node: 'lb1', priority: 100 },
   ]));
@@ -21,13 +21,13 @@ it.each([
   ['priorities: { lb1: 255, lb2: 9 }, preempt: false', /"lb1" takes the addresses back at once/],
   ['priorities: { lb1: 255, lb2: 9 }, preempt: 5s', /"lb1" takes the addresses back at once/],
   ['priorities: { lb1: 255, lb2: 9 }, track: [{ script: "true", weight: -50 }]', /a weight changes nothing/],
-])('rejects settings that conflict with an address owner: %s', (vrrp, what) =>
-  expect(mistakesOf(text(vrrp)).join('\n')).toMatch(what),
+])('rejects settings that conflict with an address owner: %s', (vrrp, expected) =>
+  expect(collectLabErrors(labYaml(vrrp)).join('\n')).toMatch(expected),
 );
 
 it('an imported address owner preempts despite nopreempt', () => {
   const conf = (priority: number) =>
     `vrrp_instance V {\n  interface eth0\n  nopreempt\n  virtual_router_id 1\n  priority ${priority}\n  virtual_ipaddress { 10.0.0.37/24 }\n}\n`;
-  const { lab } = made({ 'a.conf': conf(255), 'b.conf': conf(90) });
+  const { lab } = importFixture({ 'a.conf': conf(255), 'b.conf': conf(90) });
   expect(lab.vrrp[0]).toMatchObject({ preempt: true, members: [{ priority: 255 }, { priority: 90 }] });
 });

@@ -6,69 +6,69 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterEach, describe, expect, it } from 'vitest';
 import { Failure } from '../../src/failure.ts';
-import { labNames } from '../../src/lab/names.ts';
+import { listLabNames } from '../../src/lab/names.ts';
 import { readLab } from '../../src/lab/read.ts';
-import { found } from '../../src/model/lookup.ts';
+import { requireDefined } from '../../src/model/lookup.ts';
 import type { Diagram, PageData } from '../../src/page/data.ts';
-import { hrefOf } from '../../src/page/files.ts';
-import { pageOf } from '../../src/page/folder.ts';
-import { pictureOf } from '../../src/page/picture.ts';
-import { waysOf } from '../../src/page/ways.ts';
+import { toRelativeHref } from '../../src/page/files.ts';
+import { buildPageData } from '../../src/page/folder.ts';
+import { buildDiagram } from '../../src/page/picture.ts';
+import { getRoundTripHops } from '../../src/page/ways.ts';
 import { writeHtml } from '../../src/page/write.ts';
 
-const RECORDED = 'test/report';
+const RECORDED_REPORT = 'test/report';
 const LIMITS = { fileBytes: 64 * 1024, samples: 2000 };
-const SHELL = '<main>@@DATA@@</main>';
+const HTML_TEMPLATE = '<main>@@DATA@@</main>';
 
 const folders: string[] = [];
 /** Returns a copy of the recorded report, which a test may change. */
-function copied(): string {
+function copyReport(): string {
   const folder = mkdtempSync(join(tmpdir(), 'lvslab-page-'));
   folders.push(folder);
-  cpSync(RECORDED, folder, { recursive: true });
+  cpSync(RECORDED_REPORT, folder, { recursive: true });
   return folder;
 }
 afterEach(() => {
   for (const folder of folders.splice(0)) rmSync(folder, { recursive: true });
 });
 
-const read = (folder = RECORDED): PageData => pageOf(folder, '2026-11-30T12:00:00.000Z', LIMITS);
-const labOf = (data: PageData, name: string) =>
-  found(
+const loadPage = (folder = RECORDED_REPORT): PageData => buildPageData(folder, '2026-11-30T12:00:00.000Z', LIMITS);
+const getPageLab = (data: PageData, name: string) =>
+  requireDefined(
     data.labs.find((l) => l.name === name),
     name,
   );
-const checkOf = (data: PageData, lab: string, id: string) =>
-  found(
-    labOf(data, lab)
+const getPageCheck = (data: PageData, lab: string, id: string) =>
+  requireDefined(
+    getPageLab(data, lab)
       .steps.flatMap((s) => s.checks)
       .find((c) => c.id === id),
     id,
   );
 
 describe('report page data', () => {
-  const data = read();
+  const data = loadPage();
 
   it('lists every lab in the folder and links to its files', () => {
     expect(data.labs.map((l) => [l.name, l.folder, l.counts.failed])).toEqual([
       ['dr-one-arm', 'dr-one-arm', 5],
       ['fnat-keepalived', 'fnat-keepalived', 0],
     ]);
-    expect(checkOf(data, 'dr-one-arm', 'dr.bypass').evidence).toEqual([
+    expect(getPageCheck(data, 'dr-one-arm', 'dr.bypass').evidence).toEqual([
       { name: 'lan.pcap', about: 'tcp.port == 80', href: './dr-one-arm/lan.pcap' },
     ]);
   });
 
   it('lists one lab when given the folder of a single lab', () => {
-    const [lab, ...others] = read(join(RECORDED, 'dr-one-arm')).labs;
+    const [lab, ...others] = loadPage(join(RECORDED_REPORT, 'dr-one-arm')).labs;
     expect([lab?.folder, others]).toEqual(['', []]);
     expect(lab?.files.find((f) => f.name === 'lan.pcap')?.href).toBe('./lan.pcap');
   });
 
   it('distinguishes runs of the same lab by folder', () => {
-    const folder = copied();
+    const folder = copyReport();
     cpSync(join(folder, 'dr-one-arm'), join(folder, 'again', 'dr-one-arm'), { recursive: true });
-    expect(read(folder).labs.map((l) => l.name)).toEqual([
+    expect(loadPage(folder).labs.map((l) => l.name)).toEqual([
       'dr-one-arm (again/dr-one-arm)',
       'dr-one-arm (dr-one-arm)',
       'fnat-keepalived',
@@ -76,12 +76,12 @@ describe('report page data', () => {
   });
 
   it('marks a lab as flaky if it passed in one run and failed in another', () => {
-    const folder = copied();
+    const folder = copyReport();
     const file = join(folder, 'fnat-keepalived', 'results.json');
     const unsteady = [{ check: 'vip.arp web', step: 'web', verdicts: ['failed', 'passed'] }];
     const history = { runs: ['failed', 'passed'], flaky: true, unsteady };
     writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), history }));
-    expect(read(folder).labs.map((l) => l.flaky)).toEqual([
+    expect(loadPage(folder).labs.map((l) => l.flaky)).toEqual([
       undefined,
       'passed in 1 of 2 runs (failed, passed); vip.arp web: failed, passed',
     ]);
@@ -89,7 +89,7 @@ describe('report page data', () => {
     cpSync(join(folder, 'fnat-keepalived'), join(folder, 'again', 'fnat-keepalived'), { recursive: true });
     const later = { ...JSON.parse(readFileSync(file, 'utf8')), started: '2099-01-01T00:00:00.000Z' };
     writeFileSync(file, JSON.stringify(later));
-    expect(read(folder).labs.map((l) => [l.name, l.runs, l.flaky !== undefined])).toEqual([
+    expect(loadPage(folder).labs.map((l) => [l.name, l.runs, l.flaky !== undefined])).toEqual([
       ['dr-one-arm', undefined, false],
       ['fnat-keepalived (again/fnat-keepalived)', 2, false],
       ['fnat-keepalived (fnat-keepalived)', 2, true],
@@ -97,13 +97,13 @@ describe('report page data', () => {
   });
 
   it('shows a merged report, including labs that have only results left', () => {
-    const folder = copied();
-    const kept = ['dr-one-arm', 'fnat-keepalived'].map(
+    const folder = copyReport();
+    const reports = ['dr-one-arm', 'fnat-keepalived'].map(
       (name) => JSON.parse(readFileSync(join(folder, name, 'results.json'), 'utf8')) as object,
     );
-    writeFileSync(join(folder, 'results.json'), JSON.stringify(kept));
+    writeFileSync(join(folder, 'results.json'), JSON.stringify(reports));
     rmSync(join(folder, 'dr-one-arm'), { recursive: true });
-    const data = read(folder);
+    const data = loadPage(folder);
     expect(data.labs.map((l) => [l.name, l.folder, l.picture !== undefined, l.files.length > 0])).toEqual([
       ['dr-one-arm', 'dr-one-arm', false, false],
       ['fnat-keepalived', 'fnat-keepalived', true, true],
@@ -111,11 +111,11 @@ describe('report page data', () => {
   });
 
   it('rejects a merged report that points outside its folder', () => {
-    const folder = copied();
+    const folder = copyReport();
     const path = join(folder, 'dr-one-arm', 'results.json');
     const report = JSON.parse(readFileSync(path, 'utf8')) as object;
     writeFileSync(path, JSON.stringify([report, { ...report, lab: '../fnat-keepalived' }]));
-    expect(() => read(folder)).toThrow(Failure);
+    expect(() => loadPage(folder)).toThrow(Failure);
   });
 
   it('gives each check in a step a unique key', () => {
@@ -124,7 +124,7 @@ describe('report page data', () => {
   });
 
   it('shows the frames behind a verdict and marks the offending ones', () => {
-    const { frames } = checkOf(data, 'dr-one-arm', 'dr.bypass');
+    const { frames } = getPageCheck(data, 'dr-one-arm', 'dr.bypass');
     expect(frames.filter((f) => f.wrong).map((f) => [f.from, f.to, f.src, f.protocol])).toEqual(
       Array(3).fill(['rs1', 'lb', '192.168.100.254:80', 'TCP']),
     );
@@ -134,13 +134,13 @@ describe('report page data', () => {
   });
 
   it('summarizes VRRP and ARP frames', () => {
-    expect(checkOf(data, 'fnat-keepalived', 'failover.master').frames.at(-1)).toMatchObject({
+    expect(getPageCheck(data, 'fnat-keepalived', 'failover.master').frames.at(-1)).toMatchObject({
       from: 'lb2',
       to: 'all',
       protocol: 'VRRPv2',
       info: 'id 123, priority 80, 192.168.100.254',
     });
-    expect(checkOf(data, 'fnat-keepalived', 'failover.garp').frames[0]).toMatchObject({
+    expect(getPageCheck(data, 'fnat-keepalived', 'failover.garp').frames[0]).toMatchObject({
       from: 'lb2',
       protocol: 'ARP',
       info: 'gratuitous',
@@ -148,7 +148,7 @@ describe('report page data', () => {
   });
 
   it('shows service tables, and the text of small files', () => {
-    const { tables, files } = labOf(data, 'fnat-keepalived');
+    const { tables, files } = getPageLab(data, 'fnat-keepalived');
     expect(tables.map((t) => t.node)).toEqual(['lb1', 'lb2']);
     expect(tables[0]?.services).toEqual([
       {
@@ -165,38 +165,38 @@ describe('report page data', () => {
   });
 
   it('omits the diagram and frames when lab.json is missing', () => {
-    const folder = copied();
+    const folder = copyReport();
     rmSync(join(folder, 'dr-one-arm', 'lab.json'));
-    const lab = labOf(read(folder), 'dr-one-arm');
+    const lab = getPageLab(loadPage(folder), 'dr-one-arm');
     expect([lab.picture, lab.steps[0]?.checks.flatMap((c) => c.frames)]).toEqual([undefined, []]);
   });
 
   it('reads a corrupt capture up to the point of corruption', () => {
-    const folder = copied();
+    const folder = copyReport();
     truncateSync(join(folder, 'dr-one-arm', 'lan.pcap'), 600);
-    const few = checkOf(read(folder), 'dr-one-arm', 'dr.bypass').frames.length;
-    expect(few).toBeLessThan(6);
+    const frameCount = getPageCheck(loadPage(folder), 'dr-one-arm', 'dr.bypass').frames.length;
+    expect(frameCount).toBeLessThan(6);
     writeFileSync(join(folder, 'dr-one-arm', 'lan.pcap'), Buffer.alloc(64, 'x'));
-    expect(checkOf(read(folder), 'dr-one-arm', 'dr.bypass').frames).toEqual([]);
+    expect(getPageCheck(loadPage(folder), 'dr-one-arm', 'dr.bypass').frames).toEqual([]);
   });
 
   it('escapes invisible characters', () => {
-    const folder = copied();
+    const folder = copyReport();
     const file = join(folder, 'dr-one-arm', 'results.json');
     writeFileSync(file, readFileSync(file, 'utf8').replace('DPVS tutorial', 'DPVS \\u202etutorial\\u001b[2J'));
-    expect(labOf(read(folder), 'dr-one-arm').source).toContain('DPVS \\u202etutorial\\x1b[2J');
+    expect(getPageLab(loadPage(folder), 'dr-one-arm').source).toContain('DPVS \\u202etutorial\\x1b[2J');
   });
 
   it('rejects a missing or malformed report', () => {
-    const folder = copied();
-    expect(() => read(join(folder, 'none'))).toThrow(Failure);
+    const folder = copyReport();
+    expect(() => loadPage(join(folder, 'none'))).toThrow(Failure);
     writeFileSync(join(folder, 'dr-one-arm', 'results.json'), '{"lab": 1}');
-    expect(() => read(folder)).toThrow(Failure);
+    expect(() => loadPage(folder)).toThrow(Failure);
   });
 });
 
 describe('fault timeline', () => {
-  const [timeline, ...others] = labOf(read(), 'fnat-keepalived').steps.flatMap((s) => s.timelines);
+  const [timeline, ...others] = getPageLab(loadPage(), 'fnat-keepalived').steps.flatMap((s) => s.timelines);
 
   it('appears once per fault', () => expect([timeline?.title, others]).toEqual(['lb1 killed', []]));
 
@@ -207,124 +207,124 @@ describe('fault timeline', () => {
     ]));
 
   it('shows every lost connection and when the outage occurred', () => {
-    const { figures } = checkOf(read(), 'fnat-keepalived', 'failover.outage');
+    const { figures: metrics } = getPageCheck(loadPage(), 'fnat-keepalived', 'failover.outage');
     const [outage] = timeline?.outages ?? [];
-    expect(timeline?.probes[0]?.fresh.lost.length).toBe(figures['lost']);
+    expect(timeline?.probes[0]?.fresh.lost.length).toBe(metrics['lost']);
     expect(outage).toMatchObject({
       check: 'failover.outage:web',
-      outage: figures['outageMs'],
+      outage: metrics['outageMs'],
       budget: 3687.5,
       margin: 1000,
       words: '3 × 1.00 s + (256 − 80)/256 × 1.00 s',
     });
-    expect(outage?.from).toBeCloseTo(found(figures['firstLossMs'], 'first loss'), 0);
+    expect(outage?.from).toBeCloseTo(requireDefined(metrics['firstLossMs'], 'first loss'), 0);
   });
 
   it('shows the change of master', () => {
     const lanes = Object.fromEntries((timeline?.lanes ?? []).map((l) => [l.node, l]));
-    const [before, taken] = [lanes['lb1']?.reigns[0], lanes['lb2']?.reigns[0]];
-    expect(before?.to).toBeLessThan(100);
-    expect(taken?.from).toBeCloseTo(
-      found(checkOf(read(), 'fnat-keepalived', 'failover.master').figures['firstAdvertMs'], 'advert'),
+    const [oldMasterInterval, newMasterInterval] = [lanes['lb1']?.reigns[0], lanes['lb2']?.reigns[0]];
+    expect(oldMasterInterval?.to).toBeLessThan(100);
+    expect(newMasterInterval?.from).toBeCloseTo(
+      requireDefined(getPageCheck(loadPage(), 'fnat-keepalived', 'failover.master').figures['firstAdvertMs'], 'advert'),
       0,
     );
     expect(lanes['lb2']?.announced[0]?.address).toBe('192.168.100.254');
   });
 
   it('preserves the start and end of an outage when downsampling', () => {
-    const few = pageOf(RECORDED, '', { fileBytes: 0, samples: 20 });
-    const [thin] = labOf(few, 'fnat-keepalived').steps.flatMap((s) => s.timelines);
-    const [all, kept] = [timeline?.probes[0]?.fresh, thin?.probes[0]?.fresh];
-    expect(kept?.at.length).toBeLessThan(all?.at.length ?? 0);
-    expect(kept?.lost.length).toBeGreaterThan(1);
+    const smallPage = buildPageData(RECORDED_REPORT, '', { fileBytes: 0, samples: 20 });
+    const [smallTimeline] = getPageLab(smallPage, 'fnat-keepalived').steps.flatMap((s) => s.timelines);
+    const [all, downsampled] = [timeline?.probes[0]?.fresh, smallTimeline?.probes[0]?.fresh];
+    expect(downsampled?.at.length).toBeLessThan(all?.at.length ?? 0);
+    expect(downsampled?.lost.length).toBeGreaterThan(1);
   });
 });
 
 describe('lab diagram', () => {
-  const pictures = labNames().map((name): [string, Diagram] => {
-    const made = readLab(join('labs', name, 'lab.yaml'));
-    if (!made.ok) throw new Error(name);
-    return [name, pictureOf(made.value)];
+  const pictures = listLabNames().map((name): [string, Diagram] => {
+    const parsed = readLab(join('labs', name, 'lab.yaml'));
+    if (!parsed.ok) throw new Error(name);
+    return [name, buildDiagram(parsed.value)];
   });
 
   it.each(pictures)('%s: nodes stay in bounds and do not overlap other nodes or connectors', (_, picture) => {
-    const { boxes, stems, wires, ways } = picture;
+    const { boxes, stems: links, wires: segments, ways: paths } = picture;
     for (const [i, a] of boxes.entries())
       for (const b of boxes.slice(i + 1))
         expect(
           a.x + a.width <= b.x || b.x + b.width <= a.x || a.y + a.height <= b.y || b.y + b.height <= a.y,
           `${a.name} and ${b.name}`,
         ).toBe(true);
-    for (const stem of stems)
+    for (const stem of links)
       for (const box of boxes) {
         const [top, bottom] = [Math.min(stem.from, stem.to), Math.max(stem.from, stem.to)];
-        const through = stem.x > box.x && stem.x < box.x + box.width && top < box.y + box.height && bottom > box.y;
-        expect(through, `${stem.node} through ${box.name}`).toBe(false);
+        const intersects = stem.x > box.x && stem.x < box.x + box.width && top < box.y + box.height && bottom > box.y;
+        expect(intersects, `${stem.node} through ${box.name}`).toBe(false);
       }
     for (const { x, y, width, height } of boxes)
       expect(x >= 0 && y >= 0 && x + width <= picture.width && y + height <= picture.height).toBe(true);
-    for (const w of wires) expect(w.to).toBeGreaterThan(w.from);
-    for (const way of ways) for (const line of way.requests) expect(line.length).toBeGreaterThan(1);
+    for (const segment of segments) expect(segment.to).toBeGreaterThan(segment.from);
+    for (const path of paths) for (const line of path.requests) expect(line.length).toBeGreaterThan(1);
   });
 });
 
 describe('report.html', () => {
   it('embeds the page data', () => {
-    const folder = copied();
-    const path = writeHtml(folder, SHELL);
+    const folder = copyReport();
+    const path = writeHtml(folder, HTML_TEMPLATE);
     const html = readFileSync(path, 'utf8');
-    const packed = found(/<main>([\w+/=]+)<\/main>/.exec(html)?.[1], 'data');
-    const held = JSON.parse(gunzipSync(Buffer.from(packed, 'base64')).toString()) as PageData;
-    expect(held.labs).toEqual(read(folder).labs);
+    const packed = requireDefined(/<main>([\w+/=]+)<\/main>/.exec(html)?.[1], 'data');
+    const embedded = JSON.parse(gunzipSync(Buffer.from(packed, 'base64')).toString()) as PageData;
+    expect(embedded.labs).toEqual(loadPage(folder).labs);
     expect(readdirSync(folder)).toContain('report.html');
   });
 
   it('does not list itself when regenerated in the same folder', () => {
-    const folder = copied();
-    writeHtml(join(folder, 'dr-one-arm'), SHELL);
-    writeHtml(join(folder, 'dr-one-arm'), SHELL);
-    expect(read(join(folder, 'dr-one-arm')).labs[0]?.files.map((f) => f.name)).not.toContain('report.html');
+    const folder = copyReport();
+    writeHtml(join(folder, 'dr-one-arm'), HTML_TEMPLATE);
+    writeHtml(join(folder, 'dr-one-arm'), HTML_TEMPLATE);
+    expect(loadPage(join(folder, 'dr-one-arm')).labs[0]?.files.map((f) => f.name)).not.toContain('report.html');
   });
 
   it('stays below 5 MB by omitting file contents first, with a notice', () => {
-    const folder = copied();
+    const folder = copyReport();
     for (let i = 0; i < 200; i++)
       writeFileSync(join(folder, 'dr-one-arm', `log-${i}.txt`), randomBytes(45_000).toString('base64'));
-    const html = readFileSync(writeHtml(folder, SHELL), 'utf8');
+    const html = readFileSync(writeHtml(folder, HTML_TEMPLATE), 'utf8');
     expect(html.length).toBeLessThan(5_000_000);
-    const packed = found(/<main>([\w+/=]+)<\/main>/.exec(html)?.[1], 'data');
-    const held = JSON.parse(gunzipSync(Buffer.from(packed, 'base64')).toString()) as PageData;
-    expect(held.shortened).toContain('Only files below 8 KiB');
+    const packed = requireDefined(/<main>([\w+/=]+)<\/main>/.exec(html)?.[1], 'data');
+    const embedded = JSON.parse(gunzipSync(Buffer.from(packed, 'base64')).toString()) as PageData;
+    expect(embedded.shortened).toContain('Only files below 8 KiB');
   });
 
   it('encodes any file name as a relative link', () => {
-    expect(hrefOf('', 'javascript:alert(1)')).toBe('./javascript%3Aalert(1)');
-    expect(hrefOf('a b/ü', '"><img src=x>.txt')).toBe('./a%20b/%C3%BC/%22%3E%3Cimg%20src%3Dx%3E.txt');
+    expect(toRelativeHref('', 'javascript:alert(1)')).toBe('./javascript%3Aalert(1)');
+    expect(toRelativeHref('a b/ü', '"><img src=x>.txt')).toBe('./a%20b/%C3%BC/%22%3E%3Cimg%20src%3Dx%3E.txt');
   });
 });
 
 describe('packet path', () => {
-  const waysIn = (name: string) => {
-    const made = readLab(join('labs', name, 'lab.yaml'));
-    if (!made.ok) throw new Error(name);
-    const words = (hops: readonly { from: string; segment: string; to: string }[] = []) =>
+  const getHops = (name: string) => {
+    const parsed = readLab(join('labs', name, 'lab.yaml'));
+    if (!parsed.ok) throw new Error(name);
+    const formatHops = (hops: readonly { from: string; segment: string; to: string }[] = []) =>
       hops.map((h) => `${h.from} ${h.segment} ${h.to}`);
-    const [first] = waysOf(made.value);
-    return { requests: words(first?.requests), replies: words(first?.replies) };
+    const [first] = getRoundTripHops(parsed.value);
+    return { requests: formatHops(first?.requests), replies: formatHops(first?.replies) };
   };
 
   it('passes through the director in both directions in Full-NAT', () =>
-    expect(waysIn('fnat-two-arm')).toEqual({
+    expect(getHops('fnat-two-arm')).toEqual({
       requests: ['client wan lb', 'lb lan rs1', 'lb lan rs2'],
       replies: ['rs1 lan lb', 'lb wan client', 'rs2 lan lb'],
     }));
 
   it('bypasses the director on the return path in direct routing', () =>
-    expect(waysIn('dr-two-arm').replies).toEqual(['rs1 lan gw', 'gw wan client', 'rs2 lan gw']));
+    expect(getHops('dr-two-arm').replies).toEqual(['rs1 lan gw', 'gw wan client', 'rs2 lan gw']));
 
   it('returns through the director when it is the gateway', () =>
-    expect(waysIn('dr-gateway').replies.filter((hop) => hop.includes('client'))).toEqual(['lb dmz client']));
+    expect(getHops('dr-gateway').replies.filter((hop) => hop.includes('client'))).toEqual(['lb dmz client']));
 
   it('follows the member links of the bond that has the address', () =>
-    expect(waysIn('fnat-bond').requests.slice(0, 2)).toEqual(['client wan switch', 'switch dpdk2 lb']));
+    expect(getHops('fnat-bond').requests.slice(0, 2)).toEqual(['client wan switch', 'switch dpdk2 lb']));
 });

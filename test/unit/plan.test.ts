@@ -1,17 +1,17 @@
 import { describe, expect, it } from 'vitest';
 import type { Container } from '../../src/engine/engine.ts';
-import { containerName } from '../../src/engine/labels.ts';
-import { linkBatch, verifyWiring } from '../../src/fabric/wiring.ts';
+import { getContainerName } from '../../src/engine/labels.ts';
+import { buildLinkBatch, verifyWiring } from '../../src/fabric/wiring.ts';
 import { LABEL } from '../../src/model/docker-labels.ts';
 import type { LabDeployment } from '../../src/plan/lab-state.ts';
-import { differences, formatPlan, reconcile, removal } from '../../src/plan/reconcile.ts';
+import { diffLabs, formatPlan, planRemoval, reconcile } from '../../src/plan/reconcile.ts';
 import { fnatLab } from './lab.ts';
 
 const lab = fnatLab();
 const kernels = new Map(lab.nodes.map((n) => [n.name, n.kind === 'director' ? ('uml' as const) : ('host' as const)]));
 
-function container(node: string | undefined, running = true): Container {
-  const name = containerName(lab.name, node);
+function fakeContainer(node: string | undefined, running = true): Container {
+  const name = getContainerName(lab.name, node);
   return {
     id: `id-${node ?? 'fabric'}`,
     name,
@@ -22,12 +22,12 @@ function container(node: string | undefined, running = true): Container {
   };
 }
 
-function running(
+function fakeRunningLab(
   nodes: readonly string[],
   options: { ended?: readonly string[]; fabric?: boolean; fabricEnded?: boolean } = {},
 ): LabDeployment {
-  const fabric = options.fabric === false ? undefined : container(undefined, !options.fabricEnded);
-  const list = nodes.map((n) => [n, container(n, !options.ended?.includes(n))] as const);
+  const fabric = options.fabric === false ? undefined : fakeContainer(undefined, !options.fabricEnded);
+  const list = nodes.map((n) => [n, fakeContainer(n, !options.ended?.includes(n))] as const);
   return {
     name: lab.name,
     nodes: new Map(list),
@@ -36,12 +36,12 @@ function running(
   };
 }
 
-const ALL = lab.nodes.map((n) => n.name);
+const ALL_NODES = lab.nodes.map((n) => n.name);
 
 describe('deployment plan', () => {
   it('creates the fabric, then the nodes, then the links for a new lab', () => {
     expect(
-      formatPlan(reconcile(lab, kernels, running([], { fabric: false }))),
+      formatPlan(reconcile(lab, kernels, fakeRunningLab([], { fabric: false }))),
     ).toBe(`1 create-fabric lvslab.fnat-keepalived  (new)
 2 hold lvslab.fnat-keepalived  (new)
 2 create client kernel=host  (new)
@@ -57,30 +57,32 @@ describe('deployment plan', () => {
 4 wire lvslab.fnat-keepalived client,lb1,lb2,rs1,rs2  (new)`);
   });
 
-  it('is empty for a running lab', () => expect(reconcile(lab, kernels, running(ALL))).toEqual([]));
+  it('is empty for a running lab', () => expect(reconcile(lab, kernels, fakeRunningLab(ALL_NODES))).toEqual([]));
 
   it('starts and reconnects only the node that exited', () => {
-    expect(formatPlan(reconcile(lab, kernels, running(ALL, { ended: ['lb1'] })))).toBe(`1 start lb1  (it had ended)
+    expect(
+      formatPlan(reconcile(lab, kernels, fakeRunningLab(ALL_NODES, { ended: ['lb1'] }))),
+    ).toBe(`1 start lb1  (it had ended)
 2 wire lvslab.fnat-keepalived lb1  (their wires are gone with their network namespaces)`);
   });
 
   it('recreates a node whose container was removed', () => {
     expect(
-      formatPlan(reconcile(lab, kernels, running(ALL.filter((n) => n !== 'rs1')))),
+      formatPlan(reconcile(lab, kernels, fakeRunningLab(ALL_NODES.filter((n) => n !== 'rs1')))),
     ).toBe(`1 create rs1 kernel=host  (its container is gone)
 2 start rs1  (new)
 3 wire lvslab.fnat-keepalived rs1  (their wires are gone with their network namespaces)`);
   });
 
   it('recreates the lab when the fabric has exited, because its links are lost', () => {
-    const plan = formatPlan(reconcile(lab, kernels, running(ALL, { fabricEnded: true })));
+    const plan = formatPlan(reconcile(lab, kernels, fakeRunningLab(ALL_NODES, { fabricEnded: true })));
     expect(plan).toContain('1 remove lvslab.fnat-keepalived.lb1  (its fabric had ended, and the wires with it)');
     expect(plan).toContain('3 create-fabric');
   });
 
   it('recreates nodes whose startup was interrupted', () => {
     expect(
-      formatPlan(reconcile(lab, kernels, running(ALL), { unfinished: ['rs1'] })),
+      formatPlan(reconcile(lab, kernels, fakeRunningLab(ALL_NODES), { unfinished: ['rs1'] })),
     ).toBe(`1 remove lvslab.fnat-keepalived.rs1  (its start was interrupted)
 2 create rs1 kernel=host  (its start was interrupted)
 3 start rs1  (new)
@@ -88,55 +90,57 @@ describe('deployment plan', () => {
   });
 
   it('recreates the lab when its deployment was interrupted', () => {
-    expect(formatPlan(reconcile(lab, kernels, running(ALL), { unfinished: 'all' }))).toContain(
+    expect(formatPlan(reconcile(lab, kernels, fakeRunningLab(ALL_NODES), { unfinished: 'all' }))).toContain(
       '1 remove lvslab.fnat-keepalived.rs1  (it was never finished)',
     );
   });
 
   it('removes containers left over from another fabric with the same name', () => {
-    const left = { ...container('rs1'), id: 'id-left', labels: { [LABEL.fabric]: 'id-other' } };
-    const stands = running(ALL.filter((n) => n !== 'rs1'));
-    const plan = reconcile(lab, kernels, { ...stands, containers: [...stands.containers, left] });
+    const leftover = { ...fakeContainer('rs1'), id: 'id-left', labels: { [LABEL.fabric]: 'id-other' } };
+    const existing = fakeRunningLab(ALL_NODES.filter((n) => n !== 'rs1'));
+    const plan = reconcile(lab, kernels, { ...existing, containers: [...existing.containers, leftover] });
     expect(plan[0]).toEqual([expect.objectContaining({ op: 'remove', id: 'id-left' })]);
     expect(plan[1]).toEqual([expect.objectContaining({ op: 'create', target: 'rs1' })]);
   });
 
   it('recreates the lab with --recreate', () => {
-    expect(formatPlan(reconcile(lab, kernels, running(ALL), { recreate: true }))).toContain(
+    expect(formatPlan(reconcile(lab, kernels, fakeRunningLab(ALL_NODES), { recreate: true }))).toContain(
       '2 remove lvslab.fnat-keepalived  (--recreate)',
     );
   });
 
   it('removes nodes before their fabric', () => {
-    expect(removal(running(['rs1']).containers).map((stage) => stage.map((op) => op.target))).toEqual([
+    expect(planRemoval(fakeRunningLab(['rs1']).containers).map((stage) => stage.map((op) => op.target))).toEqual([
       ['lvslab.fnat-keepalived.rs1'],
       ['lvslab.fnat-keepalived'],
     ]);
   });
 
   it('lists the differences from the running lab', () => {
-    const other = {
+    const modified = {
       ...lab,
       services: lab.services.map((s) => ({ ...s, scheduler: 'wrr' as const })),
       nodes: lab.nodes.slice(1),
       scenario: [],
     };
-    expect(differences(lab, other)).toEqual([
+    expect(diffLabs(lab, modified)).toEqual([
       'node client is gone',
       'service web has changed',
       'the scenario has changed',
     ]);
-    expect(differences(lab, lab)).toEqual([]);
+    expect(diffLabs(lab, lab)).toEqual([]);
   });
 });
 
 describe('link setup', () => {
   const [client] = lab.nodes;
-  const link = (over: object) =>
-    JSON.stringify([{ ifname: 'client.0', master: 'lan', flags: ['UP', 'LOWER_UP'], ...over }]);
+  const linkJson = (overrides: object) =>
+    JSON.stringify([{ ifname: 'client.0', master: 'lan', flags: ['UP', 'LOWER_UP'], ...overrides }]);
 
   it('creates bridges and veth pairs with each peer in its node', () => {
-    expect(linkBatch(lab, [{ node: client as never, token: '', files: {} }], { bridges: true })).toBe(`link set lo up
+    expect(
+      buildLinkBatch(lab, [{ node: client as never, token: '', files: {} }], { bridges: true }),
+    ).toBe(`link set lo up
 link add name lan type bridge stp_state 0 forward_delay 0 mcast_snooping 0
 link set dev lan up promisc on
 link add client.0 type veth peer name eth0 address 02:00:c0:a8:64:92 netns /proc/self/fd/100
@@ -145,9 +149,13 @@ link set client.0 master lan up
   });
 
   it.each([
-    ['nothing for a correct link', link({}), []],
+    ['nothing for a correct link', linkJson({}), []],
     ['a missing link', '[]', ['client:eth0 has no wire']],
-    ['a link on the wrong segment', link({ master: 'wan' }), ['client:eth0 is connected to wan, not to lan']],
-    ['a link whose peer is down', link({ flags: ['UP'] }), ['client:eth0 is on lan, but its end in the node is down']],
-  ])('reports %s', (_what, json, expected) => expect(verifyWiring([client as never], json)).toEqual(expected));
+    ['a link on the wrong segment', linkJson({ master: 'wan' }), ['client:eth0 is connected to wan, not to lan']],
+    [
+      'a link whose peer is down',
+      linkJson({ flags: ['UP'] }),
+      ['client:eth0 is on lan, but its end in the node is down'],
+    ],
+  ])('reports %s', (_label, json, expected) => expect(verifyWiring([client as never], json)).toEqual(expected));
 });

@@ -1,26 +1,30 @@
 import { describe, expect, it } from 'vitest';
-import { differenceOf, printedLines, renamed } from '../../src/checks/printed.ts';
+import { diffOutputLines, normalizeOutputLines, substituteNames } from '../../src/checks/printed.ts';
 
 /** Output from section 1.2 of "DPVS fullnat mode management". ACTUAL_OUTPUT is the equivalent from DPVS 1.10.2. */
-const DOCUMENT = `IP Virtual Server version 0.0.0 (size=0)
+const DOCUMENTED_OUTPUT = `IP Virtual Server version 0.0.0 (size=0)
 Prot LocalAddress:Port Scheduler Flags
   -> RemoteAddress:Port           Forward Weight ActiveConn InActConn
 TCP  10.0.96.204:80 rr
   -> 192.168.229.1:80              FullNat 1      0          0
   -> 192.168.229.2:80              FullNat 1      0          0
 `;
-const HERE = `IP Virtual Server version 1.10.2 (size=0)
+const ACTUAL_OUTPUT = `IP Virtual Server version 1.10.2 (size=0)
 Prot LocalAddress:Port Scheduler Flags
   -> RemoteAddress:Port           Forward Weight ActiveConn InActConn
 TCP  10.0.96.204:80 rr
   -> 192.168.229.2:80             FullNat 1      0          1         
   -> 192.168.229.1:80             FullNat 1      2          17        
 `;
-const differ = (document: string, here: string) => differenceOf(printedLines(document), printedLines(here));
+const compare = (document: string, actual: string) =>
+  diffOutputLines(normalizeOutputLines(document), normalizeOutputLines(actual));
 
 describe('comparing documented and actual output', () => {
   it('ignores order, spacing, counters and version', () =>
-    expect(differ(DOCUMENT, HERE)).toMatchObject({ same: true, words: '6 lines, all as in the document' }));
+    expect(compare(DOCUMENTED_OUTPUT, ACTUAL_OUTPUT)).toMatchObject({
+      same: true,
+      words: '6 lines, all as in the document',
+    }));
 
   it.each([
     [
@@ -54,36 +58,36 @@ describe('comparing documented and actual output', () => {
       '$&TCP  10.0.96.204:81 rr\n',
       /^missing: .*80 rr \| -> 192.168.229.1.*; not in the document: "TCP 10\.0\.96\.204:81 rr"$/,
     ],
-  ] as const)('detects %s', (_what, where, instead, expected) => {
-    const here = HERE.replace(where, instead);
-    expect(here).not.toBe(HERE);
-    const { same, words } = differ(DOCUMENT, here);
-    expect(same).toBe(false);
-    if (typeof expected === 'string') expect(words).toBe(expected);
-    else expect(words).toMatch(expected);
+  ] as const)('detects %s', (_label, pattern, replacement, expected) => {
+    const actual = ACTUAL_OUTPUT.replace(pattern, replacement);
+    expect(actual).not.toBe(ACTUAL_OUTPUT);
+    const { same: matches, words: summary } = compare(DOCUMENTED_OUTPUT, actual);
+    expect(matches).toBe(false);
+    if (typeof expected === 'string') expect(summary).toBe(expected);
+    else expect(summary).toMatch(expected);
   });
 
   it('summarizes a long list of differences', () =>
-    expect(differ('a\nb\nc\nd\ne\n', 'a\n').words).toBe('missing: "b", "c", "d" and 1 line more'));
+    expect(compare('a\nb\nc\nd\ne\n', 'a\n').words).toBe('missing: "b", "c", "d" and 1 line more'));
 
   it('produces a diff that includes unchanged lines', () =>
-    expect(differ('a\nb\n  c 1\n', 'b\na\nd\n').diff).toBe('  a\n  b\n- b | c 1\n+ d\n'));
+    expect(compare('a\nb\n  c 1\n', 'b\na\nd\n').diff).toBe('  a\n  b\n- b | c 1\n+ d\n'));
 
   it('ignores LIP counters but compares the number of LIPs', () => {
     const document =
       'VIP:VPORT   TOTAL    SNAT_IP  CONFLICTS  CONNS\n10.0.0.100:80   1\n        192.168.100.200      0          0\n';
-    const here = document.replace('0          0', '3          17  ');
-    expect(printedLines(here)).toEqual([
+    const actual = document.replace('0          0', '3          17  ');
+    expect(normalizeOutputLines(actual)).toEqual([
       'VIP:VPORT TOTAL SNAT_IP CONFLICTS CONNS',
       '10.0.0.100:80 1',
       '10.0.0.100:80 1 | 192.168.100.200',
     ]);
-    expect(differ(document, here.replace(':80   1', ':80   2')).same).toBe(false);
+    expect(compare(document, actual.replace(':80   1', ':80   2')).same).toBe(false);
   });
 
   it('ignores LIP port usage and link-local addresses', () =>
     expect(
-      printedLines(`inet6 fe80::a037:6eff:fe29:ab1a/64 scope link dpdk0
+      normalizeOutputLines(`inet6 fe80::a037:6eff:fe29:ab1a/64 scope link dpdk0
      valid_lft forever preferred_lft forever
 inet 192.168.100.200/32 scope global dpdk0
      valid_lft forever preferred_lft forever sa_used 4 sa_free 1032172 sa_miss 0
@@ -98,26 +102,26 @@ inet6 fe80::/64 src fe80::a037:6eff:fe29:ab1a dev dpdk0 mtu 1500 scope link
     ]));
 
   it('keeps numbers that are not counters', () =>
-    expect(printedLines('10 20 30\nRX packets 5 6\nfd 1 2')).toEqual(['10 20 30', 'RX packets 5 6', 'fd 1 2']));
+    expect(normalizeOutputLines('10 20 30\nRX packets 5 6\nfd 1 2')).toEqual(['10 20 30', 'RX packets 5 6', 'fd 1 2']));
 
   it('accepts common indentation and tabs', () =>
-    expect(printedLines('\n\n    a\n    \tb\n    c\n')).toEqual(['a', 'a | b', 'c']));
+    expect(normalizeOutputLines('\n\n    a\n    \tb\n    c\n')).toEqual(['a', 'a | b', 'c']));
 
   it('handles long output in linear time', () => {
-    const many = Array.from({ length: 20_000 }, (_, i) => `${' '.repeat(i % 50)}line ${i}`).join('\n');
-    expect(differ(many, many).same).toBe(true);
+    const longOutput = Array.from({ length: 20_000 }, (_, i) => `${' '.repeat(i % 50)}line ${i}`).join('\n');
+    expect(compare(longOutput, longOutput).same).toBe(true);
   });
 });
 
 describe('names', () => {
   it('can be swapped with each other', () =>
-    expect(renamed('dev dpdk0 via dpdk1', { dpdk0: 'dpdk1', dpdk1: 'dpdk0' })).toBe('dev dpdk1 via dpdk0'));
+    expect(substituteNames('dev dpdk0 via dpdk1', { dpdk0: 'dpdk1', dpdk1: 'dpdk0' })).toBe('dev dpdk1 via dpdk0'));
   it('match whole words only', () =>
-    expect(renamed('dpdk1.kni xdpdk1 dpdk1: dpdk10 dpdk1', { dpdk1: 'eth0' })).toBe(
+    expect(substituteNames('dpdk1.kni xdpdk1 dpdk1: dpdk10 dpdk1', { dpdk1: 'eth0' })).toBe(
       'dpdk1.kni xdpdk1 eth0: dpdk10 eth0',
     ));
   it('match literally, not as regular expressions', () =>
-    expect(renamed('1.2.3.4 1x2.3.4', { '1.2.3.4': 'a' })).toBe('a 1x2.3.4'));
+    expect(substituteNames('1.2.3.4 1x2.3.4', { '1.2.3.4': 'a' })).toBe('a 1x2.3.4'));
   it('are not confused with inherited object properties', () =>
-    expect(renamed('constructor', { dpdk0: 'x' })).toBe('constructor'));
+    expect(substituteNames('constructor', { dpdk0: 'x' })).toBe('constructor'));
 });

@@ -7,37 +7,37 @@ import type { CheckExpectation } from '../../src/model/check-summary.ts';
 import type { Lab } from '../../src/model/lab.ts';
 import { MissedObservationError, ObservationError } from '../../src/plan/hand.ts';
 import { StepContext } from '../../src/scenario/context.ts';
-import { promisesOf } from '../../src/scenario/run.ts';
-import { labOf } from './lab.ts';
+import { declareStepChecks } from '../../src/scenario/run.ts';
+import { labFromYaml } from './lab.ts';
 
-function labNamed(name: string): Lab {
-  const read = readLab(`labs/${name}/lab.yaml`);
-  if (!read.ok) throw new Error(`labs/${name} is invalid`);
-  return read.value;
+function loadBundledLab(name: string): Lab {
+  const parsed = readLab(`labs/${name}/lab.yaml`);
+  if (!parsed.ok) throw new Error(`labs/${name} is invalid`);
+  return parsed.value;
 }
 
-const names = (promises: readonly CheckExpectation[]) => promises.map((p) => `${p.id} ${p.subject}`);
+const toLabels = (expectations: readonly CheckExpectation[]) => expectations.map((p) => `${p.id} ${p.subject}`);
 
 describe('step expectations', () => {
   it.each(readdirSync('labs'))('are known for every step of %s before it runs', (name) => {
-    const lab = labNamed(name);
+    const lab = loadBundledLab(name);
     for (const step of lab.scenario) {
-      const promises = promisesOf(lab, step);
-      expect(promises.length).toBeGreaterThan(0);
-      expect(promises.every((p) => p.id !== '' && p.subject !== '' && p.expected !== '')).toBe(true);
+      const expectations = declareStepChecks(lab, step);
+      expect(expectations.length).toBeGreaterThan(0);
+      expect(expectations.every((p) => p.id !== '' && p.subject !== '' && p.expected !== '')).toBe(true);
     }
   });
 
   it('include failover for all VRRP instances, but failback only for those that preempt', () => {
-    const lab = labNamed('vrrp');
+    const lab = loadBundledLab('vrrp');
     const kills = lab.scenario.filter((s) => s.kind === 'fault' && s.fault.text === 'kill:lb1');
     expect(kills).toHaveLength(2);
     for (const step of kills) {
-      const promised = names(promisesOf(lab, step));
+      const labels = toLabels(declareStepChecks(lab, step));
       for (const { name, preempt } of lab.vrrp) {
-        expect(promised).toContain(`failover.master ${name}`);
-        expect(promised).toContain(`failover.garp ${name}`);
-        expect(promised.includes(`return.master ${name}`)).toBe(preempt);
+        expect(labels).toContain(`failover.master ${name}`);
+        expect(labels).toContain(`failover.garp ${name}`);
+        expect(labels.includes(`return.master ${name}`)).toBe(preempt);
       }
     }
   });
@@ -49,8 +49,8 @@ describe('expected client impact', () => {
   lb1: { kind: director, wan: 10.21.0.11, lan: 10.20.0.11 }
   lb2: { kind: director, wan: 10.21.0.12, lan: 10.20.0.12 }
   rs1: { kind: realserver, lan: 10.20.0.2, routes: { default: 10.20.0.1 } }`;
-  const promised = (step: string, health = '') => {
-    const lab = labOf(`lab: x
+  const expectationsFor = (step: string, health = '') => {
+    const lab = labFromYaml(`lab: x
 segments: { wan: 10.21.0.0/24, lan: 10.20.0.0/24 }
 nodes:${nodes}
 services:
@@ -60,48 +60,53 @@ vrrp:
   L: { on: lan, id: 52, advert: 2s, sync: G, priorities: { lb1: 100, lb2: 90 }, addresses: [10.20.0.1] }
 scenario: [${step}]
 `);
-    return lab.scenario.flatMap((s) => promisesOf(lab, s)).map((p) => `${p.id}: ${p.expected}`);
+    return lab.scenario.flatMap((s) => declareStepChecks(lab, s)).map((p) => `${p.id}: ${p.expected}`);
   };
 
   it('allows time to re-add real servers after healing a fault that took the service down', () => {
     const health = ', health: { http: /, interval: 2s, retry: 1, retry_delay: 500ms, timeout: 1s }';
-    expect(promised('{ fault: { inject: kill:rs1, outage: until-healed } }', health)).toContain(
+    expect(expectationsFor('{ fault: { inject: kill:rs1, outage: until-healed } }', health)).toContain(
       'heal.outage: outage at most 5.50 s (real servers are added again: 5.50 s), margin 1.00 s',
     );
-    expect(promised('{ fault: { inject: kill:rs1, outage: until-healed } }').at(-1)).toContain('takes nothing away');
+    expect(expectationsFor('{ fault: { inject: kill:rs1, outage: until-healed } }').at(-1)).toContain(
+      'takes nothing away',
+    );
   });
   it('allows time for a backup to take over after links are cut', () => {
-    const [cut] = promised('{ cut: { service: web, node: lb1, links: [lan], expect: responds } }');
+    const [cut] = expectationsFor('{ cut: { service: web, node: lb1, links: [lan], expect: responds } }');
     expect(cut).toContain('are answered within 6.65 s');
   });
   it('expects no failover from a muted director if backups still hear another instance of its sync group', () => {
-    const muted = (where: string) =>
-      promised(`{ fault: { inject: 'mute:lb1${where}', outage: until-healed } }`).filter((p) =>
+    const failoverExpectations = (segmentSuffix: string) =>
+      expectationsFor(`{ fault: { inject: 'mute:lb1${segmentSuffix}', outage: until-healed } }`).filter((p) =>
         p.startsWith('failover.'),
       );
-    expect(muted('@wan')).toEqual([]);
-    expect(muted('')).toHaveLength(4);
+    expect(failoverExpectations('@wan')).toEqual([]);
+    expect(failoverExpectations('')).toHaveLength(4);
   });
 });
 
 describe('part of a step', () => {
-  const promise = (id: string): CheckExpectation => ({ id, subject: 'web', expected: `${id} holds` });
-  const both = [promise('first'), promise('second')];
+  const expectation = (id: string): CheckExpectation => ({ id, subject: 'web', expected: `${id} holds` });
+  const both = [expectation('first'), expectation('second')];
 
   /** Runs a part that reports the given checks and then calls `finish`, which may throw. */
-  async function part(tells: readonly string[], ends: () => void = () => undefined): Promise<readonly CheckResult[]> {
-    const wire = { newest: 0, forget: () => undefined };
-    const bed = { lab: { vrrp: [] }, wire, running: { name: 'lab' } } as unknown as Testbed;
+  async function runPart(
+    reportedIds: readonly string[],
+    finish: () => void = () => undefined,
+  ): Promise<readonly CheckResult[]> {
+    const capture = { newest: 0, forget: () => undefined };
+    const testbed = { lab: { vrrp: [] }, wire: capture, running: { name: 'lab' } } as unknown as Testbed;
     const results: CheckResult[] = [];
     const context = new StepContext(
-      bed,
+      testbed,
       () => undefined,
       { title: 'a step', slug: 'slug', bootDeadline: 0, timed: false },
       results,
     );
     await context.part(both, async () => {
-      for (const id of tells) context.report(promise(id), 'passed', 'so it is');
-      ends();
+      for (const id of reportedIds) context.report(expectation(id), 'passed', 'so it is');
+      finish();
     });
     return results;
   }
@@ -109,36 +114,36 @@ describe('part of a step', () => {
   const verdicts = (results: readonly CheckResult[]) => results.map((r) => `${r.id} ${r.verdict}: ${r.actual}`);
 
   it('reports a result for every declared expectation', async () => {
-    expect(verdicts(await part(['first', 'second']))).toEqual(['first passed: so it is', 'second passed: so it is']);
+    expect(verdicts(await runPart(['first', 'second']))).toEqual(['first passed: so it is', 'second passed: so it is']);
   });
   it('marks the remaining checks inconclusive, with the reason, if it cannot continue', async () => {
-    const stopped = await part(['first'], () => {
+    const stopped = await runPart(['first'], () => {
       throw new ObservationError('the node is gone');
     });
     expect(verdicts(stopped)).toEqual(['first passed: so it is', 'second inconclusive: the node is gone']);
     expect(stopped[1]?.stalled).toBeUndefined();
-    const late = await part(['first'], () => {
+    const late = await runPart(['first'], () => {
       throw new MissedObservationError('asking took too long');
     });
     expect(late[1]).toMatchObject({ verdict: 'inconclusive', stalled: true });
   });
   it('throws on an undeclared, duplicate or missing result', async () => {
-    await expect(part(['first', 'third'])).rejects.toThrow('third of web was not announced by "a step"');
-    await expect(part(['first', 'first'])).rejects.toThrow('first of web was not announced');
-    await expect(part(['first'])).rejects.toThrow('second of web was announced by "a step" and has no result');
+    await expect(runPart(['first', 'third'])).rejects.toThrow('third of web was not announced by "a step"');
+    await expect(runPart(['first', 'first'])).rejects.toThrow('first of web was not announced');
+    await expect(runPart(['first'])).rejects.toThrow('second of web was announced by "a step" and has no result');
   });
 });
 
 describe('packet retention across steps and repetitions', () => {
   it('discards packets older than the slowest election, but keeps at least ten seconds', () => {
-    const forgot: number[] = [];
-    const wire = { newest: 100e6, forget: (before: number) => void forgot.push(before / 1e6) };
+    const cutoffsSeconds: number[] = [];
+    const capture = { newest: 100e6, forget: (beforeUs: number) => void cutoffsSeconds.push(beforeUs / 1e6) };
     const options = { title: 'a step', slug: 'slug', bootDeadline: 0, timed: false };
-    const of = (vrrp: readonly object[]) =>
-      new StepContext({ lab: { vrrp }, wire } as unknown as Testbed, () => undefined, options, []);
-    of([]).again();
-    const slow = { version: 2, advert: 20_000, members: [{ node: 'lb1', priority: 256 }] };
-    of([slow]);
-    expect(forgot).toEqual([90, 90, 39]);
+    const createContext = (vrrp: readonly object[]) =>
+      new StepContext({ lab: { vrrp }, wire: capture } as unknown as Testbed, () => undefined, options, []);
+    createContext([]).again();
+    const slowInstance = { version: 2, advert: 20_000, members: [{ node: 'lb1', priority: 256 }] };
+    createContext([slowInstance]);
+    expect(cutoffsSeconds).toEqual([90, 90, 39]);
   });
 });

@@ -6,40 +6,40 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { parseRequests } from '../../src/checks/requests.ts';
 import {
-  joinTable,
-  parseReals,
-  parseTable,
+  mergeTableDetails,
+  parseCounterColumns,
+  parseIpvsadmTable,
+  parseRealServerRows,
+  parseThresholdColumns,
   parseTimeouts,
-  readCounters,
-  readLimits,
 } from '../../src/drivers/ipvsadm.ts';
 import { packLab, unpackLab } from '../../src/engine/labels.ts';
-import { frames } from '../../src/engine/streams.ts';
+import { splitLogFrames } from '../../src/engine/streams.ts';
 import { parseFault } from '../../src/faults/parse.ts';
-import { readSource } from '../../src/lab/source.ts';
-import { contains, networkOf, parseAddress, parseSubnet } from '../../src/net/cidr.ts';
+import { parseLabSource } from '../../src/lab/source.ts';
+import { parseAddress, parseSubnet, subnetContains, toNetwork } from '../../src/net/cidr.ts';
 import { parseDuration } from '../../src/net/duration.ts';
 import type { Packet } from '../../src/net/packet.ts';
 import { parsePacket } from '../../src/net/parse-packet.ts';
 import { PcapReader } from '../../src/net/pcap.ts';
 import { ObservationError } from '../../src/plan/hand.ts';
-import { parseSample } from '../../src/scenario/outage.ts';
-import { hostile } from './hostile.ts';
+import { parseProbeSample } from '../../src/scenario/outage.ts';
+import { hostileText } from './hostile.ts';
 import { fnatLab } from './lab.ts';
 
-const bytes = (maxLength: number) => fc.uint8Array({ maxLength }).map((b) => Buffer.from(b));
+const arbitraryBytes = (maxLength: number) => fc.uint8Array({ maxLength }).map((b) => Buffer.from(b));
 
 /** Generates text that mixes known tokens with arbitrary ones. */
-function mixed(words: readonly string[], between: string): fc.Arbitrary<string> {
+function arbitraryText(tokens: readonly string[], separator: string): fc.Arbitrary<string> {
   return fc
-    .array(fc.oneof({ weight: 4, arbitrary: fc.constantFrom(...words) }, fc.nat().map(String), hostile), {
+    .array(fc.oneof({ weight: 4, arbitrary: fc.constantFrom(...tokens) }, fc.nat().map(String), hostileText), {
       maxLength: 30,
     })
-    .map((parts) => parts.join(between));
+    .map((parts) => parts.join(separator));
 }
 
 /** Generates copies of an example with some bytes changed, possibly truncated. */
-function altered(example: Buffer): fc.Arbitrary<Buffer> {
+function arbitraryMutation(example: Buffer): fc.Arbitrary<Buffer> {
   return fc
     .record({
       changes: fc.array(fc.tuple(fc.nat(example.length - 1), fc.integer({ min: 0, max: 255 })), { maxLength: 6 }),
@@ -47,7 +47,7 @@ function altered(example: Buffer): fc.Arbitrary<Buffer> {
     })
     .map(({ changes, length }) => {
       const copy = Buffer.from(example);
-      for (const [at, value] of changes) copy[at] = value;
+      for (const [offset, value] of changes) copy[offset] = value;
       return copy.subarray(0, length);
     });
 }
@@ -69,106 +69,109 @@ const FRAMES = [
 ].map(hex);
 
 /** Asserts the invariants that hold for every parsed packet. */
-function isSound(p: Packet): void {
+function expectWellFormed(packet: Packet): void {
   const addresses = [
-    ...('src' in p ? [p.src, p.dst] : []),
-    ...('outer' in p && p.outer ? [p.outer.src, p.outer.dst] : []),
-    ...(p.kind === 'arp' ? [p.sender, p.target] : []),
-    ...(p.kind === 'neighbour' ? [p.target] : []),
-    ...(p.kind === 'vrrp' ? p.addresses : []),
+    ...('src' in packet ? [packet.src, packet.dst] : []),
+    ...('outer' in packet && packet.outer ? [packet.outer.src, packet.outer.dst] : []),
+    ...(packet.kind === 'arp' ? [packet.sender, packet.target] : []),
+    ...(packet.kind === 'neighbour' ? [packet.target] : []),
+    ...(packet.kind === 'vrrp' ? packet.addresses : []),
   ];
   for (const address of addresses) expect([address, parseAddress(address)?.text]).toEqual([address, address]);
-  const macs = [p.srcMac, p.dstMac, ...(p.kind === 'arp' ? [p.senderMac] : [])];
+  const macs = [packet.srcMac, packet.dstMac, ...(packet.kind === 'arp' ? [packet.senderMac] : [])];
   for (const mac of macs)
-    expect(mac).toMatch(p.kind === 'other' ? /^$|^(..:){5}..$/ : /^([0-9a-f]{2}:){5}[0-9a-f]{2}$/);
-  const numbers = Object.values(p).filter((v) => typeof v === 'number');
+    expect(mac).toMatch(packet.kind === 'other' ? /^$|^(..:){5}..$/ : /^([0-9a-f]{2}:){5}[0-9a-f]{2}$/);
+  const numbers = Object.values(packet).filter((v) => typeof v === 'number');
   expect(numbers.every((n) => Number.isSafeInteger(n) && n >= 0)).toBe(true);
 }
 
 describe('frame parser', () => {
-  const frame = fc.oneof(bytes(120), ...FRAMES.map(altered));
+  const frame = fc.oneof(arbitraryBytes(120), ...FRAMES.map(arbitraryMutation));
   it('returns a well-formed packet or "other" for any bytes', () => {
-    fc.assert(fc.property(frame, (b) => isSound(parsePacket({ at: 1, bytes: b }, 'lan'))));
+    fc.assert(fc.property(frame, (b) => expectWellFormed(parsePacket({ at: 1, bytes: b }, 'lan'))));
   });
   it('recognizes every intact frame', () => {
     for (const b of FRAMES) expect(parsePacket({ at: 1, bytes: b }, 'lan').kind, b.toString('hex')).not.toBe('other');
   });
   it('classifies excessively nested headers as "other"', () => {
-    const deep = Buffer.concat([hex(ETH), ...Array<Buffer>(60_000).fill(hex('81000001'))]);
-    expect(parsePacket({ at: 1, bytes: deep }, 'lan').kind).toBe('other');
+    const nested = Buffer.concat([hex(ETH), ...Array<Buffer>(60_000).fill(hex('81000001'))]);
+    expect(parsePacket({ at: 1, bytes: nested }, 'lan').kind).toBe('other');
   });
 });
 
 describe('pcap parser', () => {
-  const head = hex('d4c3b2a1 0200 0400 00000000 00000000 00000400 01000000');
+  const fileHeader = hex('d4c3b2a1 0200 0400 00000000 00000000 00000400 01000000');
   const record = (size: number) => {
-    const h = Buffer.alloc(16 + size);
-    h.writeUInt32LE(7, 0);
-    h.writeUInt32LE(size, 8);
-    h.writeUInt32LE(size, 12);
-    return h;
+    const buffer = Buffer.alloc(16 + size);
+    buffer.writeUInt32LE(7, 0);
+    buffer.writeUInt32LE(size, 8);
+    buffer.writeUInt32LE(size, 12);
+    return buffer;
   };
-  const stream = fc.oneof(bytes(200), altered(Buffer.concat([head, record(60), record(0), record(20)])));
+  const stream = fc.oneof(
+    arbitraryBytes(200),
+    arbitraryMutation(Buffer.concat([fileHeader, record(60), record(0), record(20)])),
+  );
   it('returns frames or rejects the stream, for any bytes and chunk size', () => {
     fc.assert(
-      fc.property(stream, fc.integer({ min: 1, max: 80 }), (b, piece) => {
+      fc.property(stream, fc.integer({ min: 1, max: 80 }), (b, chunkSize) => {
         const reader = new PcapReader();
-        let taken = 0;
-        for (let at = 0; at < b.length; at += piece) {
+        let frameBytes = 0;
+        for (let offset = 0; offset < b.length; offset += chunkSize) {
           try {
-            for (const f of reader.push(b.subarray(at, at + piece))) taken += f.bytes.length;
+            for (const f of reader.push(b.subarray(offset, offset + chunkSize))) frameBytes += f.bytes.length;
           } catch (error) {
             expect((error as Error).message).toMatch(/no pcap stream|link type/);
             return;
           }
         }
-        expect(taken).toBeLessThanOrEqual(b.length);
+        expect(frameBytes).toBeLessThanOrEqual(b.length);
       }),
     );
   });
   it('immediately rejects a frame that claims to be gigabytes long', () => {
-    const long = record(0);
-    long.writeUInt32LE(0xf0000000, 8);
-    expect(() => new PcapReader().push(Buffer.concat([head, long]))).toThrow(/no pcap stream/);
+    const oversized = record(0);
+    oversized.writeUInt32LE(0xf0000000, 8);
+    expect(() => new PcapReader().push(Buffer.concat([fileHeader, oversized]))).toThrow(/no pcap stream/);
   });
 });
 
 describe('address parser', () => {
   const parts = ['1', '255', '256', '0', '.', ':', '::', 'ffff', '/', '24', '128', '%', 'x', ' ', '10.0.0.1', 'fd00::'];
-  const text = fc.oneof(hostile, mixed(parts, ''), fc.ipV4(), fc.ipV6());
+  const text = fc.oneof(hostileText, arbitraryText(parts, ''), fc.ipV4(), fc.ipV6());
   it('accepts what isIP accepts, except zone IDs, and normalizes it', () => {
     fc.assert(
-      fc.property(text, (t) => {
-        const a = parseAddress(t);
-        expect(a === undefined).toBe(isIP(t) === 0 || t.includes('%'));
-        if (a) expect([a.family, parseAddress(a.text)]).toEqual([isIP(a.text), a]);
+      fc.property(text, (input) => {
+        const address = parseAddress(input);
+        expect(address === undefined).toBe(isIP(input) === 0 || input.includes('%'));
+        if (address) expect([address.family, parseAddress(address.text)]).toEqual([isIP(address.text), address]);
       }),
     );
   });
   it('parses an address and prefix into a subnet that contains the address', () => {
     fc.assert(
-      fc.property(text, fc.oneof(fc.nat(200).map(String), hostile), (t, prefix) => {
-        const subnet = parseSubnet(`${t}/${prefix}`);
+      fc.property(text, fc.oneof(fc.nat(200).map(String), hostileText), (input, prefix) => {
+        const subnet = parseSubnet(`${input}/${prefix}`);
         if (!subnet) return;
         expect(subnet.prefix).toBeLessThanOrEqual(subnet.address.family === 4 ? 32 : 128);
-        expect(contains(networkOf(subnet), subnet.address)).toBe(true);
+        expect(subnetContains(toNetwork(subnet), subnet.address)).toBe(true);
       }),
     );
   });
 });
 
 it('a parsed duration is a non-negative integer number of milliseconds', () => {
-  const text = fc.oneof(hostile, mixed(['1', '9'.repeat(400), '.', 'ms', 's', 'm', '-', 'e', '0'], ''));
+  const text = fc.oneof(hostileText, arbitraryText(['1', '9'.repeat(400), '.', 'ms', 's', 'm', '-', 'e', '0'], ''));
   fc.assert(
-    fc.property(text, (t) => {
-      const ms = parseDuration(t);
-      if (ms !== undefined) expect([t, Number.isSafeInteger(ms) && ms >= 0]).toEqual([t, true]);
+    fc.property(text, (input) => {
+      const ms = parseDuration(input);
+      if (ms !== undefined) expect([input, Number.isSafeInteger(ms) && ms >= 0]).toEqual([input, true]);
     }),
   );
 });
 
 describe('ipvsadm output parser', () => {
-  const words = [
+  const tokens = [
     'TCP',
     'UDP',
     'FWM',
@@ -181,7 +184,7 @@ describe('ipvsadm output parser', () => {
     '100',
     '0',
   ];
-  const more = [
+  const moreTokens = [
     'persistent',
     'mask',
     '255.255.255.0',
@@ -192,14 +195,14 @@ describe('ipvsadm output parser', () => {
     '  ',
     'Timeout (tcp tcpfin udp): 1 2 3',
   ];
-  const output = mixed([...words, ...more], ' ');
+  const output = arbitraryText([...tokens, ...moreTokens], ' ');
   it('returns a table with valid integers or throws an observation error', () => {
     fc.assert(
-      fc.property(output, output, (t, lists) => {
+      fc.property(output, output, (input, lists) => {
         try {
-          const table = joinTable(parseTable(t), [
-            parseReals(lists, (w) => ({ stats: readCounters(w) })),
-            parseReals(lists, readLimits),
+          const table = mergeTableDetails(parseIpvsadmTable(input), [
+            parseRealServerRows(lists, (w) => ({ stats: parseCounterColumns(w) })),
+            parseRealServerRows(lists, parseThresholdColumns),
           ]);
           const numbers: number[] = [];
           JSON.stringify(table, (_, v: unknown) => {
@@ -210,12 +213,12 @@ describe('ipvsadm output parser', () => {
         } catch (error) {
           expect(error).toBeInstanceOf(ObservationError);
         }
-        parseTimeouts(t);
+        parseTimeouts(input);
       }),
     );
   });
   it('handles a very long line quickly', () => {
-    const table = parseTable(`TCP 10.0.0.1:80 rr ${'x '.repeat(200_000)}\n`);
+    const table = parseIpvsadmTable(`TCP 10.0.0.1:80 rr ${'x '.repeat(200_000)}\n`);
     expect(table.services[0]?.flags).toHaveLength(200_000);
   });
 });
@@ -232,27 +235,29 @@ describe('client output parser', () => {
     answer: '{"server":"rs1"}',
   };
   /** Generates objects with missing or wrongly typed fields. */
-  const wrong = (right: object) =>
+  const arbitraryMalformed = (valid: object) =>
     fc
-      .record(Object.fromEntries(Object.entries(right).map(([k, v]) => [k, fc.oneof(fc.constant(v), fc.jsonValue())])))
+      .record(Object.fromEntries(Object.entries(valid).map(([k, v]) => [k, fc.oneof(fc.constant(v), fc.jsonValue())])))
       .chain((o) => fc.subarray(Object.keys(o)).map((keys) => Object.fromEntries(keys.map((k) => [k, o[k]]))));
-  const line = (right: object) =>
+  const arbitraryLine = (valid: object) =>
     fc.oneof(
-      wrong(right).map((o) => JSON.stringify(o)),
+      arbitraryMalformed(valid).map((o) => JSON.stringify(o)),
       fc.json(),
-      hostile,
-      fc.constant(JSON.stringify(right)),
+      hostileText,
+      fc.constant(JSON.stringify(valid)),
     );
 
   it('returns a valid probe sample or nothing', () => {
-    expect(parseSample(JSON.stringify(sample))).toEqual(sample);
+    expect(parseProbeSample(JSON.stringify(sample))).toEqual(sample);
     fc.assert(
-      fc.property(line(sample), (t) => {
-        const s = parseSample(t);
-        if (s === undefined) return;
-        expect(['new', 'held', 'stream', 'again']).toContain(s.kind);
-        expect([s.n, s.at, s.end, s.lag].every(Number.isFinite) && typeof s.ok === 'boolean').toBe(true);
-        for (const text of [s.why, s.server]) expect(['undefined', 'string']).toContain(typeof text);
+      fc.property(arbitraryLine(sample), (input) => {
+        const parsed = parseProbeSample(input);
+        if (parsed === undefined) return;
+        expect(['new', 'held', 'stream', 'again']).toContain(parsed.kind);
+        expect(
+          [parsed.n, parsed.at, parsed.end, parsed.lag].every(Number.isFinite) && typeof parsed.ok === 'boolean',
+        ).toBe(true);
+        for (const text of [parsed.why, parsed.server]) expect(['undefined', 'string']).toContain(typeof text);
       }),
     );
   });
@@ -262,10 +267,12 @@ describe('client output parser', () => {
       { ...reported, server: 'rs1', seenClient: '', asked: '', namedClient: '' },
     ]);
     fc.assert(
-      fc.property(fc.array(line(request), { maxLength: 4 }), (lines) => {
-        for (const r of parseRequests(lines.join('\n'))) {
-          expect([r.status, r.port, r.ms, r.bytes, r.unsent].every(Number.isFinite)).toBe(true);
-          for (const text of [r.source, r.server, r.seenClient, r.asked, r.namedClient])
+      fc.property(fc.array(arbitraryLine(request), { maxLength: 4 }), (lines) => {
+        for (const parsed of parseRequests(lines.join('\n'))) {
+          expect([parsed.status, parsed.port, parsed.ms, parsed.bytes, parsed.unsent].every(Number.isFinite)).toBe(
+            true,
+          );
+          for (const text of [parsed.source, parsed.server, parsed.seenClient, parsed.asked, parsed.namedClient])
             expect(typeof text).toBe('string');
         }
       }),
@@ -274,7 +281,7 @@ describe('client output parser', () => {
 });
 
 it('the fault parser returns a valid fault or an error message', () => {
-  const words = [
+  const tokens = [
     'kill',
     'loss',
     'cut',
@@ -294,8 +301,8 @@ it('the fault parser returns a valid fault or an error message', () => {
   ];
   const lab = fnatLab();
   fc.assert(
-    fc.property(fc.oneof(hostile, mixed(words, '')), (t) => {
-      const fault = parseFault(t, lab);
+    fc.property(fc.oneof(hostileText, arbitraryText(tokens, '')), (input) => {
+      const fault = parseFault(input, lab);
       if (fault.ok) expect(lab.nodes.map((n) => n.name)).toContain(fault.value.node);
       else expect(fault.error).not.toBe('');
     }),
@@ -303,7 +310,7 @@ it('the fault parser returns a valid fault or an error message', () => {
 });
 
 it('the lab file parser returns a source, or diagnostics located within the file', () => {
-  const words = [
+  const tokens = [
     'lab:',
     'nodes:',
     '- ',
@@ -329,23 +336,25 @@ it('the lab file parser returns a source, or diagnostics located within the file
     '"',
   ];
   const file = fc.oneof(
-    mixed(words, ' ').map((t) => Buffer.from(t)),
-    bytes(100),
-    hostile.map((t) => Buffer.from(t)),
+    arbitraryText(tokens, ' ').map((input) => Buffer.from(input)),
+    arbitraryBytes(100),
+    hostileText.map((input) => Buffer.from(input)),
   );
   fc.assert(
     fc.property(file, (b) => {
-      const source = readSource('lab.yaml', b);
+      const source = parseLabSource('lab.yaml', b);
       if (source.ok) {
         expect(source.value.at(['nodes', 'x'], 'm').message).toBe('m');
         return;
       }
       expect(source.error.length).toBeGreaterThan(0);
       const lines = b.toString().split('\n').length;
-      for (const { message, place } of source.error) {
+      for (const { message, place: location } of source.error) {
         expect(message).not.toBe('');
-        if (place)
-          expect(place.line >= 1 && place.line <= lines + 1 && place.column >= 1 && place.length >= 1).toBe(true);
+        if (location)
+          expect(location.line >= 1 && location.line <= lines + 1 && location.column >= 1 && location.length >= 1).toBe(
+            true,
+          );
       }
     }),
   );
@@ -355,12 +364,12 @@ describe('lab stored in a container label', () => {
   it('survives a round trip', () => expect(unpackLab(packLab(fnatLab()))).toEqual(fnatLab()));
   it('is rejected if malformed', () => {
     const packed = fc.oneof(
-      hostile,
-      bytes(50).map((b) => b.toString('base64')),
+      hostileText,
+      arbitraryBytes(50).map((b) => b.toString('base64')),
       fc.jsonValue().map((v) => packLab(v as never)),
       fc
         .subarray(Object.entries(fnatLab()), { maxLength: 7 })
-        .map((some) => packLab(Object.fromEntries(some) as never)),
+        .map((entries) => packLab(Object.fromEntries(entries) as never)),
     );
     fc.assert(
       fc.property(packed, (text) => {
@@ -376,13 +385,13 @@ describe('lab stored in a container label', () => {
 
 it('the engine log parser never returns more bytes than it was given', () => {
   const log = fc.oneof(
-    bytes(100),
-    altered(Buffer.concat([hex('0100000000000003'), Buffer.from('abc'), hex('02000000000000ff')])),
+    arbitraryBytes(100),
+    arbitraryMutation(Buffer.concat([hex('0100000000000003'), Buffer.from('abc'), hex('02000000000000ff')])),
   );
   fc.assert(
     fc.property(log, (b) => {
-      const all = frames(b);
-      expect(Buffer.concat(all).length + 8 * all.length).toBeLessThanOrEqual(b.length + 8);
+      const payloads = splitLogFrames(b);
+      expect(Buffer.concat(payloads).length + 8 * payloads.length).toBeLessThanOrEqual(b.length + 8);
     }),
   );
 });

@@ -1,12 +1,12 @@
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { dockerEngine } from '../../src/engine/docker.ts';
+import { createDockerEngine } from '../../src/engine/docker.ts';
 import type { Engine } from '../../src/engine/engine.ts';
-import { refusal } from '../../src/engine/refusal.ts';
+import { toEngineError } from '../../src/engine/refusal.ts';
 import { LABEL } from '../../src/model/docker-labels.ts';
 
-const ID = 'abcdef0123456789';
+const CONTAINER_ID = 'abcdef0123456789';
 const rs1 = { lab: 'mine', node: 'rs1' };
 const fabric = { lab: 'mine', node: undefined };
 
@@ -14,31 +14,31 @@ describe('engine error messages', () => {
   it.each([
     [
       404,
-      `(HTTP code 404) no such container - No such container: ${ID}`,
+      `(HTTP code 404) no such container - No such container: ${CONTAINER_ID}`,
       rs1,
       'node "rs1" of lab "mine" is gone: its container was removed',
     ],
     [
       404,
-      `(HTTP code 404) no such exec instance - No such exec instance: ${ID}`,
+      `(HTTP code 404) no such exec instance - No such exec instance: ${CONTAINER_ID}`,
       rs1,
       'node "rs1" of lab "mine" is gone: its container was removed',
     ],
     [
       404,
-      `(HTTP code 404) no such container - no container with name or ID "${ID}" found: no such container`,
+      `(HTTP code 404) no such container - no container with name or ID "${CONTAINER_ID}" found: no such container`,
       rs1,
       'node "rs1" of lab "mine" is gone: its container was removed',
     ],
     [
       404,
-      `(HTTP code 404) no such container - No such container: ${ID}`,
+      `(HTTP code 404) no such container - No such container: ${CONTAINER_ID}`,
       fabric,
       'the fabric of lab "mine" is gone, and the lab’s wires with it: its container was removed',
     ],
     [
       409,
-      `(HTTP code 409) container stopped/paused - container ${ID} is not running`,
+      `(HTTP code 409) container stopped/paused - container ${CONTAINER_ID} is not running`,
       rs1,
       'node "rs1" of lab "mine" is not running: its container has ended',
     ],
@@ -56,13 +56,13 @@ describe('engine error messages', () => {
     ],
     [
       409,
-      `(HTTP code 409) container stopped/paused - Container ${ID} is paused, unpause the container before exec`,
+      `(HTTP code 409) container stopped/paused - Container ${CONTAINER_ID} is paused, unpause the container before exec`,
       rs1,
       'node "rs1" of lab "mine" is paused',
     ],
     [
       409,
-      `(HTTP code 409) conflict - removal of container ${ID} is already in progress`,
+      `(HTTP code 409) conflict - removal of container ${CONTAINER_ID} is already in progress`,
       rs1,
       'node "rs1" of lab "mine" is being removed',
     ],
@@ -98,36 +98,36 @@ describe('engine error messages', () => {
       'the container engine refuses, with status 404: No such image: x',
     ],
   ] as const)('%i %s', (status, text, owner, expected) => {
-    const error = refusal(status, text, owner);
+    const error = toEngineError(status, text, owner);
     expect(error.message).toBe(expected);
     expect(error.status).toBe(status);
-    if (owner) expect(`${error.message} ${error.hint}`).not.toContain(ID);
+    if (owner) expect(`${error.message} ${error.hint}`).not.toContain(CONTAINER_ID);
   });
 });
 
 /** Uses a fake engine that lists one node and rejects every other request. */
 describe('failed engine calls', () => {
-  let answer: readonly [number, string] = [404, ''];
+  let errorResponse: readonly [number, string] = [404, ''];
   let engine: Engine;
   const server = createServer((request, response) => {
-    const list = request.url?.includes('/containers/json');
-    response.writeHead(list ? 200 : answer[0], { 'content-type': 'application/json' });
+    const isListRequest = request.url?.includes('/containers/json');
+    response.writeHead(isListRequest ? 200 : errorResponse[0], { 'content-type': 'application/json' });
     const node = {
-      Id: ID,
+      Id: CONTAINER_ID,
       Names: ['/lvslab.mine.rs1'],
       State: 'running',
       Created: 0,
       Labels: { [LABEL.lab]: 'mine', [LABEL.node]: 'rs1' },
     };
-    response.end(list ? JSON.stringify([node]) : answer[1]);
+    response.end(isListRequest ? JSON.stringify([node]) : errorResponse[1]);
   });
   beforeAll(async () => {
     await new Promise<void>((done) => server.listen(0, '127.0.0.1', done));
-    const before = process.env['DOCKER_HOST'];
+    const originalHost = process.env['DOCKER_HOST'];
     process.env['DOCKER_HOST'] = `tcp://127.0.0.1:${(server.address() as AddressInfo).port}`;
-    engine = dockerEngine();
-    if (before === undefined) delete process.env['DOCKER_HOST'];
-    else process.env['DOCKER_HOST'] = before;
+    engine = createDockerEngine();
+    if (originalHost === undefined) delete process.env['DOCKER_HOST'];
+    else process.env['DOCKER_HOST'] = originalHost;
     await engine.list(LABEL.lab);
   });
   afterAll(() => {
@@ -136,27 +136,31 @@ describe('failed engine calls', () => {
   });
 
   const calls: readonly (readonly [string, (engine: Engine) => Promise<unknown>])[] = [
-    ['start', (e) => e.start(ID)],
-    ['pause', (e) => e.pause(ID)],
-    ['unpause', (e) => e.unpause(ID)],
-    ['runs', (e) => e.runs(ID)],
-    ['memory', (e) => e.memory(ID)],
-    ['limitCpu', (e) => e.limitCpu(ID, 0.1)],
-    ['exec', (e) => e.exec(ID, ['true'])],
-    ['execStream', (e) => e.execStream(ID, ['true'])],
-    ['logs', (e) => e.logs(ID, { follow: false, timestamps: false })],
-    ['logs with follow', (e) => e.logs(ID, { follow: true, timestamps: false })],
+    ['start', (e) => e.start(CONTAINER_ID)],
+    ['pause', (e) => e.pause(CONTAINER_ID)],
+    ['unpause', (e) => e.unpause(CONTAINER_ID)],
+    ['runs', (e) => e.runs(CONTAINER_ID)],
+    ['memory', (e) => e.memory(CONTAINER_ID)],
+    ['limitCpu', (e) => e.limitCpu(CONTAINER_ID, 0.1)],
+    ['exec', (e) => e.exec(CONTAINER_ID, ['true'])],
+    ['execStream', (e) => e.execStream(CONTAINER_ID, ['true'])],
+    ['logs', (e) => e.logs(CONTAINER_ID, { follow: false, timestamps: false })],
+    ['logs with follow', (e) => e.logs(CONTAINER_ID, { follow: true, timestamps: false })],
   ];
-  it.each(calls)('%s names the node, not its container', async (_what, call) => {
+  it.each(calls)('%s names the node, not its container', async (_label, call) => {
     for (const [status, text, expected] of [
-      [404, JSON.stringify({ message: `No such container: ${ID}` }), /^node "rs1" of lab "mine" is gone/],
-      [409, JSON.stringify({ message: `Container ${ID} is not running` }), /^node "rs1" of lab "mine" is not running/],
+      [404, JSON.stringify({ message: `No such container: ${CONTAINER_ID}` }), /^node "rs1" of lab "mine" is gone/],
+      [
+        409,
+        JSON.stringify({ message: `Container ${CONTAINER_ID} is not running` }),
+        /^node "rs1" of lab "mine" is not running/,
+      ],
       [500, '', /node "rs1" of lab "mine" needs, with status 500: \S/],
     ] as const) {
-      answer = [status, text];
+      errorResponse = [status, text];
       const error = (await call(engine).catch((e: unknown) => e)) as Error;
       expect(error.message).toMatch(expected);
-      expect(error.message).not.toContain(ID);
+      expect(error.message).not.toContain(CONTAINER_ID);
     }
   });
 });

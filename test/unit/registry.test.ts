@@ -4,15 +4,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Engine } from '../../src/engine/engine.ts';
-import { BASE_TAG, type Image, imageTag, NODE } from '../../src/engine/images.ts';
-import { isCurrent } from '../../src/engine/outdated-images.ts';
+import { BASE_TAG, getImageTag, type Image, NODE_IMAGE } from '../../src/engine/images.ts';
+import { isCurrentImage } from '../../src/engine/outdated-images.ts';
 import { ensureImages } from '../../src/engine/ready-images.ts';
-import { pullImage, registryNamed } from '../../src/engine/registry.ts';
-import { credentialsFor } from '../../src/engine/registry-login.ts';
+import { pullImage, resolveRegistry } from '../../src/engine/registry.ts';
+import { getRegistryCredentials } from '../../src/engine/registry-login.ts';
 import { LABEL } from '../../src/model/docker-labels.ts';
 
-const TAG = imageTag(NODE);
-const [DIGEST, OTHER] = ['a', 'b'].map((c) => `sha256:${c.repeat(64)}`) as [string, string];
+const TAG = getImageTag(NODE_IMAGE);
+const [DIGEST, OTHER_DIGEST] = ['a', 'b'].map((c) => `sha256:${c.repeat(64)}`) as [string, string];
 const REGISTRY = 'registry.example.org/lab';
 const BY_DIGEST = `${REGISTRY}/lvslab/node@${DIGEST}`;
 
@@ -27,111 +27,124 @@ afterEach(() => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-const records = (digest: string) =>
+const recordDigest = (digest: string) =>
   writeFileSync(join(folder, 'pushed.json'), JSON.stringify({ [`${TAG}-amd64`]: digest }));
 
 /**
  * Fakes an engine with only the base image, and a registry whose node image has the given digest, label and
  * architecture.
  */
-function engineWith(given: { held?: string; label?: string; arch?: string } = {}): { engine: Engine; done: string[] } {
-  const there = new Set([BASE_TAG]);
-  const done: string[] = [];
-  const does = (what: string) => async () => void done.push(what);
+function createFakeEngine(remoteImage: { held?: string; label?: string; arch?: string } = {}): {
+  engine: Engine;
+  done: string[];
+} {
+  const localTags = new Set([BASE_TAG]);
+  const calls: string[] = [];
+  const recordCall = (call: string) => async () => void calls.push(call);
   const engine = {
     info: async () => ({ arch: 'amd64' }),
-    hasImage: async (tag: string) => there.has(tag),
-    image: async () => ({ arch: given.arch ?? 'amd64', labels: given.label ? { [LABEL.digest]: given.label } : {} }),
+    hasImage: async (tag: string) => localTags.has(tag),
+    image: async () => ({
+      arch: remoteImage.arch ?? 'amd64',
+      labels: remoteImage.label ? { [LABEL.digest]: remoteImage.label } : {},
+    }),
     runOnce: async () => ({ code: 0, stdout: '7.2um1 (proven)\n', stderr: '' }),
     store: {
-      held: async () => given.held,
-      pull: async (reference: string) => void done.push(`pull ${reference}`),
+      held: async () => remoteImage.held,
+      pull: async (reference: string) => void calls.push(`pull ${reference}`),
       tag: async (_: string, tag: string) => {
-        done.push(`tag ${tag}`);
-        there.add(tag);
+        calls.push(`tag ${tag}`);
+        localTags.add(tag);
       },
-      remove: async (reference: string) => done.push(`remove ${reference}`) > 0,
+      remove: async (reference: string) => calls.push(`remove ${reference}`) > 0,
       list: async () => [],
       build: async (context: { destroy(): void }, { tag, labels }: { tag: string; labels: Record<string, string> }) => {
         context.destroy();
-        there.add(tag);
-        await does(`build ${tag}${labels[LABEL.uml] ? ` ${labels[LABEL.uml]}` : ''}`)();
+        localTags.add(tag);
+        await recordCall(`build ${tag}${labels[LABEL.uml] ? ` ${labels[LABEL.uml]}` : ''}`)();
       },
     },
   };
-  return { engine: engine as unknown as Engine, done };
+  return { engine: engine as unknown as Engine, done: calls };
 }
 
-async function ensured(given: Parameters<typeof engineWith>[0], registry?: string, images: readonly Image[] = [NODE]) {
-  const { engine, done } = engineWith(given);
-  const said: string[] = [];
-  await ensureImages(engine, images, (line) => said.push(line), { registry });
-  return { done, said: said.join('\n') };
+async function runEnsureImages(
+  remoteImage: Parameters<typeof createFakeEngine>[0],
+  registry?: string,
+  images: readonly Image[] = [NODE_IMAGE],
+) {
+  const { engine, done: calls } = createFakeEngine(remoteImage);
+  const output: string[] = [];
+  await ensureImages(engine, images, (line) => output.push(line), { registry });
+  return { done: calls, said: output.join('\n') };
 }
 
-const BUILT = [`build ${TAG}`, `build ${TAG} 7.2um1 (proven)`];
-const PULLED = [`pull ${BY_DIGEST}`, `tag ${TAG}`, `remove ${BY_DIGEST}`];
+const BUILD_CALLS = [`build ${TAG}`, `build ${TAG} 7.2um1 (proven)`];
+const PULL_CALLS = [`pull ${BY_DIGEST}`, `tag ${TAG}`, `remove ${BY_DIGEST}`];
 
 describe('a missing image', () => {
   it('is built when there is no registry, and labeled with its User-Mode Linux version', async () => {
-    records(DIGEST);
-    expect((await ensured({ held: DIGEST, label: TAG })).done).toEqual(BUILT);
+    recordDigest(DIGEST);
+    expect((await runEnsureImages({ held: DIGEST, label: TAG })).done).toEqual(BUILD_CALLS);
   });
 
   it('is built once for labs that need it concurrently', async () => {
-    const { engine, done } = engineWith();
-    const ensure = () => ensureImages(engine, [NODE], () => undefined);
+    const { engine, done: calls } = createFakeEngine();
+    const ensure = () => ensureImages(engine, [NODE_IMAGE], () => undefined);
     await Promise.all([ensure(), ensure(), ensure()]);
-    expect(done).toEqual(BUILT);
+    expect(calls).toEqual(BUILD_CALLS);
   });
 
   it('is pulled by its recorded digest', async () => {
-    records(DIGEST);
-    expect((await ensured({ held: DIGEST, label: TAG }, REGISTRY)).done).toEqual(PULLED);
+    recordDigest(DIGEST);
+    expect((await runEnsureImages({ held: DIGEST, label: TAG }, REGISTRY)).done).toEqual(PULL_CALLS);
     process.env['LAB_REGISTRY'] = REGISTRY;
-    expect((await ensured({ held: DIGEST, label: TAG })).done).toEqual(PULLED);
+    expect((await runEnsureImages({ held: DIGEST, label: TAG })).done).toEqual(PULL_CALLS);
   });
 
   it('is not pulled without a recorded digest', async () => {
-    const { done, said } = await ensured({ held: DIGEST, label: TAG }, REGISTRY);
-    expect([done, said]).toEqual([BUILT, expect.stringContaining(`has no digest of ${TAG}-amd64`)]);
+    const { done: calls, said: output } = await runEnsureImages({ held: DIGEST, label: TAG }, REGISTRY);
+    expect([calls, output]).toEqual([BUILD_CALLS, expect.stringContaining(`has no digest of ${TAG}-amd64`)]);
   });
 
   it('is built if the registry does not have it', async () => {
-    records(DIGEST);
-    const { done, said } = await ensured({}, REGISTRY);
-    expect([done, said]).toEqual([BUILT, expect.stringContaining('the registry does not have it')]);
+    recordDigest(DIGEST);
+    const { done: calls, said: output } = await runEnsureImages({}, REGISTRY);
+    expect([calls, output]).toEqual([BUILD_CALLS, expect.stringContaining('the registry does not have it')]);
   });
 
   it('is built if its tag in the registry points to a different digest', async () => {
-    records(DIGEST);
-    const { done, said } = await ensured({ held: OTHER, label: TAG }, REGISTRY);
-    expect([done, said]).toEqual([BUILT, expect.stringContaining(`is refused: its digest is ${OTHER}`)]);
+    recordDigest(DIGEST);
+    const { done: calls, said: output } = await runEnsureImages({ held: OTHER_DIGEST, label: TAG }, REGISTRY);
+    expect([calls, output]).toEqual([
+      BUILD_CALLS,
+      expect.stringContaining(`is refused: its digest is ${OTHER_DIGEST}`),
+    ]);
   });
 
   it.each([
     ['the wrong label', { label: 'lvslab/node:000000000000' }, 'is refused: its label'],
     ['no label', {}, 'is missing'],
     ['the wrong architecture', { label: TAG, arch: 'arm64' }, 'it is for arm64'],
-  ])('is built if the pulled image has %s', async (_, given, words) => {
-    records(DIGEST);
-    const { done, said } = await ensured({ held: DIGEST, ...given }, REGISTRY);
-    expect(done).toEqual([`pull ${BY_DIGEST}`, `remove ${BY_DIGEST}`, ...BUILT]);
-    expect(said).toContain(words);
+  ])('is built if the pulled image has %s', async (_, remoteImage, expectedMessage) => {
+    recordDigest(DIGEST);
+    const { done: calls, said: output } = await runEnsureImages({ held: DIGEST, ...remoteImage }, REGISTRY);
+    expect(calls).toEqual([`pull ${BY_DIGEST}`, `remove ${BY_DIGEST}`, ...BUILD_CALLS]);
+    expect(output).toContain(expectedMessage);
   });
 
   it('is never pulled if it contains custom binaries', async () => {
-    const mine: Image = { name: 'keepalived', on: NODE, brings: join(folder, 'pushed.json') };
-    records(DIGEST);
-    const { done } = await ensured({ held: DIGEST, label: TAG }, REGISTRY, [mine]);
-    expect(done).toEqual([...PULLED, `build ${imageTag(mine)}`]);
+    const customImage: Image = { name: 'keepalived', on: NODE_IMAGE, brings: join(folder, 'pushed.json') };
+    recordDigest(DIGEST);
+    const { done: calls } = await runEnsureImages({ held: DIGEST, label: TAG }, REGISTRY, [customImage]);
+    expect(calls).toEqual([...PULL_CALLS, `build ${getImageTag(customImage)}`]);
   });
 });
 
 describe('the record of pushed images', () => {
   it.each(['[', '{"lvslab/node:1": "latest"}', 'null'])('rejects %s and names the file', async (text) => {
     writeFileSync(join(folder, 'pushed.json'), text);
-    const { engine } = engineWith();
+    const { engine } = createFakeEngine();
     await expect(pullImage(engine, TAG, REGISTRY, () => undefined)).rejects.toMatchObject({
       reason: 'no-image-record',
       details: { file: join(folder, 'pushed.json') },
@@ -142,21 +155,21 @@ describe('the record of pushed images', () => {
 describe('registry names', () => {
   it.each(['127.0.0.1:5000', 'localhost', 'localhost:5000/a', 'registry.example.org', 'ghcr.io/me/my_lab', 'box:5000'])(
     '%s',
-    (name) => expect(registryNamed(name)).toBe(name),
+    (name) => expect(resolveRegistry(name)).toBe(name),
   );
   it.each(['https://registry.example.org', 'me', 'registry.example.org/', 'Registry.example.org', 'a.b/c:5', '-x.y'])(
     'rejects %s',
-    (name) => expect(() => registryNamed(name)).toThrow('is no name of a registry'),
+    (name) => expect(() => resolveRegistry(name)).toThrow('is no name of a registry'),
   );
 });
 
 it('reads registry credentials saved by `docker login`', () => {
   const auth = Buffer.from('me:pass:word').toString('base64');
   writeFileSync(join(folder, 'config.json'), JSON.stringify({ auths: { 'registry.example.org': { auth } } }));
-  expect(credentialsFor(`${REGISTRY}/${TAG}`)).toEqual({
+  expect(getRegistryCredentials(`${REGISTRY}/${TAG}`)).toEqual({
     authconfig: { username: 'me', password: 'pass:word', serveraddress: 'registry.example.org' },
   });
-  expect(credentialsFor(`other.example.org/${TAG}`)).toEqual({});
+  expect(getRegistryCredentials(`other.example.org/${TAG}`)).toEqual({});
 });
 
 describe('detecting outdated images', () => {
@@ -182,5 +195,7 @@ describe('detecting outdated images', () => {
       image('qemu:3', { [LABEL.own]: 'yes', [LABEL.on]: 'dpvs:1' }),
       true,
     ],
-  ] as const)('%s', (_, of, current) => expect(isCurrent(of, new Set(['runtime:1']), all)).toBe(current));
+  ] as const)('%s', (_, candidate, current) =>
+    expect(isCurrentImage(candidate, new Set(['runtime:1']), all)).toBe(current),
+  );
 });

@@ -1,47 +1,47 @@
 import { expect, it } from 'vitest';
 import type { Testbed } from '../../src/checks/bed.ts';
-import { nextHopsCheck } from '../../src/checks/routes.ts';
+import { buildNextHopsCheck } from '../../src/checks/routes.ts';
 import { readLab } from '../../src/lab/read.ts';
-import { domainsIn, nodeOf } from '../../src/model/lookup.ts';
-import { linkLocalOf } from '../../src/net/cidr.ts';
-import { labOf } from './lab.ts';
+import { getNode, getRoutingDomains } from '../../src/model/lookup.ts';
+import { macToLinkLocal } from '../../src/net/cidr.ts';
+import { labFromYaml } from './lab.ts';
 
 const file = readLab('labs/dr-ospf6/lab.yaml');
 const lab = file.ok ? file.value : expect.unreachable('dr-ospf6 is not valid');
-const domain = domainsIn(lab).find((d) => d.family === 6) ?? expect.unreachable('no IPv6 routing domain');
+const domain = getRoutingDomains(lab).find((d) => d.family === 6) ?? expect.unreachable('no IPv6 routing domain');
 
 const TIMERS = { 'receive-interval': 300, 'remote-transmit-interval': 300, 'remote-detect-multiplier': 3 };
 
 /** Fakes a switch whose BFD sessions with the given peers are up. */
-function routerWith(up: readonly string[]): Testbed {
+function fakeRouterTestbed(upPeers: readonly string[]): Testbed {
   const hops = ['2001:db8:2::2', '2001:db8:4::2'].map((gateway) => ({ gateway }));
-  const said = (command: readonly string[]) =>
+  const outputFor = (command: readonly string[]) =>
     command[0] === 'ip'
       ? [{ dst: '2001:db8:7::7', nexthops: hops }]
-      : up.map((peer) => ({ peer, status: 'up', ...TIMERS }));
+      : upPeers.map((peer) => ({ peer, status: 'up', ...TIMERS }));
   return {
     lab,
-    run: async (_: string, command: readonly string[]) => JSON.stringify(said(command)),
+    run: async (_: string, command: readonly string[]) => JSON.stringify(outputFor(command)),
   } as unknown as Testbed;
 }
 
 /** Returns the source address of a director's OSPFv3 packets to the switch. */
 function linkLocal(director: string, segment: string): string {
-  return linkLocalOf(nodeOf(lab, director).interfaces.find((l) => l.segment === segment)?.mac ?? '');
+  return macToLinkLocal(getNode(lab, director).interfaces.find((l) => l.segment === segment)?.mac ?? '');
 }
 
 it.each([
   ['both over IPv6', [linkLocal('lb1', 'link1'), linkLocal('lb2', 'link2')], true],
   ['one over IPv4 only', ['172.20.0.2', '172.20.0.6', linkLocal('lb2', 'link2')], false],
-])('an IPv6 routing domain requires IPv6 BFD sessions: %s', async (_, up, ok) => {
-  const check = nextHopsCheck('ospf.nexthops', lab, domain, domain.members, { ms: 0, words: '' });
-  expect((await check.look(routerWith(up))).ok).toBe(ok);
+])('an IPv6 routing domain requires IPv6 BFD sessions: %s', async (_, upPeers, ok) => {
+  const check = buildNextHopsCheck('ospf.nexthops', lab, domain, domain.members, { ms: 0, words: '' });
+  expect((await check.look(fakeRouterTestbed(upPeers))).ok).toBe(ok);
 });
 
 it('announcing one service also announces the other services on its VIP', () => {
-  const announcing = (section: string) =>
-    domainsIn(
-      labOf(`lab: x
+  const announcedServices = (section: string) =>
+    getRoutingDomains(
+      labFromYaml(`lab: x
 segments: { up: 10.1.0.0/24, lan: 10.0.0.0/24 }
 nodes:
   client: { kind: client, up: 10.1.0.9, routes: { default: 10.1.0.1 } }
@@ -55,6 +55,6 @@ services:
 ${section}
 `),
     ).map((d) => d.services);
-  expect(announcing('ospf: { o: { on: [up], addresses: [udp] } }')).toEqual([['udp', 'tcp']]);
-  expect(announcing('bgp: { b: { on: [up], as: 65001, addresses: [tcp] } }')).toEqual([['tcp', 'udp']]);
+  expect(announcedServices('ospf: { o: { on: [up], addresses: [udp] } }')).toEqual([['udp', 'tcp']]);
+  expect(announcedServices('bgp: { b: { on: [up], as: 65001, addresses: [tcp] } }')).toEqual([['tcp', 'udp']]);
 });

@@ -1,18 +1,18 @@
 import { expect, it } from 'vitest';
-import { quickRuntime } from '../../src/engine/runtime.ts';
+import { findFasterRuntime } from '../../src/engine/runtime.ts';
 
-const LOCAL = 'unix:///var/run/docker.sock';
-const offers = (version: string) => ({
+const LOCAL_SOCKET = 'unix:///var/run/docker.sock';
+const engineInfo = (cgroupVersion: string) => ({
   DefaultRuntime: 'runc',
   Runtimes: { runc: {}, crun: {} },
-  CgroupVersion: version,
+  CgroupVersion: cgroupVersion,
 });
 
 it('prefers crun when it is available and runc is the default', () => {
-  expect(quickRuntime(offers('2'), 'tcp://10.0.0.1:2376')).toBe('crun');
-  expect(quickRuntime({ ...offers('2'), Runtimes: { runc: {} } }, LOCAL)).toBeUndefined();
-  expect(quickRuntime({ ...offers('2'), DefaultRuntime: 'kata' }, LOCAL)).toBeUndefined();
-  expect(quickRuntime({}, LOCAL)).toBeUndefined(); // podman
+  expect(findFasterRuntime(engineInfo('2'), 'tcp://10.0.0.1:2376')).toBe('crun');
+  expect(findFasterRuntime({ ...engineInfo('2'), Runtimes: { runc: {} } }, LOCAL_SOCKET)).toBeUndefined();
+  expect(findFasterRuntime({ ...engineInfo('2'), DefaultRuntime: 'kata' }, LOCAL_SOCKET)).toBeUndefined();
+  expect(findFasterRuntime({}, LOCAL_SOCKET)).toBeUndefined(); // podman
 });
 
 /** Returns the lines of /proc/cgroups. Hierarchy 0 puts hugetlb on cgroup v2. */
@@ -25,8 +25,8 @@ const cgroups = (hugetlb: number) => [
 ];
 
 it('uses crun with cgroup v1 only if no controller is on v2', () => {
-  expect(quickRuntime(offers('1'), LOCAL, () => cgroups(7).join('\n'))).toBe('crun');
-  expect(quickRuntime(offers('1'), LOCAL, () => cgroups(0).join('\n'))).toBeUndefined();
-  expect(quickRuntime(offers('1'), LOCAL, () => '')).toBeUndefined(); // /proc/cgroups is empty
-  expect(quickRuntime(offers('1'), 'tcp://10.0.0.1:2376', () => cgroups(7).join('\n'))).toBeUndefined(); // remote engine
+  expect(findFasterRuntime(engineInfo('1'), LOCAL_SOCKET, () => cgroups(7).join('\n'))).toBe('crun');
+  expect(findFasterRuntime(engineInfo('1'), LOCAL_SOCKET, () => cgroups(0).join('\n'))).toBeUndefined();
+  expect(findFasterRuntime(engineInfo('1'), LOCAL_SOCKET, () => '')).toBeUndefined(); // /proc/cgroups is empty
+  expect(findFasterRuntime(engineInfo('1'), 'tcp://10.0.0.1:2376', () => cgroups(7).join('\n'))).toBeUndefined(); // remote engine
 });

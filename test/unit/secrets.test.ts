@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { checkLab } from '../../src/lab/resolve.ts';
-import { readSource } from '../../src/lab/source.ts';
-import { createRedactingSink, pcapOf } from '../../src/net/pcap.ts';
+import { resolveLab } from '../../src/lab/resolve.ts';
+import { parseLabSource } from '../../src/lab/source.ts';
+import { createRedactingSink, encodePcap } from '../../src/net/pcap.ts';
 import { redactFrame } from '../../src/net/redact-frame.ts';
 import { fail } from '../../src/result.ts';
 import { Redactor } from '../../src/secrets.ts';
-import { imported } from './imported.ts';
+import { tryImportFixture } from './imported.ts';
 
 const SECRET = 'Zq7xKw9mLong';
 
@@ -55,8 +55,8 @@ describe('diagnostics', () => {
     `{ password: *${SECRET} }`,
     `\n    password:\n      Zq7x$`,
   ])('hide the password in the lab file entry %j', (entry) => {
-    const source = readSource('lab.yaml', Buffer.from(`lab: a\nvrrp:\n  VI: ${entry}\n`));
-    const result = source.ok ? checkLab(source.value, () => fail('missing')) : source;
+    const source = parseLabSource('lab.yaml', Buffer.from(`lab: a\nvrrp:\n  VI: ${entry}\n`));
+    const result = source.ok ? resolveLab(source.value, () => fail('missing')) : source;
     expect(result.ok).toBe(false);
     expect(JSON.stringify(result)).not.toContain('Zq7x');
   });
@@ -73,7 +73,7 @@ describe('diagnostics', () => {
   ])('hide the secret in the imported statement %j', (statement) => {
     const main =
       '$PW=Zq7x\nvrrp_instance a {\ninterface eth0\nvirtual_router_id 7\nvirtual_ipaddress {\n192.0.2.9/24\n}\ninclude b.conf\n}';
-    const result = imported({ 'a.conf': main, 'b.conf': statement }, { confs: ['a.conf'] });
+    const result = tryImportFixture({ 'a.conf': main, 'b.conf': statement }, { confs: ['a.conf'] });
     const output = typeof result === 'string' ? result : result.lost.join('\n');
     expect(output).toContain('****');
     expect(output).not.toContain('Zq7x');
@@ -107,7 +107,7 @@ describe('capture redaction', () => {
 
   it.each([1, 7, 1000])('changes only the secrets of a stream that arrives in chunks of %i bytes', (size) => {
     const [secret, plain] = [buildFrame(advert), buildFrame(buildIp('11', `0035003500101234${password}`))];
-    const buildPcap = () => pcapOf([secret, plain, secret].map((bytes) => ({ at: 1, bytes })));
+    const buildPcap = () => encodePcap([secret, plain, secret].map((bytes) => ({ at: 1, bytes })));
     const input = buildPcap();
     const chunks: Buffer[] = [];
     const sink = createRedactingSink((_, chunk) => chunks.push(chunk), new Redactor().addSecret('web'));

@@ -3,67 +3,67 @@ import { Testbed } from '../../src/checks/bed.ts';
 import type { BalancerAdmin } from '../../src/drivers/driver.ts';
 import type { ServiceTable } from '../../src/drivers/service-table.ts';
 
-let now = 0;
+let nowMs = 0;
 beforeEach(() => {
-  now = 1000;
-  vi.spyOn(performance, 'now').mockImplementation(() => now);
+  nowMs = 1000;
+  vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
   return () => vi.restoreAllMocks();
 });
 
 /** Creates a testbed in which every observation and table read takes 100 ms. */
-function bedOf() {
-  let read = 0;
+function createFakeTestbed() {
+  let readCount = 0;
   const evidence = { write: () => undefined };
-  const bed = new Testbed({} as never, {} as never, { wire: {}, evidence } as never, new AbortController().signal);
+  const testbed = new Testbed({} as never, {} as never, { wire: {}, evidence } as never, new AbortController().signal);
   const table = async (): Promise<ServiceTable> => {
-    now += 100;
-    read += 1;
-    return { services: [], director: `reading ${read}` };
+    nowMs += 100;
+    readCount += 1;
+    return { services: [], director: `reading ${readCount}` };
   };
-  vi.spyOn(bed, 'control').mockReturnValue({ table } as unknown as BalancerAdmin);
-  const look = (ok: boolean) => async () => {
-    now += 100;
-    return { ok, seen: `at ${now}` };
+  vi.spyOn(testbed, 'control').mockReturnValue({ table } as unknown as BalancerAdmin);
+  const observe = (ok: boolean) => async () => {
+    nowMs += 100;
+    return { ok, seen: `at ${nowMs}` };
   };
-  return { bed, look };
+  return { bed: testbed, look: observe };
 }
 
 describe('consecutive contracts', () => {
   it('reuse a passing observation for ten times as long as it took', async () => {
-    const { bed, look } = bedOf();
-    bed.begins(true);
-    const first = await bed.shared('nodes', look(true));
-    bed.begins(true);
-    now += 999;
-    expect(await bed.shared('nodes', look(true))).toBe(first);
-    now += 1;
-    expect(await bed.shared('nodes', look(true))).not.toBe(first);
+    const { bed: testbed, look: observe } = createFakeTestbed();
+    testbed.begins(true);
+    const first = await testbed.shared('nodes', observe(true));
+    testbed.begins(true);
+    nowMs += 999;
+    expect(await testbed.shared('nodes', observe(true))).toBe(first);
+    nowMs += 1;
+    expect(await testbed.shared('nodes', observe(true))).not.toBe(first);
   });
   it('repeat a failed observation', async () => {
-    const { bed, look } = bedOf();
-    bed.begins(true);
-    await bed.shared('nodes', look(false));
-    expect((await bed.shared('nodes', look(true))).ok).toBe(true);
+    const { bed: testbed, look: observe } = createFakeTestbed();
+    testbed.begins(true);
+    await testbed.shared('nodes', observe(false));
+    expect((await testbed.shared('nodes', observe(true))).ok).toBe(true);
   });
   it('do not reuse observations during or across other steps', async () => {
-    const { bed, look } = bedOf();
-    bed.begins(true);
-    const first = await bed.shared('nodes', look(true));
-    const table = await bed.table('lb1', { shared: true });
-    bed.begins(false);
-    now += 300;
-    const during = await bed.shared('nodes', look(true));
+    const { bed: testbed, look: observe } = createFakeTestbed();
+    testbed.begins(true);
+    const first = await testbed.shared('nodes', observe(true));
+    const table = await testbed.table('lb1', { shared: true });
+    testbed.begins(false);
+    nowMs += 300;
+    const during = await testbed.shared('nodes', observe(true));
     expect(during).not.toBe(first);
-    expect(await bed.table('lb1', { shared: true })).not.toBe(table);
-    bed.begins(true);
-    expect(await bed.shared('nodes', look(true))).not.toBe(during);
+    expect(await testbed.table('lb1', { shared: true })).not.toBe(table);
+    testbed.begins(true);
+    expect(await testbed.shared('nodes', observe(true))).not.toBe(during);
   });
   it('reuse service tables only on request', async () => {
-    const { bed } = bedOf();
-    bed.begins(true);
-    const first = await bed.table('lb1');
-    now += 300;
-    expect(await bed.table('lb1', { shared: true })).toBe(first);
-    expect(await bed.table('lb1')).not.toBe(first);
+    const { bed: testbed } = createFakeTestbed();
+    testbed.begins(true);
+    const first = await testbed.table('lb1');
+    nowMs += 300;
+    expect(await testbed.table('lb1', { shared: true })).toBe(first);
+    expect(await testbed.table('lb1')).not.toBe(first);
   });
 });

@@ -5,15 +5,15 @@ import { basename, dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { kernels } from '../../src/kernels/index.ts';
-import { checkLab } from '../../src/lab/resolve.ts';
-import { readSource } from '../../src/lab/source.ts';
-import { nodeFiles } from '../../src/layout/files.ts';
+import { resolveLab } from '../../src/lab/resolve.ts';
+import { parseLabSource } from '../../src/lab/source.ts';
+import { buildNodeFiles } from '../../src/layout/files.ts';
 import type { Lab } from '../../src/model/lab.ts';
 import { ok } from '../../src/result.ts';
-import { asWritten, shell } from '../../src/shell.ts';
+import { shellCommand, userShellCommand } from '../../src/shell.ts';
 
 /** A lab file with placeholders for every user-controlled string. */
-const FILE = `lab: NAME
+const LAB_TEMPLATE = `lab: NAME
 segments: { NAMEseg: [10.0.0.0/24, "fd00::/64"], NAMEwire: none }
 nodes:
   NAMEc: { kind: client, NAMEseg: [10.0.0.9, "fd00::9"], setup: PATH, serve: [80/tcp, 53/udp], routes: { 10.9.0.0/16: 10.0.0.1 } }
@@ -37,36 +37,39 @@ vrrp:
 
 type Substitutions = Readonly<Record<'NAME' | 'PATH' | 'PLACE' | 'COMMAND' | 'VALUE', string>>;
 
-function labOf(words: Substitutions): Lab {
-  const put = (v: unknown): unknown => {
-    if (typeof v === 'string')
-      return Object.entries(words).reduce((text, [word, by]) => text.replaceAll(word, () => by), v);
-    if (Array.isArray(v)) return v.map(put);
-    if (v === null || typeof v !== 'object') return v;
-    return Object.fromEntries(Object.entries(v).map(([key, value]) => [put(key), put(value)]));
+function labFromTemplate(substitutions: Substitutions): Lab {
+  const substitute = (input: unknown): unknown => {
+    if (typeof input === 'string')
+      return Object.entries(substitutions).reduce(
+        (text, [placeholder, replacement]) => text.replaceAll(placeholder, () => replacement),
+        input,
+      );
+    if (Array.isArray(input)) return input.map(substitute);
+    if (input === null || typeof input !== 'object') return input;
+    return Object.fromEntries(Object.entries(input).map(([key, value]) => [substitute(key), substitute(value)]));
   };
-  const source = readSource('lab.yaml', Buffer.from(stringify(put(parse(FILE)))));
-  const made = source.ok ? checkLab(source.value, () => ok({ bytes: Buffer.from('x'), mode: 0o644 })) : source;
-  if (!made.ok) throw new Error(made.error.map((d) => d.message).join('\n'));
-  return made.value;
+  const source = parseLabSource('lab.yaml', Buffer.from(stringify(substitute(parse(LAB_TEMPLATE)))));
+  const parsed = source.ok ? resolveLab(source.value, () => ok({ bytes: Buffer.from('x'), mode: 0o644 })) : source;
+  if (!parsed.ok) throw new Error(parsed.error.map((d) => d.message).join('\n'));
+  return parsed.value;
 }
 
 /** Files whose contents the scripts in images/node/lib treat as commands and arguments. */
-const WORDS = ['/lab/modules', '/lab/offload', '/lab/checks', '/lab/guest'];
+const COMMAND_FILES = ['/lab/modules', '/lab/offload', '/lab/checks', '/lab/guest'];
 
 /** Returns the generated files that a shell interprets. User commands are separate files in a subfolder. */
-function words(made: Lab): readonly (readonly [string, string])[] {
-  return made.nodes.flatMap((node) =>
+function shellInputs(lab: Lab): readonly (readonly [string, string])[] {
+  return lab.nodes.flatMap((node) =>
     Object.values(kernels).flatMap((kernel) =>
-      Object.entries(nodeFiles(made, node, kernel))
-        .filter(([path]) => WORDS.includes(path) || (path.endsWith('.sh') && dirname(path) === '/lab'))
+      Object.entries(buildNodeFiles(lab, node, kernel))
+        .filter(([path]) => COMMAND_FILES.includes(path) || (path.endsWith('.sh') && dirname(path) === '/lab'))
         .map(([path, file]) => [path, typeof file === 'string' ? file : file.base64] as const),
     ),
   );
 }
 
 describe('shell scripts', () => {
-  const tame = { NAME: 'a', PATH: './a.sh', PLACE: '/a', COMMAND: 'true', VALUE: '1' };
+  const harmless = { NAME: 'a', PATH: './a.sh', PLACE: '/a', COMMAND: 'true', VALUE: '1' };
 
   it.each([
     "it's.sh",
@@ -80,20 +83,20 @@ describe('shell scripts', () => {
     'new\nline.sh',
   ])('are unaffected by names in the lab file: %s', (name) => {
     const line = name.replaceAll('\n', ' ');
-    const wild = { NAME: 'b', PATH: name, PLACE: `/${line}`, COMMAND: name, VALUE: line };
-    const [before, after] = [words(labOf(tame)), words(labOf(wild))];
-    expect(new Set(before.map(([path]) => path))).toEqual(new Set([...WORDS, '/lab/setup.sh']));
+    const hostile = { NAME: 'b', PATH: name, PLACE: `/${line}`, COMMAND: name, VALUE: line };
+    const [before, after] = [shellInputs(labFromTemplate(harmless)), shellInputs(labFromTemplate(hostile))];
+    expect(new Set(before.map(([path]) => path))).toEqual(new Set([...COMMAND_FILES, '/lab/setup.sh']));
     expect(after).toEqual(before);
   });
 
   it('take strings as arguments, and interpolating one is a compile error', () => {
     const name = String(Math.random());
     const seconds = 5;
-    expect(shell(`ping -w ${seconds} "$1"`, name)).toEqual(['sh', '-ec', 'ping -w 5 "$1"', 'sh', name]);
+    expect(shellCommand(`ping -w ${seconds} "$1"`, name)).toEqual(['sh', '-ec', 'ping -w 5 "$1"', 'sh', name]);
     // @ts-expect-error strings must not be interpolated into a script
-    shell(`ping ${name}`);
+    shellCommand(`ping ${name}`);
     // @ts-expect-error a script must not be built at run time
-    shell(name);
+    shellCommand(name);
   });
 
   it('in the images match the ones that are called', () => {
@@ -109,22 +112,22 @@ describe('shell scripts', () => {
     const scripts = ['images/node/lib', 'images/dpvs-runtime/lib', 'images/qemu/lib', 'images/frr/lib'].flatMap(
       (folder) => readdirSync(folder).map((f) => `${folder}/${f}`),
     );
-    const inside = ['images/node/src/nodectl/nodectl.h', ...scripts].flatMap((f) =>
+    const calledInImage = ['images/node/src/nodectl/nodectl.h', ...scripts].flatMap((f) =>
       [...readFileSync(f, 'utf8').matchAll(/(?:\$lib|\/lib\/lab)\/([\w-]+)\.sh/g)].map(([, name]) => name ?? ''),
     );
-    const there = scripts.map((f) => basename(f, '.sh'));
-    expect([...new Set([...called, ...booted, ...inside])].sort()).toEqual(there.sort());
+    const existing = scripts.map((f) => basename(f, '.sh'));
+    expect([...new Set([...called, ...booted, ...calledInImage])].sort()).toEqual(existing.sort());
   });
 
   it('are passed to `sh -c` in only one module', () => {
     const sources = readdirSync('src', { recursive: true, encoding: 'utf8' }).filter((f) => f.endsWith('.ts'));
-    const makers = sources.filter((f) => /'(ba|da)?sh',\s*'-\w*c'/.test(readFileSync(join('src', f), 'utf8')));
-    expect(makers.sort()).toEqual(['shell.ts']);
+    const shellCallers = sources.filter((f) => /'(ba|da)?sh',\s*'-\w*c'/.test(readFileSync(join('src', f), 'utf8')));
+    expect(shellCallers.sort()).toEqual(['shell.ts']);
   });
 });
 
 it('a lab file command does not block on stdin', async () => {
-  const [program = '', ...args] = asWritten('cat && exit 7');
+  const [program = '', ...args] = userShellCommand('cat && exit 7');
   const child = spawn(program, args); // its stdin stays open
   expect(await once(child, 'close')).toEqual([7, null]);
 });

@@ -2,8 +2,8 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { formatDiagnostic } from '../../src/lab/diagnostic.ts';
 import { readLab } from '../../src/lab/read.ts';
-import { checkLab } from '../../src/lab/resolve.ts';
-import { readSource } from '../../src/lab/source.ts';
+import { resolveLab } from '../../src/lab/resolve.ts';
+import { parseLabSource } from '../../src/lab/source.ts';
 import { DRIVERS, type DriverName } from '../../src/model/words.ts';
 import { fail, ok } from '../../src/result.ts';
 
@@ -14,38 +14,43 @@ const FILES: Readonly<Record<string, Buffer>> = {
   'picture.png': Buffer.from([0x89, 0x50, 0xff]),
 };
 
-const HEAD = readFileSync('labs/fnat-two-arm/lab.yaml', 'utf8').replace(/\nscenario:[\s\S]*/, '\n');
+const BASE_LAB = readFileSync('labs/fnat-two-arm/lab.yaml', 'utf8').replace(/\nscenario:[\s\S]*/, '\n');
 
 /** Adds one output check to the fnat-two-arm lab and returns the scenario or the diagnostics. */
-function read(shows: string, driver?: DriverName) {
-  const source = readSource('lab.yaml', Buffer.from(`${HEAD}scenario: [{ check: { output: { ${shows} } } }]\n`));
+function parseScenario(shows: string, driver?: DriverName) {
+  const source = parseLabSource(
+    'lab.yaml',
+    Buffer.from(`${BASE_LAB}scenario: [{ check: { output: { ${shows} } } }]\n`),
+  );
   if (!source.ok) throw new Error('the lab cannot be read');
-  const beside = (path: string) => {
+  const readFixture = (path: string) => {
     const bytes = FILES[path];
     return bytes ? ok({ bytes, mode: 0o644 }) : fail('does not exist');
   };
-  const lab = checkLab(source.value, beside, { driver });
+  const lab = resolveLab(source.value, readFixture, { driver });
   return lab.ok ? { steps: lab.value.scenario } : { mistakes: lab.error.map(formatDiagnostic).join('\n') };
 }
-const linesOf = (shows: string) =>
-  read(shows, 'dpvs').steps?.map((s) => s.kind === 'check' && s.expect.kind === 'output' && s.expect.shown.lines);
+const expectedLines = (shows: string) =>
+  parseScenario(shows, 'dpvs').steps?.map(
+    (s) => s.kind === 'check' && s.expect.kind === 'output' && s.expect.shown.lines,
+  );
 
 describe('documented output check', () => {
   it("maps the document's names to the lab's names", () =>
     expect(
-      linesOf('on: lb, command: dpip route show, file: routes.txt, rename: { dpdk1: dpdk0, dpdk0: dpdk1 }'),
+      expectedLines('on: lb, command: dpip route show, file: routes.txt, rename: { dpdk1: dpdk0, dpdk0: dpdk1 }'),
     ).toEqual([['inet 10.0.0.0/16 dev dpdk0', 'inet 192.168.100.0/24 dev dpdk1']]));
 
   it("removes lines using the document's names and adds lines using the lab's names", () =>
     expect(
-      linesOf(
+      expectedLines(
         'on: lb, command: x, file: routes.txt, rename: { dpdk1: dpdk0, dpdk0: dpdk1 }, missing_lines: inet 10.0.0.0/16   dev dpdk1, extra_lines: "inet 10.0.0.0/16 src 10.0.0.1 dev dpdk0"',
       ),
     ).toEqual([['inet 192.168.100.0/24 dev dpdk1', 'inet 10.0.0.0/16 src 10.0.0.1 dev dpdk0']]));
 
   it('can add a real server under a documented service', () =>
     expect(
-      linesOf(
+      expectedLines(
         'on: lb, command: x, file: table.txt, extra_lines: "TCP 10.0.0.100:80 rr\\n  -> 192.168.100.3:80 FullNat 1 0 0"',
       ),
     ).toEqual([
@@ -58,10 +63,10 @@ describe('documented output check', () => {
 
   it('can be restricted to one driver', () => {
     const shows = 'on: lb, command: x, file: table.txt, driver: dpvs';
-    expect(read(shows, 'dpvs').steps).toHaveLength(1);
-    expect(read(shows, 'ipvs').steps).toEqual([]);
-    expect(read(shows).steps).toEqual([]);
-    expect(read('on: lb, command: x, file: table.txt').steps).toHaveLength(1);
+    expect(parseScenario(shows, 'dpvs').steps).toHaveLength(1);
+    expect(parseScenario(shows, 'ipvs').steps).toEqual([]);
+    expect(parseScenario(shows).steps).toEqual([]);
+    expect(parseScenario('on: lb, command: x, file: table.txt').steps).toHaveLength(1);
   });
 
   it.each([
@@ -81,18 +86,18 @@ describe('documented output check', () => {
     ],
     ['on: lb, command: x, file: table.txt, extra_lines: " "', /expected one or more lines of output/],
     ['on: lb, command: x, file: table.txt, matches: a', /unknown key "matches"/],
-  ])('rejects %s', (shows, expected) => expect(read(shows).mistakes).toMatch(expected));
+  ])('rejects %s', (shows, expected) => expect(parseScenario(shows).mistakes).toMatch(expected));
 });
 
 describe('labs with documented output', () => {
-  const shown = readdirSync('labs').flatMap((name) => {
+  const documentedFiles = readdirSync('labs').flatMap((name) => {
     const labs = DRIVERS.map((driver) => readLab(`labs/${name}/lab.yaml`, { driver }));
     const steps = labs.flatMap((lab) => (lab.ok ? lab.value.scenario : []));
     const files = steps.flatMap((s) => (s.kind === 'check' && s.expect.kind === 'output' ? s.expect.shown.file : []));
     return [...new Set(files)].map((file) => [name, file]);
   });
 
-  it.each(shown)('%s quotes %s verbatim in its README', (name = '', file = '') => {
+  it.each(documentedFiles)('%s quotes %s verbatim in its README', (name = '', file = '') => {
     const readme = readFileSync(`labs/${name}/README.md`, 'utf8');
     const document = readFileSync(`labs/${name}/${file}`, 'utf8').trimEnd();
     expect(readme).toContain(document.replaceAll(/^(?=.)/gm, '    '));

@@ -5,18 +5,18 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Engine } from '../../src/engine/engine.ts';
 import type { Event } from '../../src/events.ts';
 import { Failure } from '../../src/failure.ts';
-import { promisesOf } from '../../src/scenario/run.ts';
+import { declareStepChecks } from '../../src/scenario/run.ts';
 import { testLab } from '../../src/scenario/test-lab.ts';
 import { fnatLab } from './lab.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-skipped-'));
-const cache = process.env['XDG_CACHE_HOME'];
+const originalCacheHome = process.env['XDG_CACHE_HOME'];
 beforeAll(() => {
   process.env['XDG_CACHE_HOME'] = join(folder, 'cache');
 });
 afterAll(() => {
-  if (cache === undefined) delete process.env['XDG_CACHE_HOME'];
-  else process.env['XDG_CACHE_HOME'] = cache;
+  if (originalCacheHome === undefined) delete process.env['XDG_CACHE_HOME'];
+  else process.env['XDG_CACHE_HOME'] = originalCacheHome;
   rmSync(folder, { recursive: true });
 });
 
@@ -33,29 +33,29 @@ describe('a lab whose directors cannot run on this engine', () => {
     const lab = fnatLab();
     const events: Event[] = [];
     const run = { lab, argument: lab.lab, runs: false, report: folder, keep: false, bail: false, bootDeadline: 1000 };
-    const tested = await testLab(engine, run, (event) => events.push(event), new AbortController().signal);
-    const promised = lab.scenario.flatMap((step) => promisesOf(lab, step));
-    const { results, counts } = tested.report;
+    const outcome = await testLab(engine, run, (event) => events.push(event), new AbortController().signal);
+    const expectations = lab.scenario.flatMap((step) => declareStepChecks(lab, step));
+    const { results, counts } = outcome.report;
     expect(results.map(({ id, subject }) => ({ id, subject }))).toEqual(
-      promised.map(({ id, subject }) => ({ id, subject })),
+      expectations.map(({ id, subject }) => ({ id, subject })),
     );
-    expect(counts).toEqual({ passed: 0, failed: 0, inconclusive: 0, skipped: promised.length });
+    expect(counts).toEqual({ passed: 0, failed: 0, inconclusive: 0, skipped: expectations.length });
     for (const { actual: seen } of results)
       expect(seen).toBe(
         'no kernel here can run a director (uml: ip_vs: no such module; host: ip_vs: no such module; qemu: ip_vs: no such module)',
       );
-    expect(tested.failure).toMatchObject({ reason: 'no-usable-kernel', hint: expect.stringContaining('ip_vs') });
-    expect(events.filter((e) => e.type === 'check')).toHaveLength(promised.length);
-    expect(readFileSync(join(folder, 'junit.xml'), 'utf8')).toContain(`skipped="${promised.length}"`);
+    expect(outcome.failure).toMatchObject({ reason: 'no-usable-kernel', hint: expect.stringContaining('ip_vs') });
+    expect(events.filter((e) => e.type === 'check')).toHaveLength(expectations.length);
+    expect(readFileSync(join(folder, 'junit.xml'), 'utf8')).toContain(`skipped="${expectations.length}"`);
   });
 
   it('is also skipped if its matrix combination is unavailable', async () => {
     const lab = fnatLab();
-    const cannot = new Failure('image-not-built', { image: 'x', said: 'no Debian release carries it' });
+    const buildFailure = new Failure('image-not-built', { image: 'x', said: 'no Debian release carries it' });
     const run = { lab, argument: lab.lab, runs: false, report: folder, keep: false, bail: false, bootDeadline: 1000 };
     const { report } = await testLab(
       engine,
-      { ...run, cell: 'keepalived=9.9.9', cannot },
+      { ...run, cell: 'keepalived=9.9.9', cannot: buildFailure },
       () => undefined,
       new AbortController().signal,
     );

@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest';
 import { ipvs } from '../../src/drivers/ipvs/driver.ts';
-import { nodeOf } from '../../src/model/lookup.ts';
-import { snatOn } from '../../src/model/snat.ts';
-import { labOf, mistakesOf } from './lab.ts';
+import { getNode } from '../../src/model/lookup.ts';
+import { getDirectorSnatRules } from '../../src/model/snat.ts';
+import { collectLabErrors, labFromYaml } from './lab.ts';
 
 /** A firewall pair with a floating external address. The external interface is named differently on each. */
-const text = (more: string, driver = 'ipvs') => `lab: x
+const labYaml = (extraYaml: string, driver = 'ipvs') => `lab: x
 driver: ${driver}
 segments: { wan: 203.0.113.0/24, lan: 10.0.0.0/24 }
 nodes:
@@ -14,27 +14,29 @@ nodes:
   isp: { kind: host, wan: 203.0.113.1, serve: [80/tcp, 80/udp] }
   pc: { kind: host, lan: 10.0.0.50, routes: { default: 10.0.0.1 } }
 snat: { out: { from: 10.0.0.0/24, to: 203.0.113.10, out: wan } }
-${more}`;
+${extraYaml}`;
 const VRRP = `vrrp:
   W: { on: wan, id: 1, priorities: { fw1: 50, fw2: 100 }, addresses: [203.0.113.10] }
   L: { on: lan, id: 2, priorities: { fw1: 50, fw2: 100 }, addresses: [10.0.0.1] }
 `;
 
 it('applies SNAT to a VRRP address on whichever director is master', () => {
-  const lab = labOf(text(VRRP));
+  const lab = labFromYaml(labYaml(VRRP));
   expect(lab.snat).toMatchObject([{ director: 'fw2', out: 'eth0', successors: [{ director: 'fw1', out: 'wan0' }] }]);
   for (const [name, device] of [
     ['fw1', 'wan0'],
     ['fw2', 'eth0'],
   ] as const) {
-    expect(snatOn(lab.snat, name)).toMatchObject([{ director: name, out: device }]);
-    expect(ipvs.director(lab, nodeOf(lab, name)).tc.join()).toContain(`dev ${device} egress`);
+    expect(getDirectorSnatRules(lab.snat, name)).toMatchObject([{ director: name, out: device }]);
+    expect(ipvs.director(lab, getNode(lab, name)).tc.join()).toContain(`dev ${device} egress`);
   }
-  expect(snatOn(lab.snat, 'isp')).toEqual([]);
+  expect(getDirectorSnatRules(lab.snat, 'isp')).toEqual([]);
 });
 
 it('rejects a SNAT address that no director has, and suggests how to assign it', () =>
-  expect(mistakesOf(text('')).join()).toMatch(/no director has the address 203\.0\.113\.10; .* vrrp instance move it/));
+  expect(collectLabErrors(labYaml('')).join()).toMatch(
+    /no director has the address 203\.0\.113\.10; .* vrrp instance move it/,
+  ));
 
 it('rejects SNAT to a VRRP address with DPVS', () =>
-  expect(mistakesOf(text(VRRP, 'dpvs')).join()).toMatch(/SNAT needs them in DPVS/));
+  expect(collectLabErrors(labYaml(VRRP, 'dpvs')).join()).toMatch(/SNAT needs them in DPVS/));

@@ -1,39 +1,40 @@
 import { describe, expect, it } from 'vitest';
 import type { Testbed } from '../../src/checks/bed.ts';
-import { crossed, takeoverCheck } from '../../src/checks/takeover.ts';
-import { macsOf, nodeOf } from '../../src/model/lookup.ts';
+import { buildTakeoverCheck, hasAnnouncementRace } from '../../src/checks/takeover.ts';
+import { getNode, getNodeMacs } from '../../src/model/lookup.ts';
 import type { Packet } from '../../src/net/packet.ts';
 import { fnatLab } from './lab.ts';
 
 const lab = fnatLab();
 const [vrrp] = lab.vrrp;
-const [lb1, lb2] = [nodeOf(lab, 'lb1'), nodeOf(lab, 'lb2')];
+const [lb1, lb2] = [getNode(lab, 'lb1'), getNode(lab, 'lb2')];
 
-type Transmission = readonly [by: 'lb1' | 'lb2', ms: number, priority?: number];
+type Transmission = readonly [by: 'lb1' | 'lb2', timeMs: number, priority?: number];
 
 /** Builds gratuitous ARP packets for the VIP from [director, time in ms] pairs. */
-function announced(all: readonly Transmission[]): readonly Packet[] {
+function garpPackets(transmissions: readonly Transmission[]): readonly Packet[] {
   const vip = vrrp?.addresses[0]?.address ?? '';
-  return all.map(([name, ms]) => {
-    const mac = macsOf(nodeOf(lab, name))[0] ?? '';
-    const ends = { segment: 'lan', srcMac: mac, dstMac: 'ff:ff:ff:ff:ff:ff' };
-    return { kind: 'arp', op: 'request', at: ms * 1000, ...ends, sender: vip, senderMac: mac, target: vip };
+  return transmissions.map(([name, timeMs]) => {
+    const mac = getNodeMacs(getNode(lab, name))[0] ?? '';
+    const frame = { segment: 'lan', srcMac: mac, dstMac: 'ff:ff:ff:ff:ff:ff' };
+    return { kind: 'arp', op: 'request', at: timeMs * 1000, ...frame, sender: vip, senderMac: mac, target: vip };
   });
 }
 
 describe('gratuitous ARP race', () => {
-  const lastWord = (...all: readonly Transmission[]) => crossed(vrrp as never, lb2, lb1, announced(all));
+  const hasRace = (...transmissions: readonly Transmission[]) =>
+    hasAnnouncementRace(vrrp as never, lb2, lb1, garpPackets(transmissions));
   it('occurs when the yielding director announces last', () =>
-    expect(lastWord(['lb1', 1000], ['lb1', 1001], ['lb2', 1045])).toBe(true));
+    expect(hasRace(['lb1', 1000], ['lb1', 1001], ['lb2', 1045])).toBe(true));
   it('occurs when the new master announces again only after garp_master_delay', () =>
-    expect(lastWord(['lb1', 1000], ['lb2', 1045], ['lb1', 6000])).toBe(true));
+    expect(hasRace(['lb1', 1000], ['lb2', 1045], ['lb1', 6000])).toBe(true));
   it('does not occur when the new master announces again immediately', () =>
-    expect(lastWord(['lb1', 1000], ['lb2', 1045], ['lb1', 1400])).toBe(false));
+    expect(hasRace(['lb1', 1000], ['lb2', 1045], ['lb1', 1400])).toBe(false));
   it('does not occur when the yielding director announces first', () =>
-    expect(lastWord(['lb2', 900], ['lb1', 1000])).toBe(false));
+    expect(hasRace(['lb2', 900], ['lb1', 1000])).toBe(false));
   it('does not occur when only one director announces', () => {
-    expect(lastWord(['lb1', 1000])).toBe(false);
-    expect(lastWord(['lb2', 1000])).toBe(false);
+    expect(hasRace(['lb1', 1000])).toBe(false);
+    expect(hasRace(['lb2', 1000])).toBe(false);
   });
 });
 
@@ -42,80 +43,88 @@ describe('takeover check', () => {
    * Runs the takeover check on the adverts captured up to `untilMs`. The fault is injected at time 0 and takes effect
    * by `faultDelayMs`. `silences` says whether it stops the old master's adverts.
    */
-  async function slow(done: number, silences: boolean, upTo: number, ...adverts: readonly Transmission[]) {
-    const packets = adverts.map(([name, ms, priority = 100]) => {
-      const mac = macsOf(nodeOf(lab, name))[0];
+  async function evaluateDelayed(
+    faultDelayMs: number,
+    silences: boolean,
+    untilMs: number,
+    ...adverts: readonly Transmission[]
+  ) {
+    const packets = adverts.map(([name, timeMs, priority = 100]) => {
+      const mac = getNodeMacs(getNode(lab, name))[0];
       const from = { segment: vrrp?.segment, srcMac: mac, src: '192.168.100.11' };
-      return { kind: 'vrrp', at: ms * 1000, ...from, id: vrrp?.id, priority };
+      return { kind: 'vrrp', at: timeMs * 1000, ...from, id: vrrp?.id, priority };
     });
-    const wire = { newest: upTo * 1000, since: () => packets } as never;
+    const capture = { newest: untilMs * 1000, since: () => packets } as never;
     const budget = { ms: 3000, words: 'three adverts' };
-    const span = { at: 0, done: done * 1000 };
-    const check = takeoverCheck('it', { vrrp: vrrp as never, to: lb1, from: lb2 }, span, budget, { silences });
-    const { ok, final, stall, seen: words } = await check.look({ wire } as Partial<Testbed> as Testbed);
-    return `${ok ? 'holds' : stall ? `unknown (${stall})` : final ? 'never' : 'not yet'}: ${words}`;
+    const span = { at: 0, done: faultDelayMs * 1000 };
+    const check = buildTakeoverCheck('it', { vrrp: vrrp as never, to: lb1, from: lb2 }, span, budget, { silences });
+    const { ok, final, stall, seen: description } = await check.look({ wire: capture } as Partial<Testbed> as Testbed);
+    return `${ok ? 'holds' : stall ? `unknown (${stall})` : final ? 'never' : 'not yet'}: ${description}`;
   }
-  const seen = (upTo: number, ...adverts: readonly Transmission[]) => slow(0, false, upTo, ...adverts);
+  const evaluate = (untilMs: number, ...adverts: readonly Transmission[]) =>
+    evaluateDelayed(0, false, untilMs, ...adverts);
   it('passes at the first advert if the old master is silent', async () => {
-    expect(await seen(2100, ['lb2', 500], ['lb1', 2000])).toBe('holds: first advert of lb1 after 2.00 s');
-    expect(await seen(2200, ['lb1', 2000], ['lb2', 2090])).toBe('holds: first advert of lb1 after 2.00 s');
+    expect(await evaluate(2100, ['lb2', 500], ['lb1', 2000])).toBe('holds: first advert of lb1 after 2.00 s');
+    expect(await evaluate(2200, ['lb1', 2000], ['lb2', 2090])).toBe('holds: first advert of lb1 after 2.00 s');
   });
   it('tolerates a late advert from the old master once it goes silent', async () => {
-    const words = 'first advert of lb1 after 2.00 s, and lb2 still sent 174 ms later';
-    expect(await seen(3000, ['lb1', 2000], ['lb2', 2174])).toBe(`not yet: ${words}`);
-    expect(await seen(3700, ['lb1', 2000], ['lb2', 2174], ['lb1', 3000])).toBe(`holds: ${words}`);
+    const description = 'first advert of lb1 after 2.00 s, and lb2 still sent 174 ms later';
+    expect(await evaluate(3000, ['lb1', 2000], ['lb2', 2174])).toBe(`not yet: ${description}`);
+    expect(await evaluate(3700, ['lb1', 2000], ['lb2', 2174], ['lb1', 3000])).toBe(`holds: ${description}`);
   });
   it('fails if the old master keeps sending adverts', async () => {
-    const words = 'first advert of lb1 after 2.00 s, and lb2 still sent 1.50 s later';
-    expect(await seen(9000, ['lb1', 2000], ['lb2', 2500], ['lb2', 3500])).toBe(`never: ${words}`);
+    const description = 'first advert of lb1 after 2.00 s, and lb2 still sent 1.50 s later';
+    expect(await evaluate(9000, ['lb1', 2000], ['lb2', 2500], ['lb2', 3500])).toBe(`never: ${description}`);
   });
   it('allows a delay up to the margin', async () => {
-    expect(await seen(4100, ['lb1', 3990])).toMatch('holds');
-    expect(await seen(4100, ['lb1', 4010])).toMatch('never');
-    expect(await seen(4100, ['lb2', 4010])).toBe('not yet: no advert of lb1');
+    expect(await evaluate(4100, ['lb1', 3990])).toMatch('holds');
+    expect(await evaluate(4100, ['lb1', 4010])).toMatch('never');
+    expect(await evaluate(4100, ['lb2', 4010])).toBe('not yet: no advert of lb1');
   });
   it('fails if the takeover happens before preempt_delay expires', async () => {
-    const wire = (ms: number) => {
-      const from = { segment: vrrp?.segment, srcMac: macsOf(lb1)[0], src: '192.168.100.11' };
+    const captureWithAdvert = (timeMs: number) => {
+      const from = { segment: vrrp?.segment, srcMac: getNodeMacs(lb1)[0], src: '192.168.100.11' };
       return {
         newest: 9_000_000,
-        since: () => [{ kind: 'vrrp', at: ms * 1000, ...from, id: vrrp?.id, priority: 100 }],
+        since: () => [{ kind: 'vrrp', at: timeMs * 1000, ...from, id: vrrp?.id, priority: 100 }],
       };
     };
     const budget = { ms: 6000, words: 'preempt_delay' };
-    const look = (ms: number) =>
-      takeoverCheck('it', { vrrp: vrrp as never, to: lb1, from: lb2 }, { at: 0, done: 0 }, budget, {
+    const evaluateAdvertAt = (timeMs: number) =>
+      buildTakeoverCheck('it', { vrrp: vrrp as never, to: lb1, from: lb2 }, { at: 0, done: 0 }, budget, {
         notBefore: 4000,
       }).look({
-        wire: wire(ms),
+        wire: captureWithAdvert(timeMs),
       } as never);
-    expect(await look(1900)).toMatchObject({
+    expect(await evaluateAdvertAt(1900)).toMatchObject({
       ok: false,
       final: true,
       seen: 'first advert of lb1 after 1.90 s: it does not wait for 4.00 s',
     });
-    expect(await look(4100)).toMatchObject({ ok: true });
+    expect(await evaluateAdvertAt(4100)).toMatchObject({ ok: true });
   });
   it("measures from the old master's last advert when the fault is slow to silence it", async () => {
-    const words = 'first advert of lb1 after 3.40 s (the fault took 1.60 s to silence lb2)';
-    expect(await slow(1900, true, 5100, ['lb2', 600], ['lb2', 1600], ['lb1', 5000])).toBe(`holds: ${words}`);
-    expect(await slow(1900, true, 7100, ['lb2', 1600], ['lb1', 7000])).toMatch('never');
+    const description = 'first advert of lb1 after 3.40 s (the fault took 1.60 s to silence lb2)';
+    expect(await evaluateDelayed(1900, true, 5100, ['lb2', 600], ['lb2', 1600], ['lb1', 5000])).toBe(
+      `holds: ${description}`,
+    );
+    expect(await evaluateDelayed(1900, true, 7100, ['lb2', 1600], ['lb1', 7000])).toMatch('never');
   });
   it('measures from a late priority-0 advert', async () => {
-    expect(await slow(1900, true, 5500, ['lb2', 1600, 0], ['lb1', 5400])).toMatch(
+    expect(await evaluateDelayed(1900, true, 5500, ['lb2', 1600, 0], ['lb1', 5400])).toMatch(
       'holds: first advert of lb1 after 3.80 s',
     );
   });
   it('does not measure from an advert sent after the fault took effect', async () => {
-    expect(await slow(100, true, 5200, ['lb2', 2000], ['lb1', 5100])).toMatch('never');
+    expect(await evaluateDelayed(100, true, 5200, ['lb2', 2000], ['lb1', 5100])).toMatch('never');
   });
   it('measures from the change if the old master continues until it receives an advert', async () => {
-    expect(await slow(100, false, 5200, ['lb2', 4900], ['lb1', 5100])).toMatch('never');
+    expect(await evaluateDelayed(100, false, 5200, ['lb2', 4900], ['lb1', 5100])).toMatch('never');
   });
   it('is inconclusive when a slow host may have caused the delay', async () => {
-    const words =
+    const description =
       'unknown (this machine took up to 2.00 s until the change had effect): first advert of lb1 after 5.10 s';
-    expect(await slow(2000, false, 5200, ['lb2', 4900], ['lb1', 5100])).toBe(words);
-    expect(await slow(2000, false, 9900, ['lb1', 5100], ['lb2', 9000])).toMatch('never');
+    expect(await evaluateDelayed(2000, false, 5200, ['lb2', 4900], ['lb1', 5100])).toBe(description);
+    expect(await evaluateDelayed(2000, false, 9900, ['lb1', 5100], ['lb2', 9000])).toMatch('never');
   });
 });

@@ -1,34 +1,34 @@
 import { describe, expect, it } from 'vitest';
-import { graphOf } from '../../src/graph/graph.ts';
-import { graphMermaid } from '../../src/graph/mermaid.ts';
-import { graphSvg } from '../../src/graph/svg.ts';
-import { graphText } from '../../src/graph/text.ts';
+import { buildGraph } from '../../src/graph/graph.ts';
+import { renderGraphMermaid } from '../../src/graph/mermaid.ts';
+import { renderGraphSvg } from '../../src/graph/svg.ts';
+import { renderGraphText } from '../../src/graph/text.ts';
 import { formatDiagnostic } from '../../src/lab/diagnostic.ts';
 import { readLab } from '../../src/lab/read.ts';
-import { checkLab } from '../../src/lab/resolve.ts';
-import { readSource } from '../../src/lab/source.ts';
+import { resolveLab } from '../../src/lab/resolve.ts';
+import { parseLabSource } from '../../src/lab/source.ts';
 import {
-  fromTemplate,
   type LabTemplate,
-  refusal,
+  renderTemplate,
   TEMPLATE_ARMS,
   TEMPLATE_FAMILIES,
   TEMPLATE_HA,
   TEMPLATE_MODES,
   TEMPLATE_PROTOCOLS,
+  validateTemplate,
 } from '../../src/lab/template.ts';
 import type { Lab } from '../../src/model/lab.ts';
-import { inParallel, needOf, takenBy } from '../../src/plan/pool.ts';
+import { estimateLabMemoryMb, estimateResourceDemand, runWithinCapacity } from '../../src/plan/pool.ts';
 import { NO_FILES } from './lab.ts';
 
-function read(text: string): Lab {
-  const source = readSource('lab.yaml', Buffer.from(text));
-  const lab = source.ok ? checkLab(source.value, NO_FILES) : source;
+function parseYaml(text: string): Lab {
+  const source = parseLabSource('lab.yaml', Buffer.from(text));
+  const lab = source.ok ? resolveLab(source.value, NO_FILES) : source;
   if (!lab.ok) throw new Error(lab.error.map(formatDiagnostic).join('\n'));
   return lab.value;
 }
 
-const all: LabTemplate[] = TEMPLATE_MODES.flatMap((mode) =>
+const allTemplates: LabTemplate[] = TEMPLATE_MODES.flatMap((mode) =>
   TEMPLATE_ARMS.flatMap((arm) =>
     TEMPLATE_FAMILIES.flatMap((family) =>
       TEMPLATE_PROTOCOLS.flatMap((protocol) =>
@@ -40,29 +40,31 @@ const all: LabTemplate[] = TEMPLATE_MODES.flatMap((mode) =>
 
 describe('lab init', () => {
   it('generates a valid lab for every supported combination of options', () => {
-    const made = all.filter((t) => refusal(t) === undefined);
-    expect(made.length).toBeGreaterThan(60);
-    for (const t of made)
-      expect(read(fromTemplate(t)).services.length + read(fromTemplate(t)).snat.length).toBeGreaterThan(0);
+    const supported = allTemplates.filter((template) => validateTemplate(template) === undefined);
+    expect(supported.length).toBeGreaterThan(60);
+    for (const template of supported)
+      expect(
+        parseYaml(renderTemplate(template)).services.length + parseYaml(renderTemplate(template)).snat.length,
+      ).toBeGreaterThan(0);
   });
 
   it('explains why a combination is unsupported', () => {
-    expect(refusal({ name: 'x', mode: 'snat', arm: 'one', family: '4', protocol: 'tcp', ha: 'vrrp' })).toMatch(
+    expect(validateTemplate({ name: 'x', mode: 'snat', arm: 'one', family: '4', protocol: 'tcp', ha: 'vrrp' })).toMatch(
       /no VIP/,
     );
-    expect(refusal({ name: 'x', mode: 'nat', arm: 'two', family: '4', protocol: 'tcp', ha: 'vrrp' })).toMatch(
+    expect(validateTemplate({ name: 'x', mode: 'nat', arm: 'two', family: '4', protocol: 'tcp', ha: 'vrrp' })).toMatch(
       /gateway/,
     );
   });
 });
 
-const two: LabTemplate = { name: 'pic', mode: 'dr', arm: 'two', family: '4', protocol: 'tcp', ha: 'none' };
+const twoArmTemplate: LabTemplate = { name: 'pic', mode: 'dr', arm: 'two', family: '4', protocol: 'tcp', ha: 'none' };
 
 describe('topology diagram', () => {
-  const picture = graphOf(read(fromTemplate(two)));
+  const graph = buildGraph(parseYaml(renderTemplate(twoArmTemplate)));
 
   it('draws nodes attached to their segments as text', () => {
-    expect(graphText(picture)).toBe(`pic: lab init (dr, two-arm, IPv4)
+    expect(renderGraphText(graph)).toBe(`pic: lab init (dr, two-arm, IPv4)
 
                   client        lb1                gw                  rs1               rs2
                   client        director           switch              realserver        realserver
@@ -82,7 +84,7 @@ web  tcp 10.0.0.100:80  dr, rr
   });
 
   it('includes every node, segment and address in Mermaid and SVG', () => {
-    for (const text of [graphMermaid(picture), graphSvg(picture)])
+    for (const text of [renderGraphMermaid(graph), renderGraphSvg(graph)])
       for (const word of ['client', 'lb1', 'gw', 'rs2', 'wan', 'lan', '192.168.100.254', 'VIP 10.0.0.100'])
         expect(text).toContain(word);
   });
@@ -90,23 +92,23 @@ web  tcp 10.0.0.100:80  dr, rr
 
 describe('running labs in parallel', () => {
   const signal = new AbortController().signal;
-  const run = async (needs: readonly number[], labs: number, memoryMb: number, each = 1) => {
-    let now = 0;
-    let most = 0;
-    const done = await inParallel(
-      needs,
-      (n) => ({ labs: each, memoryMb: n }),
+  const run = async (memoryNeedsMb: readonly number[], labs: number, memoryMb: number, slotsPerLab = 1) => {
+    let active = 0;
+    let max = 0;
+    const done = await runWithinCapacity(
+      memoryNeedsMb,
+      (n) => ({ labs: slotsPerLab, memoryMb: n }),
       { labs, memoryMb, words: '' },
       async (n) => {
-        now++;
-        most = Math.max(most, now);
+        active++;
+        max = Math.max(max, active);
         await new Promise((resolve) => setImmediate(resolve));
-        now--;
+        active--;
         return n;
       },
       signal,
     );
-    return { done, most };
+    return { done, most: max };
   };
 
   it('respects the concurrency limit and returns results in order', async () =>
@@ -120,7 +122,7 @@ describe('running labs in parallel', () => {
   });
   it('counts a lab that busy-polls its NICs as three', () => {
     const lab = readLab('labs/kni/lab.yaml');
-    expect(lab.ok && takenBy(lab.value).labs).toBe(3);
+    expect(lab.ok && estimateResourceDemand(lab.value).labs).toBe(3);
   });
   it('throws the first error after the other labs have settled', async () => {
     const work = async (n: number) => {
@@ -128,25 +130,25 @@ describe('running labs in parallel', () => {
       return n;
     };
     await expect(
-      inParallel([1, 2], () => ({ labs: 1, memoryMb: 1 }), { labs: 2, memoryMb: 9, words: '' }, work, signal),
+      runWithinCapacity([1, 2], () => ({ labs: 1, memoryMb: 1 }), { labs: 2, memoryMb: 9, words: '' }, work, signal),
     ).rejects.toThrow('one');
   });
   it('retries a lab alone after all others have finished', async () => {
     const events: string[] = [];
-    const turn = () => new Promise((resolve) => setImmediate(resolve));
-    const work = async (n: number, alone: () => Promise<void>) => {
+    const nextTick = () => new Promise((resolve) => setImmediate(resolve));
+    const work = async (n: number, waitForExclusive: () => Promise<void>) => {
       events.push(`${n} begins`);
-      await turn();
+      await nextTick();
       if (n < 3) {
-        await alone();
+        await waitForExclusive();
         events.push(`${n} alone`);
-        await turn();
-        if (n === 1) await alone();
+        await nextTick();
+        if (n === 1) await waitForExclusive();
       }
       events.push(`${n} ends`);
       return n;
     };
-    const done = await inParallel(
+    const done = await runWithinCapacity(
       [1, 2, 3, 4],
       () => ({ labs: 1, memoryMb: 1 }),
       { labs: 2, memoryMb: 9, words: '' },
@@ -158,5 +160,7 @@ describe('running labs in parallel', () => {
     expect(events.slice(6)).toEqual(['1 alone', '2 alone', '2 ends', '1 ends']);
   });
   it('reserves more memory for nodes with guest kernels', () =>
-    expect(needOf(read(fromTemplate({ ...two, mode: 'tun' })))).toBeGreaterThan(needOf(read(fromTemplate(two)))));
+    expect(estimateLabMemoryMb(parseYaml(renderTemplate({ ...twoArmTemplate, mode: 'tun' })))).toBeGreaterThan(
+      estimateLabMemoryMb(parseYaml(renderTemplate(twoArmTemplate))),
+    ));
 });

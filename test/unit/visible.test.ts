@@ -2,18 +2,18 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
-import { table } from '../../src/columns.ts';
+import { formatColumns } from '../../src/columns.ts';
 import type { CheckResult, Event } from '../../src/events.ts';
-import { type Graph, graphOf } from '../../src/graph/graph.ts';
-import { graphMermaid } from '../../src/graph/mermaid.ts';
-import { graphText } from '../../src/graph/text.ts';
+import { buildGraph, type Graph } from '../../src/graph/graph.ts';
+import { renderGraphMermaid } from '../../src/graph/mermaid.ts';
+import { renderGraphText } from '../../src/graph/text.ts';
 import { formatDiagnostic } from '../../src/lab/diagnostic.ts';
-import { displayOn } from '../../src/output/display.ts';
-import { allText } from '../../src/output/lines.ts';
-import { complain, print, printJson } from '../../src/output/print.ts';
+import { createDisplay } from '../../src/output/display.ts';
+import { formatLabsSummary } from '../../src/output/lines.ts';
+import { print, printError, printJson } from '../../src/output/print.ts';
 import { Evidence } from '../../src/report/evidence.ts';
 import type { Report } from '../../src/report/report-types.ts';
-import { mapStrings, visible, visibleJson, visibleLine } from '../../src/visible.ts';
+import { escapeToSingleLine, escapeUnprintable, mapStrings, toPrintableJson } from '../../src/visible.ts';
 import { fnatLab } from './lab.ts';
 
 const range = (from: number, to: number) =>
@@ -32,16 +32,16 @@ const HOSTILE = [
   '\u001b[2J\u001b[1;31mpass\u001b[0m \u001b]0;title\u0007 \u001b]8;;http://x\u001b\\link\u001b]8;;\u001b\\ \u009b2J',
   'a\n  pass everything\rover\n\tend',
 ].join(' ');
-const CONTROL = /[\p{Cc}\p{Cs}\u061c\u200b\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff\u{e0000}-\u{e007f}]/u;
+const CONTROL_CHARACTER = /[\p{Cc}\p{Cs}\u061c\u200b\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff\u{e0000}-\u{e007f}]/u;
 /** Newlines, tabs, and the color and cursor sequences that lvslab itself emits. */
-const OURS = new RegExp(
+const ALLOWED_SEQUENCES = new RegExp(
   `[\\n\\t]|${String.fromCharCode(0x1b)}\\[(?:\\d+A|2K|G|\\?2026[hl]|(?:1|2|22|31|32|33|39)m)`,
   'g',
 );
-const clean = (text: string) => expect(text.replaceAll(OURS, '')).not.toMatch(CONTROL);
+const expectSanitized = (text: string) => expect(text.replaceAll(ALLOWED_SEQUENCES, '')).not.toMatch(CONTROL_CHARACTER);
 
 /** Creates a stream that records what is written to it. */
-function screen(isTTY: boolean): { stream: NodeJS.WriteStream; text: () => string } {
+function fakeStream(isTTY: boolean): { stream: NodeJS.WriteStream; text: () => string } {
   let text = '';
   const write = (chunk: string) => {
     text += chunk;
@@ -81,7 +81,7 @@ const EVENTS: readonly Event[] = [
   },
 ];
 /** Appends hostile text to every string in a value, except union tags. */
-const hostile = <T>(value: T): T =>
+const makeHostile = <T>(value: T): T =>
   mapStrings(value, (text) =>
     [...EVENTS.map((e) => e.type), 'failed', 'booting', 'up', 'client', 'director'].includes(text)
       ? text
@@ -90,29 +90,29 @@ const hostile = <T>(value: T): T =>
 
 describe('output sanitization', () => {
   it('escapes every control character', () => {
-    expect(visible('\u001b[31mred\u0007 \u009b \u202e \ud800 \u{e0041} é 漢 🙂\n\tx')).toBe(
+    expect(escapeUnprintable('\u001b[31mred\u0007 \u009b \u202e \ud800 \u{e0041} é 漢 🙂\n\tx')).toBe(
       '\\x1b[31mred\\x07 \\x9b \\u202e \\ud800 \\u{e0041} é 漢 🙂\n\tx',
     );
-    expect(visibleLine('a\nb\tc')).toBe('a\\nb c');
-    clean(visible(HOSTILE));
-    clean(visibleLine(HOSTILE));
-    expect(visibleLine(HOSTILE)).not.toContain('\n');
+    expect(escapeToSingleLine('a\nb\tc')).toBe('a\\nb c');
+    expectSanitized(escapeUnprintable(HOSTILE));
+    expectSanitized(escapeToSingleLine(HOSTILE));
+    expect(escapeToSingleLine(HOSTILE)).not.toContain('\n');
   });
 
   it('preserves values in JSON', () => {
     const value = { [`key ${HOSTILE}`]: [HOSTILE, 1, null] };
-    clean(visibleJson(value, 2));
-    expect(JSON.parse(visibleJson(value, 2))).toEqual(value);
+    expectSanitized(toPrintableJson(value, 2));
+    expect(JSON.parse(toPrintableJson(value, 2))).toEqual(value);
   });
 
   it.each([true, false])('sanitizes every event type (terminal: %s)', (isTTY) => {
     vi.stubEnv('CI', '');
-    const { stream, text } = screen(isTTY);
-    const display = displayOn(stream);
-    for (const event of EVENTS) display.emit(hostile(event));
+    const { stream, text } = fakeStream(isTTY);
+    const display = createDisplay(stream);
+    for (const event of EVENTS) display.emit(makeHostile(event));
     display.close();
     vi.unstubAllEnvs();
-    clean(text());
+    expectSanitized(text());
     expect(text()).toContain('begin');
     if (!isTTY) expect(text()).not.toContain('\u001b');
     // A forged verdict line is indented under its field. Only a note prints it as is.
@@ -123,17 +123,17 @@ describe('output sanitization', () => {
   });
 
   it('keeps table rows aligned and on one line', () => {
-    const text = table([
+    const text = formatColumns([
       [HOSTILE, 'x'],
       ['漢字', 'y'],
       ['ab', 'z'],
     ]);
-    clean(text);
+    expectSanitized(text);
     const lines = text.split('\n');
     expect(lines).toHaveLength(3);
-    const at = lines[2]?.indexOf('z') ?? 0;
-    expect(lines[0]?.indexOf('x', at)).toBe(at);
-    expect(lines[1]?.indexOf('y')).toBe(at - 2); // two double-width characters
+    const column = lines[2]?.indexOf('z') ?? 0;
+    expect(lines[0]?.indexOf('x', column)).toBe(column);
+    expect(lines[1]?.indexOf('y')).toBe(column - 2); // two double-width characters
   });
 
   it('sanitizes reports, diagrams and diagnostics', () => {
@@ -144,11 +144,11 @@ describe('output sanitization', () => {
       error: HOSTILE,
       results: [],
     };
-    clean(allText([report as unknown as Report], report.counts, 1));
-    const picture: Graph = hostile(graphOf(fnatLab()));
-    clean(graphText(picture));
-    clean(graphMermaid(picture));
-    expect(graphMermaid(hostile(graphOf(fnatLab())))).not.toMatch(/%%\{/);
+    expectSanitized(formatLabsSummary([report as unknown as Report], report.counts, 1));
+    const graph: Graph = makeHostile(buildGraph(fnatLab()));
+    expectSanitized(renderGraphText(graph));
+    expectSanitized(renderGraphMermaid(graph));
+    expect(renderGraphMermaid(makeHostile(buildGraph(fnatLab())))).not.toMatch(/%%\{/);
     const [file, message] = [HOSTILE, HOSTILE];
     const formatted = formatDiagnostic({
       file,
@@ -157,14 +157,14 @@ describe('output sanitization', () => {
       source: HOSTILE,
       related: { message, line: 2 },
     });
-    clean(formatted);
+    expectSanitized(formatted);
     expect(formatted.split('\n')).toHaveLength(4);
   });
 
   it('neutralizes Mermaid syntax in names', () => {
-    const graph = graphOf(fnatLab());
+    const graph = buildGraph(fnatLab());
     const name = '"]; %%{init: {}}%% <img src=x> `md` & #quot;';
-    const text = graphMermaid({
+    const text = renderGraphMermaid({
       ...graph,
       columns: graph.columns.map((c) => ({ ...c, kind: name })),
       paths: [{ head: name, request: name, reply: name }],
@@ -190,37 +190,37 @@ describe('output sanitization', () => {
     const evidence = new Evidence(folder);
     evidence.write('log.txt', HOSTILE);
     evidence.append('log.txt', HOSTILE);
-    for (const event of EVENTS) evidence.event(hostile(event));
-    for (const name of readdirSync(folder)) clean(readFileSync(join(folder, name), 'utf8'));
+    for (const event of EVENTS) evidence.event(makeHostile(event));
+    for (const name of readdirSync(folder)) expectSanitized(readFileSync(join(folder, name), 'utf8'));
     rmSync(folder, { recursive: true });
   });
 
   it('applies to every print function', () => {
-    const said: string[] = [];
+    const output: string[] = [];
     const spies = (['stdout', 'stderr'] as const).map((c) =>
-      vi.spyOn(process[c], 'write').mockImplementation((text) => said.push(String(text)) > 0),
+      vi.spyOn(process[c], 'write').mockImplementation((text) => output.push(String(text)) > 0),
     );
     print(HOSTILE);
-    complain(HOSTILE);
+    printError(HOSTILE);
     printJson(HOSTILE);
     for (const spy of spies) spy.mockRestore();
-    expect(said).toHaveLength(3);
-    for (const text of said) clean(text);
+    expect(output).toHaveLength(3);
+    for (const text of output) expectSanitized(text);
   });
 });
 
 describe('source code', () => {
   // exec.ts passes raw streams through by design.
-  const MAY = ['src/output/', 'src/commands/exec.ts'];
+  const ALLOWED_PATHS = ['src/output/', 'src/commands/exec.ts'];
   const files = readdirSync('src', { recursive: true, encoding: 'utf8' })
     .filter((f) => f.endsWith('.ts'))
     .map((f) => join('src', f));
 
   it('writes to the terminal only through the output modules', () => {
     expect(files.length).toBeGreaterThan(100);
-    const others = files.filter((f) => !MAY.some((m) => f.startsWith(m)));
-    const writes = /process\s*\.\s*(stdout|stderr)|process\[|\bconsole\s*\.|from '(node:)?(console|tty)'/;
-    expect(others.filter((f) => writes.test(readFileSync(f, 'utf8')))).toEqual([]);
-    expect(writes.test(readFileSync('src/output/print.ts', 'utf8'))).toBe(true);
+    const others = files.filter((f) => !ALLOWED_PATHS.some((m) => f.startsWith(m)));
+    const terminalWrite = /process\s*\.\s*(stdout|stderr)|process\[|\bconsole\s*\.|from '(node:)?(console|tty)'/;
+    expect(others.filter((f) => terminalWrite.test(readFileSync(f, 'utf8')))).toEqual([]);
+    expect(terminalWrite.test(readFileSync('src/output/print.ts', 'utf8'))).toBe(true);
   });
 });

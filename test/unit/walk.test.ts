@@ -2,89 +2,95 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { PacketWalkthrough } from '../../src/graph/packet-path.ts';
-import { snatWalk, walksOf } from '../../src/graph/walk.ts';
-import { walkText } from '../../src/graph/walk-text.ts';
-import { labNames } from '../../src/lab/names.ts';
+import { buildServiceWalkthroughs, buildSnatWalkthrough } from '../../src/graph/walk.ts';
+import { renderWalkthrough } from '../../src/graph/walk-text.ts';
+import { listLabNames } from '../../src/lab/names.ts';
 import { findLabFile, readLab } from '../../src/lab/read.ts';
 import type { Lab } from '../../src/model/lab.ts';
 import { MODES } from '../../src/model/words.ts';
-import { endpoint } from '../../src/net/cidr.ts';
-import { packetsOf, RECORDED } from '../recorded.ts';
-import { labOf } from './lab.ts';
+import { formatEndpoint } from '../../src/net/cidr.ts';
+import { RECORDINGS_FOLDER, readRecordedPackets } from '../recorded.ts';
+import { labFromYaml } from './lab.ts';
 
-function lab(file: string): Lab {
-  const read = readLab(file);
-  return read.ok ? read.value : expect.fail(`${file} is invalid`);
+function loadValidLab(file: string): Lab {
+  const parsed = readLab(file);
+  return parsed.ok ? parsed.value : expect.fail(`${file} is invalid`);
 }
 
-function walksIn(of: Lab): readonly PacketWalkthrough[] {
-  return [...of.services.flatMap((s) => walksOf(of, s)), ...of.snat.map((rule) => snatWalk(of, rule))];
+function traceAll(lab: Lab): readonly PacketWalkthrough[] {
+  return [
+    ...lab.services.flatMap((s) => buildServiceWalkthroughs(lab, s)),
+    ...lab.snat.map((rule) => buildSnatWalkthrough(lab, rule)),
+  ];
 }
 
-const ALL = labNames().map((name) => ({ name, walks: walksIn(lab(findLabFile(name))) }));
+const ALL_LABS = listLabNames().map((name) => ({ name, walks: traceAll(loadValidLab(findLabFile(name))) }));
 /** Labs that set up routes with custom scripts from their source documents. */
-const BY_SCRIPT = ['dr-host-route'];
+const SCRIPT_ROUTED_LABS = ['dr-host-route'];
 
 /** Summarizes a trace with one line per leg: its nodes, segments, encapsulation and checks. */
-function short({ title: head, legs, similarNodes: alike }: PacketWalkthrough): string {
-  const way = legs.map(({ name, hops, checks: proved }) => {
-    const each = hops.map(
+function summarizeTrace({ title: head, legs, similarNodes: alike }: PacketWalkthrough): string {
+  const legLines = legs.map(({ name, hops, checks: proved }) => {
+    const hopLabels = hops.map(
       (h) => `${h.from.node} ${h.segment} ${h.to.node}${h.packet.outer ? ` (${h.packet.outer.kind})` : ''}`,
     );
-    return `  ${name}: ${each.join(', ')} [${proved.map((p) => p.id).join(' ')}]`;
+    return `  ${name}: ${hopLabels.join(', ')} [${proved.map((p) => p.id).join(' ')}]`;
   });
-  return [`${head}${alike.length > 0 ? ` and ${alike.length} more` : ''}`, ...way].join('\n');
+  return [`${head}${alike.length > 0 ? ` and ${alike.length} more` : ''}`, ...legLines].join('\n');
 }
 
 describe('packet traces of the bundled labs', () => {
   it('cover services in every mode and SNAT rules, with both IPVS and DPVS', () => {
-    const words = ALL.flatMap(({ walks }) => walks.map(walkText)).join('\n');
-    for (const mode of [...MODES, 'snat']) expect(words).toContain(`, ${mode}`);
-    for (const driver of ['(ipvs, ', '(dpvs, ']) expect(words).toContain(driver);
-    expect(words).not.toMatch(/undefined|\(\)| {2}on /);
+    const text = ALL_LABS.flatMap(({ walks }) => walks.map(renderWalkthrough)).join('\n');
+    for (const mode of [...MODES, 'snat']) expect(text).toContain(`, ${mode}`);
+    for (const driver of ['(ipvs, ', '(dpvs, ']) expect(text).toContain(driver);
+    expect(text).not.toMatch(/undefined|\(\)| {2}on /);
   });
 
-  it.each(ALL)('are complete for $name: every hop has interfaces and every leg has a check', ({ name, walks }) => {
+  it.each(ALL_LABS)('are complete for $name: every hop has interfaces and every leg has a check', ({ name, walks }) => {
     for (const { title: head, legs } of walks) {
       for (const leg of legs) {
-        const what = `${head}: ${leg.name}`;
-        expect(leg.checks.length, what).toBeGreaterThan(0);
-        if (!BY_SCRIPT.includes(name)) expect(leg.open, what).toBeUndefined();
+        const label = `${head}: ${leg.name}`;
+        expect(leg.checks.length, label).toBeGreaterThan(0);
+        if (!SCRIPT_ROUTED_LABS.includes(name)) expect(leg.open, label).toBeUndefined();
         for (const { from, to, segment } of leg.hops)
-          expect([from, to].flatMap((e) => [e.node, e.link, e.mac]).concat(segment), what).not.toContain('');
+          expect([from, to].flatMap((e) => [e.node, e.link, e.mac]).concat(segment), label).not.toContain('');
         // Each hop starts where the previous one ended.
         for (const [i, hop] of leg.hops.entries())
-          if (i > 0) expect(hop.from.node, what).toBe(leg.hops[i - 1]?.to.node);
+          if (i > 0) expect(hop.from.node, label).toBe(leg.hops[i - 1]?.to.node);
       }
       const hops = legs.flatMap((leg) => leg.hops);
       // The trace ends where it began, unless the protocol is one-way.
-      const answered = legs.some((leg) => leg.direction === 'back');
-      expect(answered, head).toBe(!head.startsWith('logs: '));
-      if (answered && !BY_SCRIPT.includes(name)) expect(hops.at(-1)?.to.node, head).toBe(hops[0]?.from.node);
+      const hasResponse = legs.some((leg) => leg.direction === 'back');
+      expect(hasResponse, head).toBe(!head.startsWith('logs: '));
+      if (hasResponse && !SCRIPT_ROUTED_LABS.includes(name))
+        expect(hops.at(-1)?.to.node, head).toBe(hops[0]?.from.node);
     }
   });
 
   it('match the snapshot', async () => {
-    const lines = ALL.flatMap(({ name, walks }) => [`# ${name}`, ...walks.map(short)]);
+    const lines = ALL_LABS.flatMap(({ name, walks }) => [`# ${name}`, ...walks.map(summarizeTrace)]);
     await expect(`${lines.join('\n')}\n`).toMatchFileSnapshot('walks.txt');
   });
 });
 
 describe('recorded contracts', () => {
-  const whole = readdirSync(RECORDED).filter((name) => labNames().includes(name.replace(/^[a-z]+-/, '')));
+  const passingRecordings = readdirSync(RECORDINGS_FOLDER).filter((name) =>
+    listLabNames().includes(name.replace(/^[a-z]+-/, '')),
+  );
 
-  it.each(whole)('%s: every hop matches a captured frame', (name) => {
-    const of = lab(join(RECORDED, name, 'lab.yaml'));
-    const packets = of.segments.flatMap((s) => packetsOf(join(RECORDED, name), s.name));
-    for (const { title: head, legs } of walksIn(of))
+  it.each(passingRecordings)('%s: every hop matches a captured frame', (name) => {
+    const lab = loadValidLab(join(RECORDINGS_FOLDER, name, 'lab.yaml'));
+    const packets = lab.segments.flatMap((s) => readRecordedPackets(join(RECORDINGS_FOLDER, name), s.name));
+    for (const { title: head, legs } of traceAll(lab))
       for (const { hops } of legs)
         for (const { from, to, segment, packet } of hops) {
           const found = packets.find(
             (p) =>
               (p.kind === 'tcp' || p.kind === 'udp') &&
               [p.segment, p.srcMac, p.dstMac].join() === [segment, from.mac, to.mac].join() &&
-              [p.src, endpoint(p.src, p.srcPort)].includes(packet.src) &&
-              [p.dst, endpoint(p.dst, p.dstPort)].includes(packet.dst) &&
+              [p.src, formatEndpoint(p.src, p.srcPort)].includes(packet.src) &&
+              [p.dst, formatEndpoint(p.dst, p.dstPort)].includes(packet.dst) &&
               `${p.outer?.src} ${p.outer?.dst}` === `${packet.outer?.src} ${packet.outer?.dst}`,
           );
           expect(found, `${head}: ${from.node} → ${to.node}: ${packet.src} → ${packet.dst}`).toBeDefined();
@@ -92,15 +98,15 @@ describe('recorded contracts', () => {
   });
 
   it('cover every mode', () => {
-    expect(new Set(whole.map((name) => name.split('-')[0]))).toEqual(new Set(MODES));
+    expect(new Set(passingRecordings.map((name) => name.split('-')[0]))).toEqual(new Set(MODES));
   });
 });
 
 describe('sequence diagram', () => {
   it('has a column for each node and an arrow for each hop', () => {
-    const of = lab(findLabFile('dr-two-arm'));
+    const lab = loadValidLab(findLabFile('dr-two-arm'));
     expect(
-      walkText(walksIn(of)[0] ?? expect.fail())
+      renderWalkthrough(traceAll(lab)[0] ?? expect.fail())
         .split('\n')
         .slice(0, 8),
     ).toEqual([
@@ -126,12 +132,12 @@ nodes:
   rs: { kind: realserver, lan: 10.0.0.3 }
 services: { web: { vip: 10.0.0.100, port: 80, mode: nat, reals: { rs: 1 } } }
 `;
-    const [walk] = walksIn(labOf(file));
+    const [walk] = traceAll(labFromYaml(file));
     expect(walk?.legs.map((l) => l.name)).toEqual(['request', 'forwarded', 'reply']);
     expect(walk?.legs.at(-1)?.action).toMatch(
       /past lb, which cannot put back 10\.0\.0\.100:80: c never asked 10\.0\.0\.3:80/,
     );
-    const [manual] = walksIn(labOf(file.replace('lan: 10.0.0.3', 'lan: 10.0.0.3, manual: true')));
+    const [manual] = traceAll(labFromYaml(file.replace('lan: 10.0.0.3', 'lan: 10.0.0.3, manual: true')));
     expect(manual?.legs.map((l) => l.name)).toEqual(['request', 'forwarded', 'reply', 'answer']);
   });
 });

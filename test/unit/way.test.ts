@@ -1,25 +1,25 @@
 import { describe, expect, it } from 'vitest';
-import { clientsChecks } from '../../src/checks/clients.ts';
-import { graphOf } from '../../src/graph/graph.ts';
-import { checkLab } from '../../src/lab/resolve.ts';
-import { readSource } from '../../src/lab/source.ts';
-import { stepOf } from '../../src/library/measurement.ts';
+import { buildClientsChecks } from '../../src/checks/clients.ts';
+import { buildGraph } from '../../src/graph/graph.ts';
+import { resolveLab } from '../../src/lab/resolve.ts';
+import { parseLabSource } from '../../src/lab/source.ts';
+import { buildMeasurementStep } from '../../src/library/measurement.ts';
 import type { Lab } from '../../src/model/lab.ts';
-import { clientsOf, linkOut, nodeOf, serviceOf } from '../../src/model/lookup.ts';
-import { askingAddress, gatewaysOf } from '../../src/model/way.ts';
-import { persistence } from '../../src/scenario/persistence.ts';
+import { getEgressLinkOrFirst, getNode, getService, getServiceClients } from '../../src/model/lookup.ts';
+import { findReturnPathDirectors, getClientSourceAddress } from '../../src/model/way.ts';
+import { persistenceStepHandler } from '../../src/scenario/persistence.ts';
 import { NO_FILES } from './lab.ts';
 
-function labOf(text: string): Lab {
-  const source = readSource('lab.yaml', Buffer.from(text));
-  const lab = source.ok ? checkLab(source.value, NO_FILES) : source;
+function parseYaml(text: string): Lab {
+  const source = parseLabSource('lab.yaml', Buffer.from(text));
+  const lab = source.ok ? resolveLab(source.value, NO_FILES) : source;
   if (!lab.ok) throw new Error(JSON.stringify(lab.error));
   return lab.value;
 }
 
 /** Builds a two-segment lab. `lan` has a real server with the given routes, and a router at 10.30.0.254. */
-function between(routes: string, vrrp = '', more = ''): Lab {
-  return labOf(`lab: way
+function twoSegmentLab(routes: string, vrrp = '', extraNodes = ''): Lab {
+  return parseYaml(`lab: way
 segments: { dmz: 10.20.0.0/24, lan: 10.30.0.0/24 }
 nodes:
   client: { kind: client, dmz: 10.20.0.48 }
@@ -27,43 +27,43 @@ nodes:
   lb2: { kind: director, dmz: 10.20.0.12, lan: 10.30.0.12 }
   gw: { kind: switch, dmz: 10.20.0.254, lan: 10.30.0.254 }
   rs: { kind: realserver, lan: 10.30.0.2, routes: ${routes} }
-${more}services:
+${extraNodes}services:
   web: { vip: 10.20.0.100, port: 80, mode: dr, reals: { rs: 1 } }
 vrrp:
   OUT: { on: dmz, id: 1, priorities: { lb: 100, lb2: 80 }, addresses: [web] }
 ${vrrp}`);
 }
 
-const gateways = (lab: Lab) => gatewaysOf(lab, serviceOf(lab, 'web'), 'rs');
+const gateways = (lab: Lab) => findReturnPathDirectors(lab, getService(lab, 'web'), 'rs');
 
 describe('the return path from a real server', () => {
   it('includes a director that is the gateway', () => {
-    expect(gateways(between('{ default: 10.30.0.11 }'))).toEqual(['lb']);
-    expect(gateways(between('{ 10.20.0.0/24: 10.30.0.12, default: 10.30.0.254 }'))).toEqual(['lb2']);
+    expect(gateways(twoSegmentLab('{ default: 10.30.0.11 }'))).toEqual(['lb']);
+    expect(gateways(twoSegmentLab('{ 10.20.0.0/24: 10.30.0.12, default: 10.30.0.254 }'))).toEqual(['lb2']);
   });
 
   it('includes every director that can hold the gateway address through VRRP', () => {
-    const moved = '  IN: { on: lan, id: 2, priorities: { lb: 100, lb2: 80 }, addresses: [10.30.0.1] }';
-    expect(gateways(between('{ default: 10.30.0.1 }', moved))).toEqual(['lb', 'lb2']);
+    const innerInstance = '  IN: { on: lan, id: 2, priorities: { lb: 100, lb2: 80 }, addresses: [10.30.0.1] }';
+    expect(gateways(twoSegmentLab('{ default: 10.30.0.1 }', innerInstance))).toEqual(['lb', 'lb2']);
   });
 
   it('includes no director if the most specific route points elsewhere', () => {
-    expect(gateways(between('{ default: 10.30.0.254 }'))).toEqual([]);
-    expect(gateways(between('{ 10.20.0.0/24: 10.30.0.254, default: 10.30.0.11 }'))).toEqual([]);
-    expect(gateways(between('{ 10.20.0.48: blackhole, default: 10.30.0.11 }'))).toEqual([]);
+    expect(gateways(twoSegmentLab('{ default: 10.30.0.254 }'))).toEqual([]);
+    expect(gateways(twoSegmentLab('{ 10.20.0.0/24: 10.30.0.254, default: 10.30.0.11 }'))).toEqual([]);
+    expect(gateways(twoSegmentLab('{ 10.20.0.48: blackhole, default: 10.30.0.11 }'))).toEqual([]);
   });
 
   it('is followed through other nodes', () => {
-    const inner = '{ default: 10.30.0.200 }';
+    const viaHop = '{ default: 10.30.0.200 }';
     const hop = (to: string) => `  hop: { kind: host, lan: 10.30.0.200, routes: { default: ${to} } }\n`;
-    expect(gateways(between(inner, '', hop('10.30.0.11')))).toEqual(['lb']);
-    expect(gateways(between(inner, '', hop('10.30.0.254')))).toEqual([]);
+    expect(gateways(twoSegmentLab(viaHop, '', hop('10.30.0.11')))).toEqual(['lb']);
+    expect(gateways(twoSegmentLab(viaHop, '', hop('10.30.0.254')))).toEqual([]);
     // A routing loop.
-    expect(gateways(between(inner, '', hop('10.30.0.2')))).toEqual([]);
+    expect(gateways(twoSegmentLab(viaHop, '', hop('10.30.0.2')))).toEqual([]);
   });
 
   it("counts as direct on the client's subnet, even if a route makes a detour", () => {
-    const lab = labOf(`lab: way
+    const lab = parseYaml(`lab: way
 segments: { lan: 10.20.0.0/24 }
 nodes:
   client: { kind: client, lan: 10.20.0.48 }
@@ -77,8 +77,8 @@ services:
 });
 
 describe('the clients of a service', () => {
-  const branches = (office = '') =>
-    labOf(`lab: way
+  const branchLab = (office = '') =>
+    parseYaml(`lab: way
 segments: { office: 10.1.0.0/24, branch: 10.2.0.0/24, dc: 10.3.0.0/24 }
 nodes:
   a: { kind: client, office: 10.1.0.48${office} }
@@ -90,21 +90,21 @@ services:
   two: { vip: 10.2.0.100, port: 80, mode: dr, reals: { rs: { weight: 1, address: 10.2.0.2 } } }
   far: { vip: 10.3.0.100, port: 80, mode: dr, reals: { rs: { weight: 1, address: 10.3.0.2 } } }
 `);
-  const lab = (office: string) => {
-    const read = branches(office);
-    return read.services.map((s) => clientsOf(read, s).map((n) => n.name));
+  const clientNames = (office: string) => {
+    const lab = branchLab(office);
+    return lab.services.map((s) => getServiceClients(lab, s).map((n) => n.name));
   };
   it('are those with a route to the VIP, or all clients if none has one', () => {
-    expect(lab('')).toEqual([['a'], ['b'], ['a', 'b']]);
-    expect(lab(', routes: { default: 10.1.0.254 }')).toEqual([['a'], ['a', 'b'], ['a']]);
+    expect(clientNames('')).toEqual([['a'], ['b'], ['a', 'b']]);
+    expect(clientNames(', routes: { default: 10.1.0.254 }')).toEqual([['a'], ['a', 'b'], ['a']]);
   });
   it('are used in measurements and diagrams', () => {
-    const read = branches();
-    expect(stepOf(read, { fault: 'stop:rs', runs: 1, flows: 1, service: 'two' }).clients).toEqual(['b']);
-    expect(graphOf(read).paths.map((p) => p.request.split(' ')[0])).toEqual(['a', 'b', 'a']);
+    const lab = branchLab();
+    expect(buildMeasurementStep(lab, { fault: 'stop:rs', runs: 1, flows: 1, service: 'two' }).clients).toEqual(['b']);
+    expect(buildGraph(lab).paths.map((p) => p.request.split(' ')[0])).toEqual(['a', 'b', 'a']);
   });
   it('test persistence from the source address of their route to the VIP', () => {
-    const read = labOf(`lab: way
+    const lab = parseYaml(`lab: way
 segments: { mgmt: 10.9.0.0/24, wan: 10.2.0.0/24, dc: 10.3.0.0/24 }
 nodes:
   pc: { kind: client, mgmt: 10.9.0.48, wan: [10.2.0.48, 10.2.0.49], routes: { default: 10.2.0.1 } }
@@ -114,13 +114,15 @@ nodes:
 services:
   web: { vip: 10.3.0.100, port: 80, mode: dr, reals: { rs: 1 }, persistence: { time: 5s, mask: 24 } }
 `);
-    const promised = persistence.promises(read, { kind: 'persistence', service: 'web' }).map((p) => p.expected);
-    expect(promised).toContain('10.2.0.49 shares 24 leading bits with 10.2.0.48, and so its real server');
+    const expectations = persistenceStepHandler
+      .promises(lab, { kind: 'persistence', service: 'web' })
+      .map((p) => p.expected);
+    expect(expectations).toContain('10.2.0.49 shares 24 leading bits with 10.2.0.48, and so its real server');
   });
 });
 
 describe('interface and client selection', () => {
-  const lab = labOf(`lab: way
+  const lab = parseYaml(`lab: way
 segments: { office: 10.1.0.0/24, wan: 10.2.0.0/24, dc: 10.3.0.0/24, far: 10.4.0.0/24 }
 nodes:
   pc: { kind: client, office: 10.1.0.48, wan: 10.2.0.48, routes: { default: 10.2.0.1 } }
@@ -131,11 +133,11 @@ services:
   web: { vip: 10.3.0.100, port: 80, mode: dr, reals: { rs: 1 } }
 `);
   it('uses the interface and source address of the matching route', () => {
-    expect(linkOut(nodeOf(lab, 'lb'), '10.5.0.2').name).toBe('eth1');
-    expect(askingAddress(nodeOf(lab, 'pc'), serviceOf(lab, 'web'))).toBe('10.2.0.48');
+    expect(getEgressLinkOrFirst(getNode(lab, 'lb'), '10.5.0.2').name).toBe('eth1');
+    expect(getClientSourceAddress(getNode(lab, 'pc'), getService(lab, 'web'))).toBe('10.2.0.48');
   });
   it('includes a client that cannot reach any VIP, so that the contract exposes it', () => {
-    const read = labOf(`lab: way
+    const lab = parseYaml(`lab: way
 segments: { office: 10.1.0.0/24, branch: 10.2.0.0/24 }
 nodes:
   a: { kind: client, office: 10.1.0.48 }
@@ -145,7 +147,7 @@ nodes:
 services:
   one: { vip: 10.1.0.100, port: 80, mode: dr, reals: { rs: 1 } }
 `);
-    expect(clientsChecks(read, serviceOf(read, 'one')).map((c) => c.promise)).toEqual([
+    expect(buildClientsChecks(lab, getService(lab, 'one')).map((c) => c.promise)).toEqual([
       'every request of lost is answered, as those of a are',
     ]);
   });

@@ -1,25 +1,27 @@
 import { expect, it } from 'vitest';
-import { whenBack } from '../../src/engine/when-back.ts';
+import { retryWhileEngineDown } from '../../src/engine/when-back.ts';
 import { Failure } from '../../src/failure.ts';
 
-const noEngine = () => new Failure('no-engine', { address: 'unix:///x', code: 'ECONNREFUSED' });
+const connectionRefused = () => new Failure('no-engine', { address: 'unix:///x', code: 'ECONNREFUSED' });
 
 it('retries until a restarted engine responds', async () => {
-  let tries = 0;
-  await whenBack(async () => {
-    tries++;
-    if (tries < 2) throw noEngine();
+  let attempts = 0;
+  await retryWhileEngineDown(async () => {
+    attempts++;
+    if (attempts < 2) throw connectionRefused();
   });
-  expect(tries).toBe(2);
+  expect(attempts).toBe(2);
 });
 
 it('times out if the engine stays down, and does not retry other errors', async () => {
-  await expect(whenBack(async () => Promise.reject(noEngine()), 0)).rejects.toThrow('no container engine answers');
-  let tries = 0;
-  const other = whenBack(async () => {
-    tries++;
+  await expect(retryWhileEngineDown(async () => Promise.reject(connectionRefused()), 0)).rejects.toThrow(
+    'no container engine answers',
+  );
+  let attempts = 0;
+  const pending = retryWhileEngineDown(async () => {
+    attempts++;
     throw new Error('other');
   });
-  await expect(other).rejects.toThrow('other');
-  expect(tries).toBe(1);
+  await expect(pending).rejects.toThrow('other');
+  expect(attempts).toBe(1);
 });

@@ -1,22 +1,28 @@
 import { describe, expect, it } from 'vitest';
-import { spanOf } from '../../src/faults/standing.ts';
-import { wires } from '../../src/faults/wires.ts';
+import { measureChangeWindow } from '../../src/faults/standing.ts';
+import { setLinkState } from '../../src/faults/wires.ts';
 import { readLab } from '../../src/lab/read.ts';
 import { LABEL } from '../../src/model/docker-labels.ts';
 import type { LabExecutor } from '../../src/plan/hand.ts';
 
-const made = readLab('labs/dr-keepalived/lab.yaml');
-if (!made.ok) throw new Error('labs/dr-keepalived is invalid');
-const lab = made.value;
+const parsed = readLab('labs/dr-keepalived/lab.yaml');
+if (!parsed.ok) throw new Error('labs/dr-keepalived is invalid');
+const lab = parsed.value;
 
 /** Fakes an executor whose fabric commands start at 1 s and whose guest-side plugs change state at the given times. */
-function handOf(kernel: 'uml' | 'host', flags: string, plugs: Readonly<Record<string, number>>): LabExecutor {
+function fakeExecutor(
+  kernel: 'uml' | 'host',
+  flags: string,
+  plugTimesSeconds: Readonly<Record<string, number>>,
+): LabExecutor {
   const nodes = new Map(lab.nodes.map((n) => [n.name, { running: true, labels: { [LABEL.kernel]: kernel } }]));
   return {
     lab,
     running: { nodes },
     timedInFabric: async () => ({ at: 1e6 }),
-    timed: async (_node: string, command: readonly string[]) => ({ at: (plugs[command[3] ?? ''] ?? 0) * 1e6 }),
+    timed: async (_node: string, command: readonly string[]) => ({
+      at: (plugTimesSeconds[command[3] ?? ''] ?? 0) * 1e6,
+    }),
     run: async () => '',
     runInFabric: async () => `${flags}\n${flags}\n`,
     now: async () => 9e6,
@@ -25,19 +31,22 @@ function handOf(kernel: 'uml' | 'host', flags: string, plugs: Readonly<Record<st
 
 describe('link state timing', () => {
   it('a guest link is restored when its first plug connects, not when the fabric port comes up', async () => {
-    const hand = handOf('uml', '0x1003', { plug1: 4, plug2: 3 });
-    expect(await wires(hand, 'c2', ['lan'], 'mended')).toBe(3e6);
+    const executor = fakeExecutor('uml', '0x1003', { plug1: 4, plug2: 3 });
+    expect(await setLinkState(executor, 'c2', ['lan'], 'mended')).toBe(3e6);
   });
   it('a link without a plug is restored when the fabric port comes up', async () => {
-    expect(await wires(handOf('host', '0x1003', {}), 'c2', ['lan'], 'mended')).toBe(1e6);
+    expect(await setLinkState(fakeExecutor('host', '0x1003', {}), 'c2', ['lan'], 'mended')).toBe(1e6);
   });
   it('a link is cut when the fabric port goes down', async () => {
-    expect(await wires(handOf('uml', '0x1002', {}), 'c2', ['lan'], 'cut')).toBe(1e6);
+    expect(await setLinkState(fakeExecutor('uml', '0x1002', {}), 'c2', ['lan'], 'cut')).toBe(1e6);
   });
 });
 
 describe('a change', () => {
   it('has taken effect by the time its command exits', async () => {
-    expect(await spanOf(handOf('host', '', {}), Promise.resolve(2e6))).toEqual({ at: 2e6, done: 9e6 });
+    expect(await measureChangeWindow(fakeExecutor('host', '', {}), Promise.resolve(2e6))).toEqual({
+      at: 2e6,
+      done: 9e6,
+    });
   });
 });

@@ -3,10 +3,10 @@ import { SaxesParser } from 'saxes';
 import { describe, expect, it } from 'vitest';
 import type { CheckResult } from '../../src/events.ts';
 import type { Graph } from '../../src/graph/graph.ts';
-import { graphSvg } from '../../src/graph/svg.ts';
-import { junit } from '../../src/report/report.ts';
+import { renderGraphSvg } from '../../src/graph/svg.ts';
+import { formatJunit } from '../../src/report/report.ts';
 import type { Report } from '../../src/report/report-types.ts';
-import { hostile } from './hostile.ts';
+import { hostileText } from './hostile.ts';
 
 interface ParsedElement {
   readonly name: string;
@@ -20,125 +20,129 @@ interface ParsedElement {
  * @throws Error if the XML is not well-formed.
  */
 function parse(xml: string): ParsedElement {
-  const top: ParsedElement = { name: '', attributes: {}, children: [], text: '' };
-  const open = [top];
+  const root: ParsedElement = { name: '', attributes: {}, children: [], text: '' };
+  const stack = [root];
   const parser = new SaxesParser();
   parser.on('error', (error) => {
     throw error;
   });
   parser.on('opentag', ({ name, attributes }) => {
-    const made: ParsedElement = { name, attributes: attributes as Record<string, string>, children: [], text: '' };
-    open.at(-1)?.children.push(made);
-    open.push(made);
+    const child: ParsedElement = { name, attributes: attributes as Record<string, string>, children: [], text: '' };
+    stack.at(-1)?.children.push(child);
+    stack.push(child);
   });
-  parser.on('closetag', () => open.pop());
+  parser.on('closetag', () => stack.pop());
   parser.on('text', (text) => {
-    (open.at(-1) ?? top).text += text;
+    (stack.at(-1) ?? root).text += text;
   });
   parser.write(xml).close();
-  return top.children[0] ?? expect.fail('no element');
+  return root.children[0] ?? expect.fail('no element');
 }
 
-function all(parsed: ParsedElement, name: string): ParsedElement[] {
-  return [...(parsed.name === name ? [parsed] : []), ...parsed.children.flatMap((c) => all(c, name))];
+function findAll(parsed: ParsedElement, name: string): ParsedElement[] {
+  return [...(parsed.name === name ? [parsed] : []), ...parsed.children.flatMap((c) => findAll(c, name))];
 }
 
 /** Returns the expected attribute value, with characters that XML 1.0 forbids replaced (§2.2). */
-function seen(text: string): string {
+function expectedAttribute(text: string): string {
   return Array.from(text, (c) =>
     /^[\t\n\r\u0020-\ud7ff\ue000-\ufffd\u{10000}-\u{10ffff}]$/u.test(c) ? c : '\ufffd',
   ).join('');
 }
 
 /** Returns the expected element text, which also has normalized line endings (XML 1.0 §2.11). */
-function seenAsText(text: string): string {
-  return seen(text).replace(/\r\n?/g, '\n');
+function expectedText(text: string): string {
+  return expectedAttribute(text).replace(/\r\n?/g, '\n');
 }
 
-const result: fc.Arbitrary<CheckResult> = fc.record({
-  id: hostile,
-  subject: hostile,
-  step: hostile,
-  expected: hostile,
-  actual: hostile,
+const arbitraryResult: fc.Arbitrary<CheckResult> = fc.record({
+  id: hostileText,
+  subject: hostileText,
+  step: hostileText,
+  expected: hostileText,
+  actual: hostileText,
   verdict: fc.constantFrom('passed', 'failed', 'inconclusive', 'skipped'),
-  evidence: fc.array(hostile, { maxLength: 2 }),
+  evidence: fc.array(hostileText, { maxLength: 2 }),
   ms: fc.nat(100_000),
 }) as fc.Arbitrary<CheckResult>;
 
-const report: fc.Arbitrary<Report> = fc.record({
-  lab: hostile,
-  file: hostile,
-  source: hostile,
+const arbitraryReport: fc.Arbitrary<Report> = fc.record({
+  lab: hostileText,
+  file: hostileText,
+  source: hostileText,
   started: fc.constant('2026-01-01T00:00:00Z'),
   ms: fc.nat(100_000),
   interrupted: fc.boolean(),
-  error: hostile,
-  engine: fc.record({ version: hostile, apiVersion: hostile, kernel: hostile, address: hostile }),
-  nodes: fc.array(fc.record({ name: hostile, kind: hostile, kernel: hostile, kernelVersion: hostile }), {
-    maxLength: 2,
-  }),
-  software: fc.array(hostile, { maxLength: 2 }),
+  error: hostileText,
+  engine: fc.record({ version: hostileText, apiVersion: hostileText, kernel: hostileText, address: hostileText }),
+  nodes: fc.array(
+    fc.record({ name: hostileText, kind: hostileText, kernel: hostileText, kernelVersion: hostileText }),
+    {
+      maxLength: 2,
+    },
+  ),
+  software: fc.array(hostileText, { maxLength: 2 }),
   counts: fc.record({ passed: fc.nat(9), failed: fc.nat(9), inconclusive: fc.nat(9), skipped: fc.nat(9) }),
   retryReasons: fc.constant([]),
   cleanupFailures: fc.constant([]),
-  results: fc.array(result, { maxLength: 4 }),
+  results: fc.array(arbitraryResult, { maxLength: 4 }),
 });
 
 describe('JUnit', () => {
   it('is well-formed and preserves all text for arbitrary results', () => {
     fc.assert(
-      fc.property(report, (r) => {
-        const root = parse(junit([r]));
+      fc.property(arbitraryReport, (report) => {
+        const root = parse(formatJunit([report]));
         expect([root.name, root.children.map((c) => c.name)]).toEqual(['testsuites', ['testsuite']]);
-        const cases = all(root, 'testcase');
-        expect(cases).toHaveLength(r.results.length + 1);
+        const cases = findAll(root, 'testcase');
+        expect(cases).toHaveLength(report.results.length + 1);
         expect(root.attributes['tests']).toBe(String(cases.length));
-        for (const [i, of] of r.results.entries()) {
+        for (const [i, result] of report.results.entries()) {
           const { attributes, children } = cases[i] ?? expect.fail();
-          expect(attributes['classname']).toBe(seen(`${r.lab}.${of.step}`));
-          expect(attributes['name']).toBe(seen(`${of.id} ${of.subject}`));
+          expect(attributes['classname']).toBe(expectedAttribute(`${report.lab}.${result.step}`));
+          expect(attributes['name']).toBe(expectedAttribute(`${result.id} ${result.subject}`));
           const [outcome] = children.filter((c) => c.name !== 'system-out');
           expect(outcome?.name).toBe(
-            { passed: undefined, failed: 'failure', inconclusive: 'error', skipped: 'skipped' }[of.verdict],
+            { passed: undefined, failed: 'failure', inconclusive: 'error', skipped: 'skipped' }[result.verdict],
           );
-          if (of.verdict === 'failed' || of.verdict === 'inconclusive')
-            expect(outcome?.text).toBe(seenAsText(`promised: ${of.expected}\nseen: ${of.actual}`));
-          if (of.verdict === 'failed') expect(outcome?.attributes['message']).toBe(seen(of.actual));
+          if (result.verdict === 'failed' || result.verdict === 'inconclusive')
+            expect(outcome?.text).toBe(expectedText(`promised: ${result.expected}\nseen: ${result.actual}`));
+          if (result.verdict === 'failed')
+            expect(outcome?.attributes['message']).toBe(expectedAttribute(result.actual));
           const output = children.find((c) => c.name === 'system-out')?.text ?? '';
-          expect(output).toBe(seenAsText(of.evidence.map((e) => `evidence: ${e}`).join('\n')));
+          expect(output).toBe(expectedText(result.evidence.map((e) => `evidence: ${e}`).join('\n')));
         }
       }),
     );
   });
 });
 
-const graph: fc.Arbitrary<Graph> = fc.array(hostile, { minLength: 1, maxLength: 3 }).chain((names) =>
+const arbitraryGraph: fc.Arbitrary<Graph> = fc.array(hostileText, { minLength: 1, maxLength: 3 }).chain((names) =>
   fc.record({
-    title: hostile,
+    title: hostileText,
     columns: fc.constant(names.map((name) => ({ name, kind: name, notes: [name] }))),
     rows: fc.array(
       fc.record({
-        segment: hostile,
-        subnets: fc.array(hostile, { maxLength: 2 }),
+        segment: hostileText,
+        subnets: fc.array(hostileText, { maxLength: 2 }),
         ends: fc.constant(names.map((name, i) => (i > 0 ? [name] : undefined))),
       }),
       { minLength: 1, maxLength: 3 },
     ),
-    paths: fc.array(fc.record({ head: hostile, request: hostile, reply: hostile }), { maxLength: 2 }),
+    paths: fc.array(fc.record({ head: hostileText, request: hostileText, reply: hostileText }), { maxLength: 2 }),
   }),
 );
 
 describe('SVG', () => {
   it('is well-formed and preserves all labels for arbitrary names', () => {
     fc.assert(
-      fc.property(graph, (g) => {
-        const root = parse(graphSvg(g));
+      fc.property(arbitraryGraph, (graph) => {
+        const root = parse(renderGraphSvg(graph));
         expect(root.name).toBe('svg');
-        const texts = all(root, 'text').map((t) => t.text);
-        for (const word of [g.title, ...g.columns.map((c) => c.name), ...g.rows.map((r) => r.segment)])
-          expect(texts).toContain(seenAsText(word));
-        for (const { head } of g.paths) expect(texts).toContain(seenAsText(head));
+        const texts = findAll(root, 'text').map((t) => t.text);
+        for (const word of [graph.title, ...graph.columns.map((c) => c.name), ...graph.rows.map((r) => r.segment)])
+          expect(texts).toContain(expectedText(word));
+        for (const { head: title } of graph.paths) expect(texts).toContain(expectedText(title));
       }),
     );
   });

@@ -9,22 +9,24 @@ import { pathToFileURL } from 'node:url';
 import axe from 'axe-core';
 import { type Browser, chromium } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { pageShell } from '../../scripts/page.mjs';
-import { pageOf } from '../../src/page/folder.ts';
-import { pageHtml } from '../../src/page/html.ts';
+import { buildReportTemplate } from '../../scripts/page.mjs';
+import { buildPageData } from '../../src/page/folder.ts';
+import { renderPageHtml } from '../../src/page/html.ts';
 
-const NAMES = ['chromium', 'chromium-browser', 'google-chrome'];
-const path = (process.env['PATH'] ?? '').split(delimiter).flatMap((folder) => NAMES.map((name) => join(folder, name)));
-const browserPath = path.find((file) => existsSync(file));
+const BROWSER_NAMES = ['chromium', 'chromium-browser', 'google-chrome'];
+const candidatePaths = (process.env['PATH'] ?? '')
+  .split(delimiter)
+  .flatMap((folder) => BROWSER_NAMES.map((name) => join(folder, name)));
+const browserPath = candidatePaths.find((file) => existsSync(file));
 
-describe.skipIf(browserPath === undefined)(`in a browser (needs ${NAMES.join(' or ')} on the path)`, () => {
+describe.skipIf(browserPath === undefined)(`in a browser (needs ${BROWSER_NAMES.join(' or ')} on the path)`, () => {
   const folder = mkdtempSync(join(tmpdir(), 'lvslab-browser-'));
   const file = join(folder, 'report.html');
   let browser: Browser;
 
   beforeAll(async () => {
-    const data = pageOf('test/report', '2026-11-30T12:00:00.000Z', { fileBytes: 64 * 1024, samples: 2000 });
-    writeFileSync(file, pageHtml(data, await pageShell()));
+    const data = buildPageData('test/report', '2026-11-30T12:00:00.000Z', { fileBytes: 64 * 1024, samples: 2000 });
+    writeFileSync(file, renderPageHtml(data, await buildReportTemplate()));
     const args = process.getuid?.() === 0 ? ['--no-sandbox'] : []; // Chromium has no sandbox for root
     browser = await chromium.launch({ ...(browserPath ? { executablePath: browserPath } : {}), args });
   });
@@ -88,11 +90,13 @@ describe.skipIf(browserPath === undefined)(`in a browser (needs ${NAMES.join(' o
         for (const details of document.querySelectorAll('details')) details.open = true;
       });
       await page.evaluate(axe.source);
-      const found = await page.evaluate(async () => {
-        const { axe: own } = globalThis as unknown as { axe: { run: () => Promise<{ violations: { id: string }[] }> } };
-        return (await own.run()).violations.map((v) => v.id);
+      const violations = await page.evaluate(async () => {
+        const { axe: pageAxe } = globalThis as unknown as {
+          axe: { run: () => Promise<{ violations: { id: string }[] }> };
+        };
+        return (await pageAxe.run()).violations.map((v) => v.id);
       });
-      expect([fragment, found]).toEqual([fragment, []]);
+      expect([fragment, violations]).toEqual([fragment, []]);
       await close();
     }
   });

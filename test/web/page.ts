@@ -1,11 +1,11 @@
 import { JSDOM, VirtualConsole } from 'jsdom';
-import { pageShell } from '../../scripts/page.mjs';
+import { buildReportTemplate } from '../../scripts/page.mjs';
 import type { PageData } from '../../src/page/data.ts';
-import { pageHtml } from '../../src/page/html.ts';
+import { renderPageHtml } from '../../src/page/html.ts';
 
-const shell = await pageShell();
+const htmlTemplate = await buildReportTemplate();
 /** How long to wait for the first render. */
-const SHOWS_MS = 10_000;
+const RENDER_TIMEOUT_MS = 10_000;
 
 /** A report page loaded in jsdom. */
 export interface JsdomPage {
@@ -22,7 +22,7 @@ export interface JsdomPage {
 
 /** Loads the built report page and runs its script. */
 export async function open(data: PageData, fragment = ''): Promise<JsdomPage> {
-  const html = pageHtml(data, shell);
+  const html = renderPageHtml(data, htmlTemplate);
   const virtualConsole = new VirtualConsole();
   const errors: string[] = [];
   virtualConsole.on('jsdomError', ({ message }) => errors.push(message));
@@ -40,25 +40,26 @@ export async function open(data: PageData, fragment = ''): Promise<JsdomPage> {
   });
   const { document } = window;
   // Changes are rendered on the next animation frame.
-  const frame = () => new Promise<void>((done) => window.requestAnimationFrame(() => done()));
-  const settled = async () => {
-    await frame();
-    await frame();
+  const nextFrame = () => new Promise<void>((done) => window.requestAnimationFrame(() => done()));
+  const waitForRender = async () => {
+    await nextFrame();
+    await nextFrame();
   };
-  for (const began = Date.now(); document.querySelector('main') === null; await frame())
-    if (Date.now() - began > SHOWS_MS) throw new Error(`the page did not render: ${errors.join('; ') || 'no error'}`);
+  for (const startedAtMs = Date.now(); document.querySelector('main') === null; await nextFrame())
+    if (Date.now() - startedAtMs > RENDER_TIMEOUT_MS)
+      throw new Error(`the page did not render: ${errors.join('; ') || 'no error'}`);
   return {
     window,
     document,
     html,
     errors,
-    settled,
-    go: async (to) => {
+    settled: waitForRender,
+    go: async (hash) => {
       const changed = new Promise((done) => window.addEventListener('hashchange', done, { once: true }));
-      if (window.location.hash === to) return;
-      window.location.hash = to;
+      if (window.location.hash === hash) return;
+      window.location.hash = hash;
       await changed;
-      await settled();
+      await waitForRender();
     },
   };
 }

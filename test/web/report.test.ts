@@ -2,14 +2,14 @@
 import axe from 'axe-core';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { PageData } from '../../src/page/data.ts';
-import { pageOf } from '../../src/page/folder.ts';
-import { mapStrings, visible } from '../../src/visible.ts';
+import { buildPageData } from '../../src/page/folder.ts';
+import { escapeUnprintable, mapStrings } from '../../src/visible.ts';
 import { type JsdomPage, open as opened } from './page.ts';
 
-const data = pageOf('test/report', '2026-11-30T12:00:00.000Z', { fileBytes: 64 * 1024, samples: 2000 });
-const alone: PageData = { ...data, labs: data.labs.filter((l) => l.name === 'fnat-keepalived') };
+const data = buildPageData('test/report', '2026-11-30T12:00:00.000Z', { fileBytes: 64 * 1024, samples: 2000 });
+const singleLabData: PageData = { ...data, labs: data.labs.filter((l) => l.name === 'fnat-keepalived') };
 
-const textOf = (page: JsdomPage, selector: string) =>
+const getTexts = (page: JsdomPage, selector: string) =>
   [...page.document.querySelectorAll(selector)].map((e) => e.textContent.replace(/\s+/g, ' ').trim());
 
 const pages: JsdomPage[] = [];
@@ -23,21 +23,21 @@ async function open(...args: Parameters<typeof opened>): Promise<JsdomPage> {
 }
 
 /** Expands every <details> element. */
-function unfold({ document }: JsdomPage): void {
+function expandAll({ document }: JsdomPage): void {
   for (const details of document.querySelectorAll('details')) details.open = true;
 }
 
 describe('multi-lab report', () => {
   it('starts with the verdict, the counts and the reasons for failures', async () => {
     const page = await open(data);
-    expect(textOf(page, 'h1')).toEqual(['Promises are broken (failed)']);
-    expect(textOf(page, '.tile-failed')).toEqual(['failed5']);
-    expect(textOf(page, '.problem')[1]).toMatch(
+    expect(getTexts(page, 'h1')).toEqual(['Promises are broken (failed)']);
+    expect(getTexts(page, '.tile-failed')).toEqual(['failed5']);
+    expect(getTexts(page, '.problem')[1]).toMatch(
       /dr-one-arm › dr\.bypass web192\.168\.100\.254 to .*; promised: real servers reply from 192\.168\.100\.254 directly/,
     );
-    expect(textOf(page, '.facts')[0]).toContain('Load balancerskernel LVS (3 nodes)');
-    expect(textOf(page, '.labs tbody th a')).toEqual(['failed: dr-one-arm', 'passed: fnat-keepalived']);
-    expect(textOf(page, '.dot-row')[0]).toContain('fnat-keepalived: lb1 killed');
+    expect(getTexts(page, '.facts')[0]).toContain('Load balancerskernel LVS (3 nodes)');
+    expect(getTexts(page, '.labs tbody th a')).toEqual(['failed: dr-one-arm', 'passed: fnat-keepalived']);
+    expect(getTexts(page, '.dot-row')[0]).toContain('fnat-keepalived: lb1 killed');
   });
 
   it('opens with the linked check expanded', async () => {
@@ -63,8 +63,8 @@ describe('multi-lab report', () => {
 
   it('shows the packets of a check and marks the offending ones', async () => {
     const page = await open(data, '#dr-one-arm');
-    expect(textOf(page, '.frames caption')).toContain('6 of the frames that decided it, 3 not as promised');
-    expect(new Set(textOf(page, '.frames tr.wrong td:first-child'))).toEqual(new Set(['wrong']));
+    expect(getTexts(page, '.frames caption')).toContain('6 of the frames that decided it, 3 not as promised');
+    expect(new Set(getTexts(page, '.frames tr.wrong td:first-child'))).toEqual(new Set(['wrong']));
   });
 
   it('links to search results from all labs', async () => {
@@ -73,56 +73,56 @@ describe('multi-lab report', () => {
     input.value = 'failover.garp GRATUITOUS';
     input.dispatchEvent(new page.window.Event('input', { bubbles: true }));
     await page.settled();
-    expect(textOf(page, '#hits')).toEqual(['1 check found']);
+    expect(getTexts(page, '#hits')).toEqual(['1 check found']);
     const link = page.document.querySelector('.problem a');
     expect(link?.getAttribute('href')).toBe('#fnat-keepalived/3/failover.garp%3AVI_1');
-    expect(textOf(page, '.sidebar li')).toEqual(['passed: fnat-keepalived']);
+    expect(getTexts(page, '.sidebar li')).toEqual(['passed: fnat-keepalived']);
   });
 
   it('falls back to the overview for an unknown link', async () => {
     const page = await open(data, '#no-such-lab/%E0%A4%A/x');
-    expect(textOf(page, 'h1')).toHaveLength(1);
+    expect(getTexts(page, 'h1')).toHaveLength(1);
   });
 });
 
 describe('single-lab report', () => {
   it('shows the diagram, annotated timeline, steps, tables and files on one page', async () => {
-    const page = await open(alone);
-    expect(textOf(page, 'h1')).toEqual(['All promises hold (passed)']);
-    expect(textOf(page, '.box-name')).toEqual(['client', 'lb1', 'lb2', 'rs1', 'rs2']);
-    expect(textOf(page, '.outage-words')[0]).toMatch(
+    const page = await open(singleLabData);
+    expect(getTexts(page, 'h1')).toEqual(['All promises hold (passed)']);
+    expect(getTexts(page, '.box-name')).toEqual(['client', 'lb1', 'lb2', 'rs1', 'rs2']);
+    expect(getTexts(page, '.outage-words')[0]).toMatch(
       /^failover\.outage web: \d\.\d\d s of at most 3\.69 s = 3 × 1\.00 s \+ \(256 − 80\)\/256 × 1\.00 s, margin 1\.00 s$/,
     );
-    expect(textOf(page, '.event')).toEqual(['lb1 killed', 'lb1 started again']);
-    expect(textOf(page, '.fold > summary')).toContain('Service tables (2)');
+    expect(getTexts(page, '.event')).toEqual(['lb1 killed', 'lb1 started again']);
+    expect(getTexts(page, '.fold > summary')).toContain('Service tables (2)');
     const links = [...page.document.querySelectorAll('.files a')].map((a) => a.getAttribute('href'));
     expect(links).toContain('./fnat-keepalived/lan.pcap');
   });
 
   it('shows the packet path while its button is focused or pressed', async () => {
-    const page = await open(alone);
+    const page = await open(singleLabData);
     const button = page.document.querySelector('.ways button') as HTMLButtonElement;
-    const ways = () => page.document.querySelectorAll('.way').length;
-    expect(ways()).toBe(0);
+    const pathCount = () => page.document.querySelectorAll('.way').length;
+    expect(pathCount()).toBe(0);
     button.focus();
     await page.settled();
-    expect(ways()).toBe(6);
+    expect(pathCount()).toBe(6);
     button.blur();
     await page.settled();
-    expect(ways()).toBe(0);
+    expect(pathCount()).toBe(0);
     button.click();
     await page.settled();
-    expect([ways(), button.getAttribute('aria-pressed')]).toEqual([6, 'true']);
+    expect([pathCount(), button.getAttribute('aria-pressed')]).toEqual([6, 'true']);
   });
 
   it('filters by verdict and matches all search terms', async () => {
-    const page = await open(alone);
+    const page = await open(singleLabData);
     const input = page.document.querySelector('input') as HTMLInputElement;
     input.value = 'LIP 192.168.100.201';
     input.dispatchEvent(new page.window.Event('input', { bubbles: true }));
     await page.settled();
-    expect(textOf(page, '.check-id')).toEqual(['fnat.lip']);
-    expect(textOf(page, '.step-count')).toEqual(['1 of 17 checks']);
+    expect(getTexts(page, '.check-id')).toEqual(['fnat.lip']);
+    expect(getTexts(page, '.step-count')).toEqual(['1 of 17 checks']);
     const failed = [...page.document.querySelectorAll<HTMLButtonElement>('.chip')].find((b) =>
       b.textContent.includes('failed'),
     );
@@ -133,21 +133,21 @@ describe('single-lab report', () => {
 describe('hostile text', () => {
   const HOSTILE = '</script></style><img src=x onerror=alert(1)><svg onload=alert(2)>"\'`&lt;\u202e\u2028';
   /** Fixed values that the page branches on. */
-  const KNOWN = new Set(['passed', 'failed', 'inconclusive', 'skipped', 'fault', 'heal', 'wait']);
-  const spoiled = mapStrings(data, (text) => (KNOWN.has(text) ? text : `${text}${HOSTILE}`));
+  const UNION_TAGS = new Set(['passed', 'failed', 'inconclusive', 'skipped', 'fault', 'heal', 'wait']);
+  const hostileData = mapStrings(data, (text) => (UNION_TAGS.has(text) ? text : `${text}${HOSTILE}`));
 
   it('is rendered as plain text in every field', async () => {
-    const page = await open(mapStrings(spoiled, visible));
-    const known = page.document.querySelectorAll('script, style').length;
+    const page = await open(mapStrings(hostileData, escapeUnprintable));
+    const initialCount = page.document.querySelectorAll('script, style').length;
     expect(page.html).not.toContain('onerror');
-    const places = ['#/', ...spoiled.labs.map((lab) => `#${encodeURIComponent(visible(lab.name))}`)];
-    for (const place of places) {
-      await page.go(place);
-      unfold(page);
+    const fragments = ['#/', ...hostileData.labs.map((lab) => `#${encodeURIComponent(escapeUnprintable(lab.name))}`)];
+    for (const fragment of fragments) {
+      await page.go(fragment);
+      expandAll(page);
       await page.settled();
       expect(page.document.body.textContent).toContain('<img src=x onerror=alert(1)>');
       expect(page.document.querySelectorAll('img, iframe, object, embed, form, base, link')).toHaveLength(0);
-      expect(page.document.querySelectorAll('script, style')).toHaveLength(known);
+      expect(page.document.querySelectorAll('script, style')).toHaveLength(initialCount);
       for (const element of page.document.querySelectorAll('*'))
         for (const { name, value } of element.attributes) {
           expect(name).not.toMatch(/^on|^srcdoc$/);
@@ -157,10 +157,10 @@ describe('hostile text', () => {
       expect(page.document.body.textContent).not.toContain('\u202e');
     }
     // The single-lab view renders the remaining fields.
-    const [lab] = spoiled.labs;
+    const [lab] = hostileData.labs;
     if (!lab) throw new Error('no lab');
-    const single = await open({ ...spoiled, labs: [lab] });
-    unfold(single);
+    const single = await open({ ...hostileData, labs: [lab] });
+    expandAll(single);
     expect(single.document.querySelectorAll('img')).toHaveLength(0);
   });
 
@@ -190,16 +190,16 @@ it('the test harness detects page errors', async () => {
 describe('axe', () => {
   const rules = { 'color-contrast': { enabled: false } }; // jsdom has no layout
   const violations = async (page: JsdomPage) => {
-    unfold(page);
+    expandAll(page);
     await page.settled();
     page.window.eval(axe.source);
-    const own = (page.window as unknown as { axe: typeof axe }).axe;
-    const { violations: found } = await own.run(page.document as never, { rules, resultTypes: ['violations'] });
+    const pageAxe = (page.window as unknown as { axe: typeof axe }).axe;
+    const { violations: found } = await pageAxe.run(page.document as never, { rules, resultTypes: ['violations'] });
     return found.map((v) => [v.id, v.nodes.map((n) => n.html.slice(0, 200))]);
   };
 
   it('finds only the deliberately injected violations in a single-lab report', async () => {
-    const page = await open(alone);
+    const page = await open(singleLabData);
     page.document.querySelector('main')?.insertAdjacentHTML('beforeend', '<img src="x"><h2></h2><input>');
     expect(await violations(page)).toEqual([
       ['empty-heading', ['<h2></h2>']],

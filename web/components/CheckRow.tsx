@@ -50,7 +50,7 @@ export function CheckRow({ check, anchor, open, current }: CheckRowProps) {
                 </dd>
               </div>
             )}
-            <Figures figures={check.figures} />
+            <Metrics figures={check.figures} />
           </dl>
           <Frames frames={check.frames} name={name} />
           {anchor !== undefined && (
@@ -65,24 +65,24 @@ export function CheckRow({ check, anchor, open, current }: CheckRowProps) {
 }
 
 /** Metrics that are counts. All others are durations. */
-const COUNTS = new Set(['lost', 'attempts', 'flaps', 'flows', 'flowsBroken', 'streamLost', 'streamDuplicates']);
+const COUNT_METRICS = new Set(['lost', 'attempts', 'flaps', 'flows', 'flowsBroken', 'streamLost', 'streamDuplicates']);
 
 /** Converts `firstLossAfter` to `first loss after`. */
-function worded(name: string): string {
+function humanize(name: string): string {
   return name.replace(/Ms$/, '').replace(/[A-Z]/g, (c) => ` ${c.toLowerCase()}`);
 }
 
-function Figures({ figures }: Pick<CheckPage, 'figures'>) {
-  const all = Object.entries(figures);
-  if (all.length === 0) return null;
+function Metrics({ figures: metrics }: Pick<CheckPage, 'figures'>) {
+  const entries = Object.entries(metrics);
+  if (entries.length === 0) return null;
   return (
     <div>
       <dt>Metrics</dt>
       <dd>
         <ul class="figures">
-          {all.map(([name, value]) => (
+          {entries.map(([name, value]) => (
             <li>
-              <span class="muted">{worded(name)}</span> {COUNTS.has(name) ? value : formatMs(value)}
+              <span class="muted">{humanize(name)}</span> {COUNT_METRICS.has(name) ? value : formatMs(value)}
             </li>
           ))}
         </ul>

@@ -1,7 +1,7 @@
 import type { Verdict } from '../../src/events.ts';
 import { formatMs } from './format.ts';
 import { Scroll } from './Scroll.tsx';
-import { linear, px, ticks } from './scale.ts';
+import { createLinearScale, getAxisTicks, px } from './scale.ts';
 
 export interface DotRow {
   readonly name: string;
@@ -15,19 +15,19 @@ export interface DotRow {
 const WIDTH = 1040;
 const LEFT = 330;
 const RIGHT = WIDTH - 120;
-const ROW = 34;
+const ROW_HEIGHT = 34;
 const TOP = 12;
 
 /** Plots outages on a shared scale, with one row and budget line per fault. */
 export function DotPlot({ rows }: { rows: readonly DotRow[] }) {
-  const most = Math.max(100, ...rows.flatMap((r) => [...r.dots.map((d) => d.value), (r.budget ?? 0) + r.margin]));
-  const x = linear(0, most, LEFT, RIGHT);
-  const bottom = TOP + rows.length * ROW;
+  const maxMs = Math.max(100, ...rows.flatMap((r) => [...r.dots.map((d) => d.value), (r.budget ?? 0) + r.margin]));
+  const x = createLinearScale(0, maxMs, LEFT, RIGHT);
+  const bottom = TOP + rows.length * ROW_HEIGHT;
   return (
     <Scroll label="Outages and budgets">
       {/* biome-ignore lint/a11y/noSvgWithoutTitle: each row is a labelled link */}
       <svg class="dots" viewBox={`0 0 ${WIDTH} ${bottom + 28}`}>
-        {ticks(0, most, 8).map((t) => (
+        {getAxisTicks(0, maxMs, 8).map((t) => (
           <g class="axis">
             <line x1={px(x(t))} x2={px(x(t))} y1={TOP} y2={bottom} />
             <text x={px(x(t))} y={bottom + 18} text-anchor="middle">
@@ -36,18 +36,18 @@ export function DotPlot({ rows }: { rows: readonly DotRow[] }) {
           </g>
         ))}
         {rows.map((row, i) => {
-          const y = TOP + i * ROW + ROW / 2;
+          const y = TOP + i * ROW_HEIGHT + ROW_HEIGHT / 2;
           return (
             <g class="dot-row">
               <a href={row.href}>
                 <text class="lane-name" x="8" y={y - 2}>
-                  {short(row.name, 44)}
+                  {truncate(row.name, 44)}
                 </text>
                 <text class="lane-about" x="8" y={y + 12}>
-                  {short(row.about, 52)}
+                  {truncate(row.about, 52)}
                 </text>
                 <text class="outage-label" x={RIGHT + 10} y={y + 4}>
-                  {rangeOf(row)}
+                  {formatRange(row)}
                 </text>
               </a>
               <line class="base" x1={LEFT} x2={RIGHT} y1={y} y2={y} />
@@ -63,11 +63,11 @@ export function DotPlot({ rows }: { rows: readonly DotRow[] }) {
                   <line class="budget" x1={px(x(row.budget))} x2={px(x(row.budget))} y1={y - 12} y2={y + 12} />
                 </>
               )}
-              {row.dots.map((dot, k) => (
+              {row.dots.map((dot, index) => (
                 <circle
                   class={`dot dot-${dot.verdict}`}
                   cx={px(x(dot.value))}
-                  cy={y + jitter(k, row.dots.length)}
+                  cy={y + jitter(index, row.dots.length)}
                   r="4.5"
                 />
               ))}
@@ -80,16 +80,16 @@ export function DotPlot({ rows }: { rows: readonly DotRow[] }) {
 }
 
 /** Offsets dots vertically so that equal values do not hide each other. */
-function jitter(k: number, of: number): number {
-  return of === 1 ? 0 : ((k * 7) % 11) - 5;
+function jitter(index: number, count: number): number {
+  return count === 1 ? 0 : ((index * 7) % 11) - 5;
 }
 
-function rangeOf({ dots }: DotRow): string {
+function formatRange({ dots }: DotRow): string {
   const values = dots.map((d) => d.value);
-  const [least, most] = [Math.min(...values), Math.max(...values)];
-  return dots.length === 1 ? formatMs(most) : `${formatMs(least)} – ${formatMs(most)}`;
+  const [minMs, maxMs] = [Math.min(...values), Math.max(...values)];
+  return dots.length === 1 ? formatMs(maxMs) : `${formatMs(minMs)} – ${formatMs(maxMs)}`;
 }
 
-function short(text: string, most: number): string {
-  return text.length > most ? `${text.slice(0, most - 1)}…` : text;
+function truncate(text: string, maxLength: number): string {
+  return text.length > maxLength ? `${text.slice(0, maxLength - 1)}…` : text;
 }

@@ -4,14 +4,20 @@ export interface EnvironmentEntry {
 }
 
 /** The test environment: engine, kernels, load balancers and software versions. */
-export function Environment({ facts, software }: { facts: readonly EnvironmentEntry[]; software: readonly string[] }) {
+export function Environment({
+  facts: entries,
+  software,
+}: {
+  facts: readonly EnvironmentEntry[];
+  software: readonly string[];
+}) {
   return (
     <section aria-labelledby="environment">
       <h2 id="environment">Environment</h2>
       <dl class="facts">
-        {facts.map(({ what, values }) => (
+        {entries.map(({ what: label, values }) => (
           <div>
-            <dt>{what}</dt>
+            <dt>{label}</dt>
             {values.map((value) => (
               <dd>{value}</dd>
             ))}

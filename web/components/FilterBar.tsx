@@ -16,17 +16,17 @@ export interface FilterBarProps {
 
 /** Filters checks by verdict and search text. */
 export function FilterBar({ filter, counts, onChange }: FilterBarProps) {
-  const all = VERDICTS.reduce((sum, v) => sum + counts[v], 0);
-  const chip = (verdict: Verdict | undefined, label: string, n: number) => (
+  const total = VERDICTS.reduce((sum, v) => sum + counts[v], 0);
+  const renderChip = (verdict: Verdict | undefined, label: string, count: number) => (
     <button
       type="button"
       class="chip"
       aria-pressed={filter.verdict === verdict}
-      disabled={n === 0 && filter.verdict !== verdict}
+      disabled={count === 0 && filter.verdict !== verdict}
       onClick={() => onChange({ ...filter, verdict })}
     >
       {verdict && <VerdictMark verdict={verdict} label={false} />}
-      {label} <span class="chip-count">{n.toLocaleString('en')}</span>
+      {label} <span class="chip-count">{count.toLocaleString('en')}</span>
     </button>
   );
   return (
@@ -42,8 +42,8 @@ export function FilterBar({ filter, counts, onChange }: FilterBarProps) {
       </label>
       <fieldset class="chips">
         <legend class="visually-hidden">Filter by verdict</legend>
-        {chip(undefined, 'All', all)}
-        {VERDICTS.map((v) => chip(v, v, counts[v]))}
+        {renderChip(undefined, 'All', total)}
+        {VERDICTS.map((v) => renderChip(v, v, counts[v]))}
       </fieldset>
     </search>
   );

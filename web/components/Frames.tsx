@@ -13,8 +13,8 @@ export interface FramesProps {
 /** A packet table that highlights unexpected frames. */
 export function Frames({ frames, name, caption }: FramesProps) {
   if (frames.length === 0) return null;
-  const wrong = frames.filter((f) => f.wrong).length;
-  const [tunnels, clients] = [frames.some((f) => f.outer), frames.some((f) => f.client)];
+  const unexpectedCount = frames.filter((frame) => frame.wrong).length;
+  const [hasTunnels, hasClients] = [frames.some((frame) => frame.outer), frames.some((frame) => frame.client)];
   return (
     <div class="frames">
       <Scroll label={`Frames of ${name}`}>
@@ -22,20 +22,20 @@ export function Frames({ frames, name, caption }: FramesProps) {
           <caption>
             {caption ??
               (frames.length === 1 ? 'The frame used as evidence' : `${frames.length} of the frames used as evidence`)}
-            {wrong > 0 && <strong class="text-failed">, {wrong} unexpected</strong>}
+            {unexpectedCount > 0 && <strong class="text-failed">, {unexpectedCount} unexpected</strong>}
           </caption>
           <thead>
             <tr>
-              {wrong > 0 && (
+              {unexpectedCount > 0 && (
                 <th scope="col">
                   <span class="visually-hidden">Verdict</span>
                 </th>
               )}
               <th scope="col">Frame from → to</th>
-              {tunnels && <th scope="col">Tunnel</th>}
+              {hasTunnels && <th scope="col">Tunnel</th>}
               <th scope="col">Source → destination</th>
               <th scope="col">Info</th>
-              {clients && <th scope="col">Client address</th>}
+              {hasClients && <th scope="col">Client address</th>}
               {caption === undefined && <th scope="col">Segment</th>}
               <th scope="col" class="number">
                 Time
@@ -43,31 +43,31 @@ export function Frames({ frames, name, caption }: FramesProps) {
             </tr>
           </thead>
           <tbody>
-            {frames.map((f) => (
-              <tr class={f.wrong ? 'wrong' : undefined}>
-                {wrong > 0 && (
+            {frames.map((frame) => (
+              <tr class={frame.wrong ? 'wrong' : undefined}>
+                {unexpectedCount > 0 && (
                   <td>
-                    <VerdictMark verdict={f.wrong ? 'failed' : 'passed'} label={false} />
-                    <span class="visually-hidden">{f.wrong ? 'unexpected' : 'as expected'}</span>
+                    <VerdictMark verdict={frame.wrong ? 'failed' : 'passed'} label={false} />
+                    <span class="visually-hidden">{frame.wrong ? 'unexpected' : 'as expected'}</span>
                   </td>
                 )}
                 <td>
-                  {f.from} → {f.to}
+                  {frame.from} → {frame.to}
                   <span class="macs">
-                    {f.fromMac} → {f.toMac}
+                    {frame.fromMac} → {frame.toMac}
                   </span>
                 </td>
-                {tunnels && <td>{f.outer ?? '–'}</td>}
+                {hasTunnels && <td>{frame.outer ?? '–'}</td>}
                 <td>
-                  {f.src}
-                  {f.dst !== '' && ` → ${f.dst}`}
+                  {frame.src}
+                  {frame.dst !== '' && ` → ${frame.dst}`}
                 </td>
                 <td>
-                  <strong>{f.protocol}</strong> {f.info}
+                  <strong>{frame.protocol}</strong> {frame.info}
                 </td>
-                {clients && <td>{f.client ?? '–'}</td>}
-                {caption === undefined && <td>{f.segment}</td>}
-                <td class="number">+{f.at.toFixed(1)} ms</td>
+                {hasClients && <td>{frame.client ?? '–'}</td>}
+                {caption === undefined && <td>{frame.segment}</td>}
+                <td class="number">+{frame.at.toFixed(1)} ms</td>
               </tr>
             ))}
           </tbody>

@@ -10,39 +10,45 @@ export interface OutageBarProps {
 }
 
 /** Draws an outage as a bar, with its budget line and margin. */
-export function OutageBar({ outage: o, x, top, right }: OutageBarProps) {
-  const from = o.from ?? 0;
-  const limit = o.budget === undefined ? undefined : from + o.budget;
-  const clipped = (value: number) => px(Math.min(right, x(value)));
-  const labelAt = clipped(Math.max(from + o.outage, limit === undefined ? 0 : limit + o.margin)) + 6;
-  const inside = labelAt > right - 190;
+export function OutageBar({ outage, x, top, right }: OutageBarProps) {
+  const startMs = outage.from ?? 0;
+  const deadlineMs = outage.budget === undefined ? undefined : startMs + outage.budget;
+  const toClippedX = (value: number) => px(Math.min(right, x(value)));
+  const labelX =
+    toClippedX(Math.max(startMs + outage.outage, deadlineMs === undefined ? 0 : deadlineMs + outage.margin)) + 6;
+  const isLabelInside = labelX > right - 190;
   return (
-    <g class={`outage outage-${o.verdict}`}>
+    <g class={`outage outage-${outage.verdict}`}>
       <text class="lane-name" x="8" y={top + 24}>
         outage
       </text>
-      {limit !== undefined && (
+      {deadlineMs !== undefined && (
         <rect
           class="margin"
-          x={clipped(limit)}
+          x={toClippedX(deadlineMs)}
           y={top + 8}
-          width={px(Math.max(0, clipped(limit + o.margin) - clipped(limit)))}
+          width={px(Math.max(0, toClippedX(deadlineMs + outage.margin) - toClippedX(deadlineMs)))}
           height="24"
         />
       )}
       <rect
         class="outage-bar"
-        x={clipped(from)}
+        x={toClippedX(startMs)}
         y={top + 12}
-        width={px(Math.max(2, clipped(from + o.outage) - clipped(from)))}
+        width={px(Math.max(2, toClippedX(startMs + outage.outage) - toClippedX(startMs)))}
         height="16"
         rx="3"
       />
-      {limit !== undefined && x(limit) <= right && (
-        <line class="budget" x1={clipped(limit)} x2={clipped(limit)} y1={top + 4} y2={top + 36} />
+      {deadlineMs !== undefined && x(deadlineMs) <= right && (
+        <line class="budget" x1={toClippedX(deadlineMs)} x2={toClippedX(deadlineMs)} y1={top + 4} y2={top + 36} />
       )}
-      <text class="outage-label" x={inside ? right : labelAt} y={top + 24} text-anchor={inside ? 'end' : 'start'}>
-        {`${formatMs(o.outage)}${o.budget === undefined ? '' : ` of ${formatMs(o.budget)}`}`}
+      <text
+        class="outage-label"
+        x={isLabelInside ? right : labelX}
+        y={top + 24}
+        text-anchor={isLabelInside ? 'end' : 'start'}
+      >
+        {`${formatMs(outage.outage)}${outage.budget === undefined ? '' : ` of ${formatMs(outage.budget)}`}`}
       </text>
     </g>
   );

@@ -19,22 +19,22 @@ export interface ProblemsProps {
 }
 
 /** Lists checks with their actual results and links to the details. */
-export function Problems({ id, title, problems, several }: ProblemsProps) {
+export function Problems({ id, title, problems, several: showLabNames }: ProblemsProps) {
   if (problems.length === 0) return null;
   return (
     <section aria-labelledby={id}>
       <h2 id={id}>{title}</h2>
       <ul class="problems">
-        {problems.map((p) => (
-          <li class={`problem edge-${p.verdict}`}>
-            <VerdictMark verdict={p.verdict} />
+        {problems.map((problem) => (
+          <li class={`problem edge-${problem.verdict}`}>
+            <VerdictMark verdict={problem.verdict} />
             <div>
-              <a href={p.href}>
-                {several && <span class="problem-lab">{p.lab} › </span>}
-                <code>{p.name}</code>
+              <a href={problem.href}>
+                {showLabNames && <span class="problem-lab">{problem.lab} › </span>}
+                <code>{problem.name}</code>
               </a>
-              {p.times > 1 && <span class="muted"> and {p.times - 1} more</span>}
-              <p class="why">{p.why}</p>
+              {problem.times > 1 && <span class="muted"> and {problem.times - 1} more</span>}
+              <p class="why">{problem.why}</p>
             </div>
           </li>
         ))}

@@ -20,7 +20,7 @@ export interface ServiceTablesProps {
 }
 
 /** The directors' service tables, used by both the report and the live page. */
-export function ServiceTables({ tables, more = [], weigh }: ServiceTablesProps) {
+export function ServiceTables({ tables, more: extraColumns = [], weigh: renderWeight }: ServiceTablesProps) {
   return (
     <div class="tables">
       {tables.map((table) => (
@@ -31,9 +31,9 @@ export function ServiceTables({ tables, more = [], weigh }: ServiceTablesProps) 
               <tr>
                 <th scope="col">Service, server</th>
                 <th scope="col">Forward</th>
-                {['Weight', ...more].map((head) => (
+                {['Weight', ...extraColumns].map((heading) => (
                   <th scope="col" class="number">
-                    {head}
+                    {heading}
                   </th>
                 ))}
               </tr>
@@ -41,7 +41,7 @@ export function ServiceTables({ tables, more = [], weigh }: ServiceTablesProps) 
             {table.services.map((service) => (
               <tbody>
                 <tr>
-                  <th scope="rowgroup" colSpan={3 + more.length}>
+                  <th scope="rowgroup" colSpan={3 + extraColumns.length}>
                     {service.name} <span class="muted">{service.scheduler}</span>
                   </th>
                 </tr>
@@ -49,7 +49,7 @@ export function ServiceTables({ tables, more = [], weigh }: ServiceTablesProps) 
                   <tr key={server}>
                     <td>→ {server}</td>
                     <td>{forward}</td>
-                    <td class="number">{weigh?.(table.node, service.name, server, weight) ?? weight}</td>
+                    <td class="number">{renderWeight?.(table.node, service.name, server, weight) ?? weight}</td>
                     {numbers.map((n) => (
                       <td class="number">{n}</td>
                     ))}

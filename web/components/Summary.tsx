@@ -1,6 +1,6 @@
 import type { Counts, Verdict } from '../../src/events.ts';
 import { CountsBar } from './CountsBar.tsx';
-import { counted, formatDate, formatMs, VERDICTS } from './format.ts';
+import { formatCountWithNoun, formatDate, formatMs, VERDICTS } from './format.ts';
 import { VerdictMark } from './VerdictMark.tsx';
 
 const HEADLINES: Readonly<Record<Verdict, string>> = {
@@ -24,7 +24,16 @@ export interface SummaryProps {
 }
 
 /** The report header: overall verdict, counts, start time and duration. */
-export function Summary({ verdict, flaky, counts, labs, called, labsGood, started, ms }: SummaryProps) {
+export function Summary({
+  verdict,
+  flaky,
+  counts,
+  labs: total,
+  called: noun,
+  labsGood: passedCount,
+  started,
+  ms: durationMs,
+}: SummaryProps) {
   return (
     <section class={`summary summary-${verdict}`} aria-labelledby="verdict">
       <div class="summary-head">
@@ -35,8 +44,8 @@ export function Summary({ verdict, flaky, counts, labs, called, labsGood, starte
             <span class="visually-hidden"> ({verdict})</span>
           </h1>
           <p class="muted">
-            {labs > 1 ? `${labsGood} of ${counted(labs, called)} passed · ` : ''}
-            <time dateTime={started}>{formatDate(started)}</time> · {formatMs(ms)}
+            {total > 1 ? `${passedCount} of ${formatCountWithNoun(total, noun)} passed · ` : ''}
+            <time dateTime={started}>{formatDate(started)}</time> · {formatMs(durationMs)}
           </p>
         </div>
       </div>

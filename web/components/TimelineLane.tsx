@@ -1,6 +1,6 @@
 import type { LaneData } from '../../src/page/data.ts';
 import { px, type Scale } from './scale.ts';
-import { strokes } from './timeline-path.ts';
+import { drawVerticalLines } from './timeline-path.ts';
 
 export interface TimelineLaneProps {
   readonly lane: LaneData;
@@ -31,9 +31,12 @@ export function TimelineLane({ lane, x, top, right }: TimelineLaneProps) {
           rx="3"
         />
       ))}
-      <path class="advert" d={strokes(lane.adverts, x, middle - 7, middle + 7)} />
-      <path class="lost" d={strokes(lane.resigned, x, middle - 9, middle + 9)} />
-      <path class="garp" d={lane.announced.map(({ at }) => `M${px(x(at))} ${middle - 6}l3.5 -6h-7z`).join('')} />
+      <path class="advert" d={drawVerticalLines(lane.adverts, x, middle - 7, middle + 7)} />
+      <path class="lost" d={drawVerticalLines(lane.resigned, x, middle - 9, middle + 9)} />
+      <path
+        class="garp"
+        d={lane.announced.map(({ at: timeMs }) => `M${px(x(timeMs))} ${middle - 6}l3.5 -6h-7z`).join('')}
+      />
     </g>
   );
 }

@@ -1,6 +1,6 @@
 import type { ProbeLine } from '../../src/page/data.ts';
 import type { Scale } from './scale.ts';
-import { attempts, latencyBars, strokes } from './timeline-path.ts';
+import { drawLatencyBars, drawVerticalLines, unpackSamples } from './timeline-path.ts';
 
 export interface TimelineProbeProps {
   readonly probe: ProbeLine;
@@ -11,57 +11,57 @@ export interface TimelineProbeProps {
 
 /** Draws a bar for each new connection of a client, with its held connections underneath. */
 export function TimelineProbe({ probe, x, top, right }: TimelineProbeProps) {
-  const fresh = attempts(probe.fresh);
-  const held = attempts(probe.held);
-  const base = top + 48;
+  const newAttempts = unpackSamples(probe.fresh);
+  const heldAttempts = unpackSamples(probe.held);
+  const baseline = top + 48;
   return (
     <g class="probe">
-      <text class="lane-name" x="8" y={base - 22}>
+      <text class="lane-name" x="8" y={baseline - 22}>
         {probe.client === '' ? 'client' : probe.client}
       </text>
-      <text class="lane-about" x="8" y={base - 7}>
+      <text class="lane-about" x="8" y={baseline - 7}>
         new connections
       </text>
-      <line class="base" x1="132" x2={right} y1={base} y2={base} />
+      <line class="base" x1="132" x2={right} y1={baseline} y2={baseline} />
       <path
         class="answered"
-        d={latencyBars(
-          fresh.filter((a) => a.ok),
+        d={drawLatencyBars(
+          newAttempts.filter((a) => a.ok),
           x,
-          base,
+          baseline,
           44,
         )}
       />
       <path
         class="lost"
-        d={strokes(
-          fresh.filter((a) => !a.ok).map((a) => a.at),
+        d={drawVerticalLines(
+          newAttempts.filter((a) => !a.ok).map((a) => a.at),
           x,
           top + 4,
-          base,
+          baseline,
         )}
       />
-      {held.length > 0 && (
+      {heldAttempts.length > 0 && (
         <>
-          <text class="lane-about" x="8" y={base + 16}>
+          <text class="lane-about" x="8" y={baseline + 16}>
             held connections
           </text>
           <path
             class="answered"
-            d={strokes(
-              held.filter((a) => a.ok).map((a) => a.at),
+            d={drawVerticalLines(
+              heldAttempts.filter((a) => a.ok).map((a) => a.at),
               x,
-              base + 7,
-              base + 17,
+              baseline + 7,
+              baseline + 17,
             )}
           />
           <path
             class="lost"
-            d={strokes(
-              held.filter((a) => !a.ok).map((a) => a.at + a.took),
+            d={drawVerticalLines(
+              heldAttempts.filter((a) => !a.ok).map((a) => a.at + a.took),
               x,
-              base + 5,
-              base + 19,
+              baseline + 5,
+              baseline + 19,
             )}
           />
         </>

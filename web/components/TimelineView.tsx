@@ -3,48 +3,48 @@ import type { OutagePage, Timeline } from '../../src/page/data.ts';
 import { formatMs } from './format.ts';
 import { OutageBar } from './OutageBar.tsx';
 import { Scroll } from './Scroll.tsx';
-import { linear, px, ticks } from './scale.ts';
+import { createLinearScale, getAxisTicks, px } from './scale.ts';
 import { TimelineLane } from './TimelineLane.tsx';
 import { TimelineProbe } from './TimelineProbe.tsx';
-import { attempts } from './timeline-path.ts';
+import { unpackSamples } from './timeline-path.ts';
 
 const WIDTH = 1040;
 const LEFT = 132;
 const RIGHT = WIDTH - 16;
 const TOP = 46;
-const PROBE = 76;
-const OUTAGE = 40;
-const LANE = 30;
+const PROBE_HEIGHT = 76;
+const OUTAGE_HEIGHT = 40;
+const LANE_HEIGHT = 30;
 /** Maximum distance from the pointer to a connection. A live client may send only one request per second. */
-const NEAR_MS = 500;
+const HOVER_TOLERANCE_MS = 500;
 
 /** The timeline of a fault: client requests, director activity, and the outage compared with its budget. */
 export function TimelineView({ timeline, name }: { timeline: Timeline; name: string }) {
-  const [hover, setHover] = useState<number>();
-  const { probes, lanes, outages, marks } = timeline;
-  const x = linear(timeline.from, timeline.to, LEFT, RIGHT);
-  const shown = outages.filter((o) => o.from !== undefined);
-  const outageTop = TOP + probes.length * PROBE;
-  const laneTop = outageTop + shown.length * OUTAGE;
-  const bottom = laneTop + lanes.length * LANE + 6;
-  const near = hover === undefined ? undefined : nearest(timeline, hover);
+  const [hoverMs, setHoverMs] = useState<number>();
+  const { probes, lanes, outages, marks: markers } = timeline;
+  const x = createLinearScale(timeline.from, timeline.to, LEFT, RIGHT);
+  const visibleOutages = outages.filter((outage) => outage.from !== undefined);
+  const outageTop = TOP + probes.length * PROBE_HEIGHT;
+  const laneTop = outageTop + visibleOutages.length * OUTAGE_HEIGHT;
+  const bottom = laneTop + lanes.length * LANE_HEIGHT + 6;
+  const hoverText = hoverMs === undefined ? undefined : describeNearestAttempt(timeline, hoverMs);
   return (
     <figure class="timeline">
       <figcaption>
         <strong>{timeline.title}</strong>
-        {outages.map((o) => (
-          <OutageWords outage={o} />
+        {outages.map((outage) => (
+          <OutageSummary outage={outage} />
         ))}
       </figcaption>
       <Scroll label={`Timeline of ${name}`}>
         <svg
           viewBox={`0 0 ${WIDTH} ${bottom + 30}`}
           role="img"
-          aria-label={summaryOf(timeline)}
-          onPointerMove={(event) => setHover(timeAt(event, timeline))}
-          onPointerLeave={() => setHover(undefined)}
+          aria-label={describeTimeline(timeline)}
+          onPointerMove={(event) => setHoverMs(getPointerTimeMs(event, timeline))}
+          onPointerLeave={() => setHoverMs(undefined)}
         >
-          {ticks(timeline.from, timeline.to, 12).map((t) => (
+          {getAxisTicks(timeline.from, timeline.to, 12).map((t) => (
             <g class="axis">
               <line x1={px(x(t))} x2={px(x(t))} y1={TOP - 8} y2={bottom} />
               <text x={px(x(t))} y={bottom + 18} text-anchor="middle">
@@ -53,49 +53,60 @@ export function TimelineView({ timeline, name }: { timeline: Timeline; name: str
             </g>
           ))}
           {probes.map((probe, i) => (
-            <TimelineProbe probe={probe} x={x} top={TOP + i * PROBE} right={RIGHT} />
+            <TimelineProbe probe={probe} x={x} top={TOP + i * PROBE_HEIGHT} right={RIGHT} />
           ))}
-          {shown.map((o, i) => (
-            <OutageBar outage={o} x={x} top={outageTop + i * OUTAGE} right={RIGHT} />
+          {visibleOutages.map((outage, i) => (
+            <OutageBar outage={outage} x={x} top={outageTop + i * OUTAGE_HEIGHT} right={RIGHT} />
           ))}
           {lanes.map((lane, i) => (
-            <TimelineLane lane={lane} x={x} top={laneTop + i * LANE} right={RIGHT} />
+            <TimelineLane lane={lane} x={x} top={laneTop + i * LANE_HEIGHT} right={RIGHT} />
           ))}
-          {marks
-            .filter((m) => m.kind !== 'wait')
-            .map((m, i) => {
-              const at = px(x(m.at));
-              const end = at > WIDTH - 220;
+          {markers
+            .filter((marker) => marker.kind !== 'wait')
+            .map((marker, i) => {
+              const markerX = px(x(marker.at));
+              const alignEnd = markerX > WIDTH - 220;
               return (
-                <g class={`event event-${m.kind}`}>
-                  <line x1={at} x2={at} y1={TOP - 12} y2={bottom} />
-                  <text x={end ? at - 5 : at + 5} y={i % 2 === 0 ? 14 : 30} text-anchor={end ? 'end' : 'start'}>
-                    {m.text}
+                <g class={`event event-${marker.kind}`}>
+                  <line x1={markerX} x2={markerX} y1={TOP - 12} y2={bottom} />
+                  <text
+                    x={alignEnd ? markerX - 5 : markerX + 5}
+                    y={i % 2 === 0 ? 14 : 30}
+                    text-anchor={alignEnd ? 'end' : 'start'}
+                  >
+                    {marker.text}
                   </text>
                 </g>
               );
             })}
-          {hover !== undefined && (
-            <line class="crosshair" x1={px(x(hover))} x2={px(x(hover))} y1={TOP - 8} y2={bottom} />
+          {hoverMs !== undefined && (
+            <line class="crosshair" x1={px(x(hoverMs))} x2={px(x(hoverMs))} y1={TOP - 8} y2={bottom} />
           )}
         </svg>
       </Scroll>
       <div class="timeline-foot">
-        <Legend lanes={lanes.some((l) => !l.serves)} tables={lanes.some((l) => l.serves)} outage={shown.length > 0} />
-        <output class="readout">{hover === undefined ? '' : `${seconds(hover)}: ${near ?? 'no connection'}`}</output>
+        <Legend
+          lanes={lanes.some((l) => !l.serves)}
+          tables={lanes.some((l) => l.serves)}
+          outage={visibleOutages.length > 0}
+        />
+        <output class="readout">
+          {hoverMs === undefined ? '' : `${formatOffset(hoverMs)}: ${hoverText ?? 'no connection'}`}
+        </output>
       </div>
     </figure>
   );
 }
 
 /** Shows an outage, its budget, and how the budget is calculated. */
-function OutageWords({ outage: o }: { outage: OutagePage }) {
-  const head = o.check.split(':')[0] ?? '';
+function OutageSummary({ outage }: { outage: OutagePage }) {
+  const checkId = outage.check.split(':')[0] ?? '';
   return (
     <span class="outage-words">
-      <code>{head}</code> {o.subject}: <strong class={`text-${o.verdict}`}>{formatMs(o.outage)}</strong>
-      {o.budget === undefined ? ` (${o.words})` : `, budget ${formatMs(o.budget)} = ${o.words}`}
-      {o.margin > 0 && `, margin ${formatMs(o.margin)}`}
+      <code>{checkId}</code> {outage.subject}:{' '}
+      <strong class={`text-${outage.verdict}`}>{formatMs(outage.outage)}</strong>
+      {outage.budget === undefined ? ` (${outage.words})` : `, budget ${formatMs(outage.budget)} = ${outage.words}`}
+      {outage.margin > 0 && `, margin ${formatMs(outage.margin)}`}
     </span>
   );
 }
@@ -136,35 +147,42 @@ function Legend({ lanes, tables, outage }: { lanes: boolean; tables: boolean; ou
   );
 }
 
-function seconds(ms: number): string {
+function formatOffset(ms: number): string {
   return `${ms < 0 ? '−' : '+'}${Math.abs(ms / 1000).toFixed(3)} s`;
 }
 
 /** Returns undefined if the pointer is outside the time axis. */
-function timeAt(event: PointerEvent & { currentTarget: SVGSVGElement }, { from, to }: Timeline): number | undefined {
+function getPointerTimeMs(
+  event: PointerEvent & { currentTarget: SVGSVGElement },
+  { from: startMs, to: endMs }: Timeline,
+): number | undefined {
   const box = event.currentTarget.getBoundingClientRect();
   if (box.width === 0) return undefined;
-  const at = ((event.clientX - box.left) / box.width) * WIDTH;
-  return at < LEFT || at > RIGHT ? undefined : from + ((at - LEFT) / (RIGHT - LEFT)) * (to - from);
+  const pointerX = ((event.clientX - box.left) / box.width) * WIDTH;
+  return pointerX < LEFT || pointerX > RIGHT
+    ? undefined
+    : startMs + ((pointerX - LEFT) / (RIGHT - LEFT)) * (endMs - startMs);
 }
 
 /** Describes the connection that started closest to the given time. */
-function nearest({ probes }: Timeline, at: number): string | undefined {
-  const all = probes.flatMap((p) => attempts(p.fresh));
-  const [first] = [...all].sort((a, b) => Math.abs(a.at - at) - Math.abs(b.at - at));
-  if (!first || Math.abs(first.at - at) > NEAR_MS) return undefined;
-  return first.ok ? `response in ${formatMs(first.took)}` : `lost after ${formatMs(first.took)}`;
+function describeNearestAttempt({ probes }: Timeline, timeMs: number): string | undefined {
+  const all = probes.flatMap((p) => unpackSamples(p.fresh));
+  const [closest] = [...all].sort((a, b) => Math.abs(a.at - timeMs) - Math.abs(b.at - timeMs));
+  if (!closest || Math.abs(closest.at - timeMs) > HOVER_TOLERANCE_MS) return undefined;
+  return closest.ok ? `response in ${formatMs(closest.took)}` : `lost after ${formatMs(closest.took)}`;
 }
 
 /** Builds the text alternative for screen readers. */
-function summaryOf({ title, marks, lanes, outages }: Timeline): string {
-  const events = marks.filter((m) => m.kind !== 'wait').map((m) => `${seconds(m.at)} ${m.text}`);
+function describeTimeline({ title, marks: markers, lanes, outages }: Timeline): string {
+  const events = markers
+    .filter((marker) => marker.kind !== 'wait')
+    .map((marker) => `${formatOffset(marker.at)} ${marker.text}`);
   const masters = lanes.flatMap((l) =>
     l.reigns.map(
       (r) =>
-        `${l.node} is ${l.serves ? 'in the table of' : 'master of'} ${l.instance} from ${seconds(r.from)} to ${seconds(r.to)}`,
+        `${l.node} is ${l.serves ? 'in the table of' : 'master of'} ${l.instance} from ${formatOffset(r.from)} to ${formatOffset(r.to)}`,
     ),
   );
-  const out = outages.map((o) => `outage ${formatMs(o.outage)}`);
-  return [title, ...events, ...masters, ...out].join('; ');
+  const outageTexts = outages.map((outage) => `outage ${formatMs(outage.outage)}`);
+  return [title, ...events, ...masters, ...outageTexts].join('; ');
 }

@@ -17,92 +17,98 @@ export interface TopologyProps {
 }
 
 /** Draws a lab's segments, nodes and addresses, and highlights the packet path of the selected service. */
-export function Topology({ picture, name, signs = {}, flows = {}, chosen }: TopologyProps) {
+export function Topology({
+  picture: diagram,
+  name,
+  signs: badges = {},
+  flows = {},
+  chosen: initialPath,
+}: TopologyProps) {
   const [hovered, setHovered] = useState<number>();
-  const [pinned, setPinned] = useState(chosen);
-  const shown = hovered ?? pinned;
-  const way = shown === undefined ? undefined : picture.ways[shown];
+  const [pinned, setPinned] = useState(initialPath);
+  const activeIndex = hovered ?? pinned;
+  const activePath = activeIndex === undefined ? undefined : diagram.ways[activeIndex];
   return (
     <div class="topology">
       <Scroll label={`Topology of ${name}`}>
         <svg
-          viewBox={`0 0 ${Math.ceil(picture.width)} ${Math.ceil(picture.height)}`}
-          width={Math.ceil(picture.width)}
+          viewBox={`0 0 ${Math.ceil(diagram.width)} ${Math.ceil(diagram.height)}`}
+          width={Math.ceil(diagram.width)}
           role="img"
-          aria-label={wordsOf(picture, signs)}
+          aria-label={describeTopology(diagram, badges)}
         >
-          {picture.wires.map((w) => (
+          {diagram.wires.map((segment) => (
             <g class="wire">
-              <line x1={w.from} x2={w.to} y1={w.y} y2={w.y} />
-              <text class="wire-name" x="20" y={w.y - 2}>
-                {w.name}
+              <line x1={segment.from} x2={segment.to} y1={segment.y} y2={segment.y} />
+              <text class="wire-name" x="20" y={segment.y - 2}>
+                {segment.name}
               </text>
-              {w.about.map((line, i) => (
-                <text class="wire-about" x="20" y={w.y + 13 + i * 14}>
+              {segment.about.map((line, i) => (
+                <text class="wire-about" x="20" y={segment.y + 13 + i * 14}>
                   {line}
                 </text>
               ))}
             </g>
           ))}
-          {picture.stems.map((s) => (
+          {diagram.stems.map((link) => (
             <g class="stem">
-              <line x1={s.x} x2={s.x} y1={s.from} y2={s.to} />
-              <circle cx={s.x} cy={s.to} r="4" />
-              {s.labels.map((label, i) => (
-                <Label label={label} x={s.x + 8} y={s.y + 12 + i * 16} />
+              <line x1={link.x} x2={link.x} y1={link.from} y2={link.to} />
+              <circle cx={link.x} cy={link.to} r="4" />
+              {link.labels.map((label, i) => (
+                <Label label={label} x={link.x + 8} y={link.y + 12 + i * 16} />
               ))}
             </g>
           ))}
-          {way?.requests.map((line) => (
-            <path class="way way-request" d={pathOf(line, -3)} />
+          {activePath?.requests.map((line) => (
+            <path class="way way-request" d={toSvgPath(line, -3)} />
           ))}
-          {way?.replies.map((line) => (
-            <path class="way way-reply" d={pathOf(line, 3)} />
+          {activePath?.replies.map((line) => (
+            <path class="way way-reply" d={toSvgPath(line, 3)} />
           ))}
-          {picture.boxes.map((b) => (
-            <g class={`box box-${b.kind}`}>
-              <rect x={b.x} y={b.y} width={b.width} height={b.height} rx="7" />
-              <text class="box-name" x={b.x + 14} y={b.y + 18}>
-                {b.name}
+          {diagram.boxes.map((box) => (
+            <g class={`box box-${box.kind}`}>
+              <rect x={box.x} y={box.y} width={box.width} height={box.height} rx="7" />
+              <text class="box-name" x={box.x + 14} y={box.y + 18}>
+                {box.name}
               </text>
-              {signs[b.name] && (
+              {badges[box.name] && (
                 <text
-                  class={`box-sign sign-${signs[b.name]?.tone}`}
+                  class={`box-sign sign-${badges[box.name]?.tone}`}
                   text-anchor="end"
-                  x={b.x + b.width - 12}
-                  y={b.y + 18}
+                  x={box.x + box.width - 12}
+                  y={box.y + 18}
                 >
-                  {signs[b.name]?.text}
+                  {badges[box.name]?.text}
                 </text>
               )}
-              <text class="box-kind" x={b.x + 14} y={b.y + 33}>
-                {signs[b.name]?.more ?? b.kind}
+              <text class="box-kind" x={box.x + 14} y={box.y + 33}>
+                {badges[box.name]?.more ?? box.kind}
               </text>
-              {b.lines.map((label, i) => (
-                <Label label={label} x={b.x + 14} y={b.y + 52 + i * 16} />
+              {box.lines.map((label, i) => (
+                <Label label={label} x={box.x + 14} y={box.y + 52 + i * 16} />
               ))}
             </g>
           ))}
         </svg>
       </Scroll>
-      {picture.ways.length > 0 && (
+      {diagram.ways.length > 0 && (
         <ul class="ways" aria-label="Packet paths">
-          {picture.ways.map((w, i) => (
+          {diagram.ways.map((path, i) => (
             <li>
               <button
                 type="button"
                 aria-pressed={pinned === i}
-                class={shown === i ? 'active' : undefined}
+                class={activeIndex === i ? 'active' : undefined}
                 onPointerEnter={() => setHovered(i)}
                 onPointerLeave={() => setHovered(undefined)}
                 onFocus={() => setHovered(i)}
                 onBlur={() => setHovered(undefined)}
                 onClick={() => setPinned(pinned === i ? undefined : i)}
               >
-                <strong>{w.head}</strong>
-                <span class="way-words way-words-request">{w.request}</span>
-                <span class="way-words way-words-reply">{w.reply}</span>
-                {flows[w.service]?.map((flow) => (
+                <strong>{path.head}</strong>
+                <span class="way-words way-words-request">{path.request}</span>
+                <span class="way-words way-words-reply">{path.reply}</span>
+                {flows[path.service]?.map((flow) => (
                   <span class="way-words way-words-now">{flow}</span>
                 ))}
               </button>
@@ -123,19 +129,24 @@ function Label({ label, x, y }: { label: DiagramLabel; x: number; y: number }) {
 }
 
 /** The offset keeps request and reply paths from overlapping. */
-function pathOf(line: Polyline, aside: number): string {
-  return line.map(([x, y], i) => `${i === 0 ? 'M' : 'L'}${px(x + aside)} ${px(y + aside)}`).join('');
+function toSvgPath(line: Polyline, offset: number): string {
+  return line.map(([x, y], i) => `${i === 0 ? 'M' : 'L'}${px(x + offset)} ${px(y + offset)}`).join('');
 }
 
-function wordsOf({ boxes, wires, stems }: Diagram, signs: Readonly<Record<string, NodeBadge>>): string {
-  const on = (segment: string) => stems.filter((s) => s.segment === segment).map((s) => s.node);
-  const verb = (sign: NodeBadge) => (sign.text.startsWith('weight') ? 'has' : 'is');
+function describeTopology(
+  { boxes, wires: segments, stems: links }: Diagram,
+  badges: Readonly<Record<string, NodeBadge>>,
+): string {
+  const getAttachedNodes = (segment: string) => links.filter((s) => s.segment === segment).map((s) => s.node);
+  const chooseVerb = (badge: NodeBadge) => (badge.text.startsWith('weight') ? 'has' : 'is');
   return [
     `${boxes.length} nodes`,
     ...boxes.flatMap(({ name }) => {
-      const sign = signs[name];
-      return sign ? [`${name} ${verb(sign)} ${sign.text}`] : [];
+      const badge = badges[name];
+      return badge ? [`${name} ${chooseVerb(badge)} ${badge.text}`] : [];
     }),
-    ...wires.map((w) => `segment ${w.name} ${w.about.join(', ')} connects ${[...new Set(on(w.name))].join(', ')}`),
+    ...segments.map(
+      (w) => `segment ${w.name} ${w.about.join(', ')} connects ${[...new Set(getAttachedNodes(w.name))].join(', ')}`,
+    ),
   ].join('; ');
 }

@@ -17,7 +17,7 @@ export function formatBytes(bytes: number): string {
 export function formatDate(iso: string): string {
   const date = new Date(iso);
   if (Number.isNaN(date.getTime())) return iso;
-  const words = date.toLocaleString('en-GB', {
+  const formatted = date.toLocaleString('en-GB', {
     day: 'numeric',
     month: 'short',
     year: 'numeric',
@@ -25,11 +25,11 @@ export function formatDate(iso: string): string {
     minute: '2-digit',
     timeZone: 'UTC',
   });
-  return `${words} UTC`;
+  return `${formatted} UTC`;
 }
 
 /** Returns a number with its noun: `1 check`, `41 checks`. */
-export function counted(n: number, noun: string): string {
+export function formatCountWithNoun(n: number, noun: string): string {
   return `${n.toLocaleString('en')} ${noun}${n === 1 ? '' : 's'}`;
 }
 
@@ -37,14 +37,19 @@ export function counted(n: number, noun: string): string {
 export const VERDICTS: readonly Verdict[] = ['failed', 'inconclusive', 'skipped', 'passed'];
 
 /** Returns the most severe verdict, except that `skipped` only applies if every check was skipped. */
-export function verdictOf(counts: Counts, ended = false): Verdict {
+export function summarizeVerdict(counts: Counts, isIncomplete = false): Verdict {
   if (counts.failed > 0) return 'failed';
-  if (counts.inconclusive > 0 || ended) return 'inconclusive';
+  if (counts.inconclusive > 0 || isIncomplete) return 'inconclusive';
   return counts.passed === 0 && counts.skipped > 0 ? 'skipped' : 'passed';
 }
 
 /** Counts checks by their verdicts. */
 export function countVerdicts(checks: readonly { readonly verdict: Verdict }[]): Counts {
-  const of = (verdict: Verdict) => checks.filter((c) => c.verdict === verdict).length;
-  return { passed: of('passed'), failed: of('failed'), inconclusive: of('inconclusive'), skipped: of('skipped') };
+  const count = (verdict: Verdict) => checks.filter((c) => c.verdict === verdict).length;
+  return {
+    passed: count('passed'),
+    failed: count('failed'),
+    inconclusive: count('inconclusive'),
+    skipped: count('skipped'),
+  };
 }

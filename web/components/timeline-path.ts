@@ -8,29 +8,38 @@ export interface TimelineAttempt {
   readonly ok: boolean;
 }
 
-export function attempts({ at, took, lost }: PackedSamples): readonly TimelineAttempt[] {
-  const failed = new Set(lost);
-  let now = 0;
-  return at.map((step, i) => {
-    now += step;
-    return { at: now / 10, took: (took[i] ?? 0) / 10, ok: !failed.has(i) };
+export function unpackSamples({
+  at: startDeltasTenthMs,
+  took: durationsTenthMs,
+  lost: lostIndexes,
+}: PackedSamples): readonly TimelineAttempt[] {
+  const failed = new Set(lostIndexes);
+  let timeTenthMs = 0;
+  return startDeltasTenthMs.map((delta, i) => {
+    timeTenthMs += delta;
+    return { at: timeTenthMs / 10, took: (durationsTenthMs[i] ?? 0) / 10, ok: !failed.has(i) };
   });
 }
 
 /** The latency at which a bar reaches full height. */
-const SLOWEST = 1000;
+const MAX_LATENCY_MS = 1000;
 
 /** Returns an SVG path of latency bars on a logarithmic scale. */
-export function latencyBars(all: readonly TimelineAttempt[], x: Scale, base: number, height: number): string {
-  return all
-    .map(({ at, took }) => {
-      const share = Math.min(1, Math.log10(1 + took * 9) / Math.log10(1 + SLOWEST * 9));
-      return `M${px(x(at))} ${base}V${px(base - Math.max(2, share * height))}`;
+export function drawLatencyBars(
+  samples: readonly TimelineAttempt[],
+  x: Scale,
+  baseline: number,
+  height: number,
+): string {
+  return samples
+    .map(({ at: timeMs, took: durationMs }) => {
+      const fraction = Math.min(1, Math.log10(1 + durationMs * 9) / Math.log10(1 + MAX_LATENCY_MS * 9));
+      return `M${px(x(timeMs))} ${baseline}V${px(baseline - Math.max(2, fraction * height))}`;
     })
     .join('');
 }
 
 /** Returns an SVG path with a vertical line at each time. */
-export function strokes(times: readonly number[], x: Scale, top: number, bottom: number): string {
-  return times.map((at) => `M${px(x(at))} ${top}V${bottom}`).join('');
+export function drawVerticalLines(timesMs: readonly number[], x: Scale, top: number, bottom: number): string {
+  return timesMs.map((timeMs) => `M${px(x(timeMs))} ${top}V${bottom}`).join('');
 }

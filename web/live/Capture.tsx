@@ -13,11 +13,11 @@ export interface CaptureProps {
 }
 
 /** Shows a segment's packets as they arrive, newest last. */
-export function Capture({ lab, segments, packets, can, page }: CaptureProps) {
-  const { ask, download } = page;
+export function Capture({ lab, segments, packets, can: enabled, page }: CaptureProps) {
+  const { ask: send, download } = page;
   const [segment, setSegment] = useState<string>();
   const [filter, setFilter] = useState('');
-  const on = segment ?? segments[0] ?? '';
+  const selectedSegment = segment ?? segments[0] ?? '';
   return (
     <section aria-labelledby="capture-title">
       <div class="head-row">
@@ -26,10 +26,14 @@ export function Capture({ lab, segments, packets, can, page }: CaptureProps) {
           class="buttons"
           onSubmit={(event) => {
             event.preventDefault();
-            ask({ type: 'capture', lab, segment: on, filter });
+            send({ type: 'capture', lab, segment: selectedSegment, filter });
           }}
         >
-          <select aria-label="Segment" value={on} onChange={(event) => setSegment(event.currentTarget.value)}>
+          <select
+            aria-label="Segment"
+            value={selectedSegment}
+            onChange={(event) => setSegment(event.currentTarget.value)}
+          >
             {segments.map((name) => (
               <option key={name} value={name}>
                 {name}
@@ -42,14 +46,14 @@ export function Capture({ lab, segments, packets, can, page }: CaptureProps) {
             value={filter}
             onInput={(event) => setFilter(event.currentTarget.value)}
           />
-          <button type="submit" class="button" disabled={!can || on === ''}>
+          <button type="submit" class="button" disabled={!enabled || selectedSegment === ''}>
             Capture
           </button>
           <button
             type="button"
             class="button"
             disabled={packets?.runs !== true}
-            onClick={() => ask({ type: 'stop-capture', lab })}
+            onClick={() => send({ type: 'stop-capture', lab })}
           >
             Stop capture
           </button>

@@ -11,27 +11,27 @@ export interface DockProps {
 }
 
 /** Shell tabs docked at the bottom of the page. They stay open when the user switches labs. */
-export function Dock({ shells, terminals, ask, close }: DockProps) {
+export function Dock({ shells, terminals, ask: send, close: onClose }: DockProps) {
   const newest = shells.at(-1)?.shell;
-  const [chosen, choose] = useState(newest);
-  useEffect(() => choose(newest), [newest]);
-  const seen = shells.some((s) => s.shell === chosen) ? chosen : newest;
+  const [selected, setSelected] = useState(newest);
+  useEffect(() => setSelected(newest), [newest]);
+  const visibleShell = shells.some((s) => s.shell === selected) ? selected : newest;
   return (
     <section class="dock" aria-label="Shells">
       <ul class="dock-tabs">
         {shells.map(({ shell, lab, node }) => (
-          <li key={shell} class={shell === seen ? 'dock-tab seen' : 'dock-tab'}>
-            <button type="button" aria-pressed={shell === seen} onClick={() => choose(shell)}>
+          <li key={shell} class={shell === visibleShell ? 'dock-tab seen' : 'dock-tab'}>
+            <button type="button" aria-pressed={shell === visibleShell} onClick={() => setSelected(shell)}>
               {node} <span class="muted">{lab}</span>
             </button>
-            <button type="button" aria-label={`Close the shell in ${node}`} onClick={() => close(shell)}>
+            <button type="button" aria-label={`Close the shell in ${node}`} onClick={() => onClose(shell)}>
               ×
             </button>
           </li>
         ))}
       </ul>
       {shells.map((s) => (
-        <Terminal key={s.shell} {...s} terminals={terminals} ask={ask} seen={s.shell === seen} />
+        <Terminal key={s.shell} {...s} terminals={terminals} ask={send} seen={s.shell === visibleShell} />
       ))}
     </section>
   );

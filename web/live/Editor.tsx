@@ -6,8 +6,8 @@ import { basicSetup, EditorView } from 'codemirror';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { EditorDiagnostic, FileView } from '../../src/live/data.ts';
 import type { LiveConnection } from './connection.ts';
-import { coloured } from './highlight.ts';
-import { diagnosticsOf, offsetOf } from './remarks.ts';
+import { labFileHighlighting } from './highlight.ts';
+import { toCodeMirrorDiagnostics, toDocumentOffset } from './remarks.ts';
 import { suggestions } from './suggest.ts';
 
 export interface EditorProps {
@@ -21,39 +21,39 @@ export interface EditorProps {
   readonly close: () => void;
 }
 
-const PAUSE_MS = 250;
+const VALIDATION_DEBOUNCE_MS = 250;
 
 /** A lab file editor that validates as you type and shows diagnostics both inline and in a list. */
-export function Editor({ lab, file, checked, idle, ask, close }: EditorProps) {
-  const place = useRef<HTMLDivElement>(null);
+export function Editor({ lab, file, checked: validation, idle: canStart, ask: send, close: onClose }: EditorProps) {
+  const container = useRef<HTMLDivElement>(null);
   const view = useRef<EditorView>(undefined);
-  const sent = useRef<number>(undefined);
-  const [remarks, setRemarks] = useState(file.remarks);
+  const pendingRequestId = useRef<number>(undefined);
+  const [diagnostics, updateDiagnostics] = useState(file.remarks);
   const [text, setText] = useState(file.text);
   const save = useRef<(start: boolean) => boolean>(() => true);
-  save.current = (start) => ask({ type: 'save', lab, text, version: file.version, start }) >= 0;
+  save.current = (start) => send({ type: 'save', lab, text, version: file.version, start }) >= 0;
 
   useEffect(() => {
-    if (!place.current) return;
+    if (!container.current) return;
     let timer: ReturnType<typeof setTimeout> | undefined;
-    const check = (now: string) => {
-      sent.current = ask({ type: 'check', lab, text: now });
+    const validate = (content: string) => {
+      pendingRequestId.current = send({ type: 'check', lab, text: content });
     };
     const editor = new EditorView({
-      parent: place.current,
+      parent: container.current,
       doc: file.text,
       extensions: [
         keymap.of([{ key: 'Mod-s', preventDefault: true, run: () => save.current(false) }]),
-        ...[basicSetup, yaml(), coloured, linter(null), lintGutter(), suggestions],
+        ...[basicSetup, yaml(), labFileHighlighting, linter(null), lintGutter(), suggestions],
         EditorState.lineSeparator.of(file.text.includes('\r\n') ? '\r\n' : '\n'),
         EditorView.contentAttributes.of({ 'aria-label': `Lab file of ${lab}` }),
         EditorView.updateListener.of((update) => {
           if (!update.docChanged) return;
-          const now = update.state.sliceDoc();
-          setText(now);
-          sent.current = undefined; // any pending result is now stale
+          const content = update.state.sliceDoc();
+          setText(content);
+          pendingRequestId.current = undefined; // any pending result is now stale
           clearTimeout(timer);
-          timer = setTimeout(check, PAUSE_MS, now);
+          timer = setTimeout(validate, VALIDATION_DEBOUNCE_MS, content);
         }),
       ],
     });
@@ -64,51 +64,56 @@ export function Editor({ lab, file, checked, idle, ask, close }: EditorProps) {
     };
   }, [lab, file.path]); // saving changes the version, but must not recreate the editor
   useEffect(() => {
-    if (checked !== undefined && checked.text === sent.current) setRemarks(checked.remarks);
-  }, [checked]);
+    if (validation !== undefined && validation.text === pendingRequestId.current) updateDiagnostics(validation.remarks);
+  }, [validation]);
   useEffect(() => {
     const editor = view.current;
-    if (editor) editor.dispatch(setDiagnostics(editor.state, diagnosticsOf(editor.state.doc, remarks)));
-  }, [remarks]);
+    if (editor) editor.dispatch(setDiagnostics(editor.state, toCodeMirrorDiagnostics(editor.state.doc, diagnostics)));
+  }, [diagnostics]);
 
-  const show = (remark: EditorDiagnostic) => {
+  const jumpTo = (diagnostic: EditorDiagnostic) => {
     const editor = view.current;
     if (!editor) return;
-    editor.dispatch({ selection: { anchor: offsetOf(editor.state.doc, remark) }, scrollIntoView: true });
+    editor.dispatch({ selection: { anchor: toDocumentOffset(editor.state.doc, diagnostic) }, scrollIntoView: true });
     editor.focus();
   };
-  const mistakes = remarks.filter((r) => r.kind === 'mistake').length;
-  const changed = text !== file.text;
+  const errorCount = diagnostics.filter((r) => r.kind === 'mistake').length;
+  const isDirty = text !== file.text;
   return (
     <section aria-labelledby="file-title">
       <div class="head-row">
         <h2 id="file-title">
-          {file.path} <span class="muted">{changed ? 'changed' : 'saved'}</span>
+          {file.path} <span class="muted">{isDirty ? 'changed' : 'saved'}</span>
         </h2>
         <span class="buttons">
-          <button type="button" class="button" disabled={!changed} onClick={() => save.current(false)}>
+          <button type="button" class="button" disabled={!isDirty} onClick={() => save.current(false)}>
             Save
           </button>
-          <button type="button" class="button" disabled={!idle || mistakes > 0} onClick={() => save.current(true)}>
-            {changed ? 'Save and start' : 'Start'}
+          <button
+            type="button"
+            class="button"
+            disabled={!canStart || errorCount > 0}
+            onClick={() => save.current(true)}
+          >
+            {isDirty ? 'Save and start' : 'Start'}
           </button>
-          <button type="button" class="button" onClick={close}>
-            {changed ? 'Close without saving' : 'Close'}
+          <button type="button" class="button" onClick={onClose}>
+            {isDirty ? 'Close without saving' : 'Close'}
           </button>
         </span>
       </div>
-      {!idle && (
+      {!canStart && (
         <p class="muted">Changes do not affect the running lab. Take it down and start it again to apply them.</p>
       )}
-      <div class="editor" ref={place} />
-      <p class={mistakes > 0 ? 'state-bad' : 'muted'} role="status">
-        {mistakes === 0 ? 'valid' : mistakes === 1 ? '1 error' : `${mistakes} errors`}
+      <div class="editor" ref={container} />
+      <p class={errorCount > 0 ? 'state-bad' : 'muted'} role="status">
+        {errorCount === 0 ? 'valid' : errorCount === 1 ? '1 error' : `${errorCount} errors`}
       </p>
       <ul class="remarks">
-        {remarks.map((remark) => (
-          <li key={`${remark.line}:${remark.column} ${remark.message}`}>
-            <button type="button" class={`remark remark-${remark.kind}`} onClick={() => show(remark)}>
-              <span class="muted">line {remark.line}</span> {remark.message}
+        {diagnostics.map((diagnostic) => (
+          <li key={`${diagnostic.line}:${diagnostic.column} ${diagnostic.message}`}>
+            <button type="button" class={`remark remark-${diagnostic.kind}`} onClick={() => jumpTo(diagnostic)}>
+              <span class="muted">line {diagnostic.line}</span> {diagnostic.message}
             </button>
           </li>
         ))}

@@ -10,7 +10,7 @@ export interface FaultsProps {
 }
 
 /** Lists active faults, with controls to heal them or inject another. */
-export function Faults({ lab, faults, active, ask }: FaultsProps) {
+export function Faults({ lab, faults, active, ask: send }: FaultsProps) {
   const [text, setText] = useState('');
   return (
     <section aria-labelledby="faults-title">
@@ -20,7 +20,7 @@ export function Faults({ lab, faults, active, ask }: FaultsProps) {
           class="buttons"
           onSubmit={(event) => {
             event.preventDefault();
-            if (text !== '') ask({ type: 'fault', lab, fault: text });
+            if (text !== '') send({ type: 'fault', lab, fault: text });
             setText('');
           }}
         >
@@ -43,7 +43,7 @@ export function Faults({ lab, faults, active, ask }: FaultsProps) {
             type="button"
             class="button"
             disabled={active.length === 0}
-            onClick={() => ask({ type: 'heal', lab })}
+            onClick={() => send({ type: 'heal', lab })}
           >
             Heal all
           </button>
@@ -55,7 +55,7 @@ export function Faults({ lab, faults, active, ask }: FaultsProps) {
           <li key={fault} class="buttons">
             <code>{fault}</code>
             {faults.includes(fault) && (
-              <button type="button" class="button" onClick={() => ask({ type: 'heal', lab, fault })}>
+              <button type="button" class="button" onClick={() => send({ type: 'heal', lab, fault })}>
                 Heal {fault}
               </button>
             )}

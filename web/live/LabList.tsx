@@ -11,9 +11,9 @@ export interface LabListProps {
 }
 
 /** Lists running labs, with a form to start or view another one. */
-export function LabList({ labs, known, current, token, ask }: LabListProps) {
-  const idle = known.filter((name) => !labs.some((l) => l.name === name));
-  const [chosen, setChosen] = useState('');
+export function LabList({ labs, known: availableLabs, current, token, ask: send }: LabListProps) {
+  const stoppedLabs = availableLabs.filter((name) => !labs.some((l) => l.name === name));
+  const [selected, setSelected] = useState('');
   return (
     <nav class="sidebar" aria-label="Labs">
       <ul>
@@ -29,29 +29,29 @@ export function LabList({ labs, known, current, token, ask }: LabListProps) {
       <form
         onSubmit={(event) => {
           event.preventDefault();
-          if (chosen === '') return;
-          ask({ type: 'up', lab: chosen });
-          location.hash = `${token}/${chosen}`;
+          if (selected === '') return;
+          send({ type: 'up', lab: selected });
+          location.hash = `${token}/${selected}`;
         }}
       >
-        <select aria-label="Lab to start" value={chosen} onChange={(event) => setChosen(event.currentTarget.value)}>
+        <select aria-label="Lab to start" value={selected} onChange={(event) => setSelected(event.currentTarget.value)}>
           <option value="">another lab</option>
-          {idle.map((name) => (
+          {stoppedLabs.map((name) => (
             <option key={name} value={name}>
               {name}
             </option>
           ))}
         </select>
         <span class="choice">
-          <button type="submit" class="button" disabled={chosen === ''}>
+          <button type="submit" class="button" disabled={selected === ''}>
             Start
           </button>
           <button
             type="button"
             class="button"
-            disabled={chosen === ''}
+            disabled={selected === ''}
             onClick={() => {
-              location.hash = `${token}/${chosen}`;
+              location.hash = `${token}/${selected}`;
             }}
           >
             View

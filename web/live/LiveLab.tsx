@@ -1,4 +1,4 @@
-import { flowsOf, signsOf } from '../../src/live/signs.ts';
+import { buildNodeBadges, describeServiceTraffic } from '../../src/live/signs.ts';
 import { TimelineView } from '../components/TimelineView.tsx';
 import { Topology } from '../components/Topology.tsx';
 import { Capture } from './Capture.tsx';
@@ -19,36 +19,36 @@ export interface LiveLabProps {
 }
 
 /** The live view of a lab: topology, client traffic, service tables, faults, events, tests and the file editor. */
-export function LiveLab({ lab, known, page }: LiveLabProps) {
-  const { name, facts, state, strip, log, test, output, packets, file, checked } = lab;
-  const { ask } = page;
-  const runs = state?.up === 'running';
-  const gone = state?.up === 'gone';
+export function LiveLab({ lab, known: hasLabFile, page }: LiveLabProps) {
+  const { name, facts, state, strip: timeline, log, test, output, packets, file, checked: validation } = lab;
+  const { ask: send } = page;
+  const isRunning = state?.up === 'running';
+  const isDown = state?.up === 'gone';
   return (
     <div class="lab">
       <div class="head-row">
         <h1 class="lab-name">{name}</h1>
         <span class="buttons">
-          <span class={runs || gone || !state ? 'muted' : 'state-bad'}>
-            {gone ? 'not running' : (state?.up ?? 'loading')}
+          <span class={isRunning || isDown || !state ? 'muted' : 'state-bad'}>
+            {isDown ? 'not running' : (state?.up ?? 'loading')}
           </span>
-          {known && (
+          {hasLabFile && (
             <button
               type="button"
               class="button"
               disabled={file !== undefined}
-              onClick={() => ask({ type: 'edit', lab: name })}
+              onClick={() => send({ type: 'edit', lab: name })}
             >
               Edit file
             </button>
           )}
-          {known && gone && !file && (
-            <button type="button" class="button" onClick={() => ask({ type: 'up', lab: name })}>
+          {hasLabFile && isDown && !file && (
+            <button type="button" class="button" onClick={() => send({ type: 'up', lab: name })}>
               Start
             </button>
           )}
-          {state && !gone && (
-            <button type="button" class="button" onClick={() => ask({ type: 'down', lab: name })}>
+          {state && !isDown && (
+            <button type="button" class="button" onClick={() => send({ type: 'down', lab: name })}>
               Take down
             </button>
           )}
@@ -57,26 +57,39 @@ export function LiveLab({ lab, known, page }: LiveLabProps) {
       {facts && <p class="muted">{facts.source}</p>}
       {state?.trouble !== undefined && <p class="notice">{state.trouble}</p>}
       {file && (
-        <Editor key={file.path} lab={name} file={file} checked={checked} idle={gone} ask={ask} close={page.closeFile} />
+        <Editor
+          key={file.path}
+          lab={name}
+          file={file}
+          checked={validation}
+          idle={isDown}
+          ask={send}
+          close={page.closeFile}
+        />
       )}
-      {!gone && facts && state && (
+      {!isDown && facts && state && (
         <>
           <section aria-labelledby="strip-title">
             <h2 id="strip-title">
               Clients <span class="muted">{state.probe}</span>
             </h2>
-            {strip && runs && strip.probes.length + strip.lanes.length > 0 && (
-              <TimelineView timeline={strip} name={name} />
+            {timeline && isRunning && timeline.probes.length + timeline.lanes.length > 0 && (
+              <TimelineView timeline={timeline} name={name} />
             )}
           </section>
-          <Topology picture={facts.picture} name={name} signs={signsOf(state)} flows={flowsOf(state.tables)} />
-          <Faults lab={name} faults={facts.faults} active={state.active} ask={ask} />
+          <Topology
+            picture={facts.picture}
+            name={name}
+            signs={buildNodeBadges(state)}
+            flows={describeServiceTraffic(state.tables)}
+          />
+          <Faults lab={name} faults={facts.faults} active={state.active} ask={send} />
           <Nodes lab={name} nodes={state.nodes} active={state.active} output={output} page={page} />
-          <Tables lab={name} tables={state.tables} ask={ask} />
+          <Tables lab={name} tables={state.tables} ask={send} />
         </>
       )}
-      <TestPanel lab={name} test={test} can={runs} page={page} />
-      <Capture lab={name} segments={facts?.segments ?? []} packets={packets} can={runs} page={page} />
+      <TestPanel lab={name} test={test} can={isRunning} page={page} />
+      <Capture lab={name} segments={facts?.segments ?? []} packets={packets} can={isRunning} page={page} />
       <Log log={log} />
     </div>
   );

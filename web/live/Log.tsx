@@ -9,7 +9,7 @@ export function Log({ log }: { log: readonly LogEntry[] }) {
       <ul class="log" tabIndex={0} aria-labelledby="log-title">
         {[...log].reverse().map((entry) => (
           <li>
-            <time dateTime={new Date(entry.at).toISOString()}>{clock(entry.at)}</time>
+            <time dateTime={new Date(entry.at).toISOString()}>{formatTime(entry.at)}</time>
             <span class={`log-${entry.kind}`}>{entry.text}</span>
           </li>
         ))}
@@ -18,7 +18,7 @@ export function Log({ log }: { log: readonly LogEntry[] }) {
   );
 }
 
-function clock(at: number): string {
-  const date = new Date(at);
+function formatTime(timeMs: number): string {
+  const date = new Date(timeMs);
   return `${date.toLocaleTimeString('en-GB')}.${String(date.getMilliseconds()).padStart(3, '0')}`;
 }

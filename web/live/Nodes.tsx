@@ -13,7 +13,7 @@ export interface NodesProps {
 
 /** Lists nodes and their states, with buttons to open a shell, view logs and inject node faults. */
 export function Nodes({ lab, nodes, active, output, page }: NodesProps) {
-  const { ask, openShell } = page;
+  const { ask: send, openShell } = page;
   return (
     <section aria-labelledby="nodes-title">
       <h2 id="nodes-title">Nodes</h2>
@@ -43,11 +43,11 @@ export function Nodes({ lab, nodes, active, output, page }: NodesProps) {
                     >
                       Shell<span class="visually-hidden"> in {node.name}</span>
                     </button>
-                    <button type="button" class="button" onClick={() => ask({ type: 'logs', lab, node: node.name })}>
+                    <button type="button" class="button" onClick={() => send({ type: 'logs', lab, node: node.name })}>
                       Logs<span class="visually-hidden"> of {node.name}</span>
                     </button>
                     {['kill', 'pause', 'cut'].map((kind) => (
-                      <Fault key={kind} text={`${kind}:${node.name}`} active={active} lab={lab} ask={ask} />
+                      <FaultButton key={kind} text={`${kind}:${node.name}`} active={active} lab={lab} ask={send} />
                     ))}
                   </span>
                 </td>
@@ -77,16 +77,16 @@ interface FaultButtonProps extends Pick<NodesProps, 'lab' | 'active'> {
 }
 
 /** A button that injects a fault, or heals it while it is active. */
-function Fault({ text, active, lab, ask }: FaultButtonProps) {
-  const is = active.includes(text);
+function FaultButton({ text, active, lab, ask: send }: FaultButtonProps) {
+  const isActive = active.includes(text);
   return (
     <button
       type="button"
       class="button"
-      aria-pressed={is}
-      onClick={() => ask({ type: is ? 'heal' : 'fault', lab, fault: text })}
+      aria-pressed={isActive}
+      onClick={() => send({ type: isActive ? 'heal' : 'fault', lab, fault: text })}
     >
-      {is ? 'Heal ' : ''}
+      {isActive ? 'Heal ' : ''}
       {text}
     </button>
   );

@@ -10,7 +10,7 @@ export interface TablesProps {
 }
 
 /** The service tables of all directors, with editable weights. */
-export function Tables({ lab, tables, ask }: TablesProps) {
+export function Tables({ lab, tables, ask: send }: TablesProps) {
   return (
     <section aria-labelledby="tables-title">
       <h2 id="tables-title">Service tables</h2>
@@ -32,12 +32,12 @@ export function Tables({ lab, tables, ask }: TablesProps) {
           })),
         }))}
         more={['Active', 'Inactive', 'New/s']}
-        weigh={(table, service, real, weight) => (
+        weigh={(table, service, realServer, weight) => (
           <Weight
             key={weight}
-            label={`Weight of ${real} in ${service} on ${table}`}
+            label={`Weight of ${realServer} in ${service} on ${table}`}
             weight={weight}
-            change={(to) => ask({ type: 'weight', lab, service, real, weight: to })}
+            change={(newWeight) => send({ type: 'weight', lab, service, real: realServer, weight: newWeight })}
           />
         )}
       />

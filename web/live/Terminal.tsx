@@ -11,49 +11,50 @@ export interface TerminalProps extends OpenShell {
 }
 
 /** A terminal that opens a shell in a node on mount and closes it on unmount. */
-export function Terminal({ shell, lab, node, terminals, ask, seen }: TerminalProps) {
-  const place = useRef<HTMLDivElement>(null);
+export function Terminal({ shell, lab, node, terminals, ask: send, seen: isVisible }: TerminalProps) {
+  const container = useRef<HTMLDivElement>(null);
   const screen = useRef<Screen>(undefined);
 
   useEffect(() => {
-    if (!place.current) return;
+    if (!container.current) return;
     const terminal = new Screen({
       ...{ fontSize: 13, scrollback: 5000, cursorBlink: false, minimumContrastRatio: 4.5 },
-      fontFamily: getComputedStyle(place.current).getPropertyValue('--mono'),
+      fontFamily: getComputedStyle(container.current).getPropertyValue('--mono'),
       theme: { background: '#0d1117', foreground: '#e3e9f0', cursor: '#7fb0ff', selectionBackground: '#3a4653' },
       linkHandler: { activate: () => undefined }, // node output is untrusted, so disable links
     });
     screen.current = terminal;
     const fit = new FitAddon();
     terminal.loadAddon(fit);
-    terminal.open(place.current);
+    terminal.open(container.current);
     fit.fit();
-    const size = () => ({ rows: terminal.rows, columns: terminal.cols });
-    const leave = terminals.join(shell, ({ type, text }) => {
-      if (type === 'shell') terminal.write(text, () => ask({ type: 'shell-drawn', shell, length: text.length }));
+    const getSize = () => ({ rows: terminal.rows, columns: terminal.cols });
+    const unsubscribe = terminals.join(shell, ({ type, text: requestId }) => {
+      if (type === 'shell')
+        terminal.write(requestId, () => send({ type: 'shell-drawn', shell, length: requestId.length }));
       else {
         terminal.options.disableStdin = true;
-        terminal.write(`\r\n\x1b[2m[${text.replace(/\p{Cc}/gu, ' ')}]\x1b[0m\x1b[?25l`);
+        terminal.write(`\r\n\x1b[2m[${requestId.replace(/\p{Cc}/gu, ' ')}]\x1b[0m\x1b[?25l`);
       }
     });
-    ask({ type: 'shell', shell, lab, node, ...size() });
+    send({ type: 'shell', shell, lab, node, ...getSize() });
     terminal.attachCustomKeyEventHandler(({ key }) => key !== 'F6'); // lets keyboard users leave the terminal
-    terminal.onData((text) => ask({ type: 'shell-keys', shell, text }));
-    terminal.onResize(() => ask({ type: 'shell-size', shell, ...size() }));
+    terminal.onData((text) => send({ type: 'shell-keys', shell, text }));
+    terminal.onResize(() => send({ type: 'shell-size', shell, ...getSize() }));
     const observer = new ResizeObserver(() => {
-      if (place.current?.offsetParent) fit.fit();
+      if (container.current?.offsetParent) fit.fit();
     });
-    observer.observe(place.current);
+    observer.observe(container.current);
     return () => {
       observer.disconnect();
-      leave();
-      ask({ type: 'shell-close', shell });
+      unsubscribe();
+      send({ type: 'shell-close', shell });
       terminal.dispose();
     };
-  }, [shell, lab, node, terminals, ask]);
+  }, [shell, lab, node, terminals, send]);
   useEffect(() => {
-    if (seen) screen.current?.focus();
-  }, [seen]);
+    if (isVisible) screen.current?.focus();
+  }, [isVisible]);
 
-  return <div class="terminal" hidden={!seen} ref={place} />;
+  return <div class="terminal" hidden={!isVisible} ref={container} />;
 }

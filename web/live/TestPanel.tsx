@@ -11,8 +11,8 @@ export interface TestPanelProps {
 }
 
 /** Runs the lab's test and shows the current step and results as they arrive. */
-export function TestPanel({ lab, test, can, page }: TestPanelProps) {
-  const { ask, download } = page;
+export function TestPanel({ lab, test, can: enabled, page }: TestPanelProps) {
+  const { ask: send, download } = page;
   return (
     <section aria-labelledby="test-title">
       <div class="head-row">
@@ -23,12 +23,12 @@ export function TestPanel({ lab, test, can, page }: TestPanelProps) {
           <button
             type="button"
             class="button"
-            disabled={!can || test?.runs === true}
-            onClick={() => ask({ type: 'test', lab })}
+            disabled={!enabled || test?.runs === true}
+            onClick={() => send({ type: 'test', lab })}
           >
             Run test
           </button>
-          <button type="button" class="button" disabled={!test?.runs} onClick={() => ask({ type: 'stop-test', lab })}>
+          <button type="button" class="button" disabled={!test?.runs} onClick={() => send({ type: 'stop-test', lab })}>
             Stop test
           </button>
           {test?.reported && (

@@ -1,11 +1,11 @@
 export interface WeightProps {
   readonly label: string;
   readonly weight: string;
-  readonly change: (to: number) => void;
+  readonly change: (newWeight: number) => void;
 }
 
 /** An input for a real server's weight. The change applies to all directors on Enter or blur. */
-export function Weight({ label, weight, change }: WeightProps) {
+export function Weight({ label, weight, change: onChange }: WeightProps) {
   return (
     <input
       class="weight"
@@ -15,8 +15,8 @@ export function Weight({ label, weight, change }: WeightProps) {
       aria-label={label}
       defaultValue={weight}
       onChange={(event) => {
-        const to = event.currentTarget.valueAsNumber;
-        if (Number.isInteger(to) && String(to) !== weight) change(to);
+        const newWeight = event.currentTarget.valueAsNumber;
+        if (Number.isInteger(newWeight) && String(newWeight) !== weight) onChange(newWeight);
       }}
     />
   );

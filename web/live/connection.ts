@@ -13,32 +13,32 @@ export interface LiveConnection {
   close(): void;
 }
 
-const AGAIN_MS = 1000;
+const RECONNECT_DELAY_MS = 1000;
 
 /** Connects to the server that served the page and reconnects automatically. */
-export function connect(
+export function connectToLiveServer(
   token: string,
-  tell: (message: PageMessage) => void,
-  changed: (there: boolean) => void,
+  onMessage: (message: PageMessage) => void,
+  onConnectionChange: (isConnected: boolean) => void,
 ): LiveConnection {
   let socket: WebSocket | undefined;
   let timer: ReturnType<typeof setTimeout> | undefined;
-  let asked = 0;
-  const begin = () => {
+  let nextRequestId = 0;
+  const openSocket = () => {
     socket = new WebSocket(`ws://${location.host}/live`, ['lvslab', token]);
-    socket.onopen = () => changed(true);
-    socket.onmessage = ({ data }) => tell(JSON.parse(String(data)) as PageMessage);
+    socket.onopen = () => onConnectionChange(true);
+    socket.onmessage = ({ data }) => onMessage(JSON.parse(String(data)) as PageMessage);
     socket.onclose = () => {
-      changed(false);
-      timer = setTimeout(begin, AGAIN_MS);
+      onConnectionChange(false);
+      timer = setTimeout(openSocket, RECONNECT_DELAY_MS);
     };
   };
-  begin();
+  openSocket();
   return {
     ask: (request) => {
-      const id = asked++;
-      const whole = 'shell' in request ? request : { ...request, id };
-      if (socket?.readyState === WebSocket.OPEN) socket.send(JSON.stringify(whole));
+      const id = nextRequestId++;
+      const payload = 'shell' in request ? request : { ...request, id };
+      if (socket?.readyState === WebSocket.OPEN) socket.send(JSON.stringify(payload));
       return id;
     },
     close: () => {

@@ -5,17 +5,17 @@ export async function download(
   token: string,
   path: string,
   name: string,
-  tell: (failed: Extract<PageMessage, { type: 'done' }>) => void,
+  onError: (failure: Extract<PageMessage, { type: 'done' }>) => void,
 ): Promise<void> {
   try {
-    const answer = await fetch(path, { headers: { authorization: `Bearer ${token}` } });
-    if (!answer.ok) throw new Error(await answer.text());
+    const response = await fetch(path, { headers: { authorization: `Bearer ${token}` } });
+    if (!response.ok) throw new Error(await response.text());
     const link = document.createElement('a');
-    link.href = URL.createObjectURL(await answer.blob());
+    link.href = URL.createObjectURL(await response.blob());
     link.download = name;
     link.click();
     URL.revokeObjectURL(link.href);
   } catch (error) {
-    tell({ type: 'done', id: -1, ok: false, text: `${name}: ${(error as Error).message}` });
+    onError({ type: 'done', id: -1, ok: false, text: `${name}: ${(error as Error).message}` });
   }
 }

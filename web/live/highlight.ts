@@ -2,7 +2,7 @@ import { HighlightStyle, syntaxHighlighting } from '@codemirror/language';
 import { tags } from '@lezer/highlight';
 
 /** Syntax colours that follow the page theme. */
-export const coloured = syntaxHighlighting(
+export const labFileHighlighting = syntaxHighlighting(
   HighlightStyle.define([
     { tag: [tags.propertyName, tags.definition(tags.propertyName)], color: 'var(--accent)' },
     { tag: [tags.string, tags.content], color: 'var(--text)' },

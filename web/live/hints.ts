@@ -37,57 +37,57 @@ interface FlowCollection {
 }
 
 /** Finds the context at the end of `text` from indentation and brackets, since partial input may not be valid YAML. */
-export function placeOf(text: string): CursorContext {
+export function getCursorContext(text: string): CursorContext {
   const lines = text.split('\n');
   const block: { readonly indent: number; readonly key: string }[] = [];
   const open: FlowCollection[] = [];
-  let value = false;
-  for (const [n, line] of lines.entries()) {
+  let expectsValue = false;
+  for (const [lineIndex, line] of lines.entries()) {
     let rest = line;
     if (open.length === 0) {
       const indent = line.length - line.trimStart().length;
       rest = line.slice(indent);
-      if ((rest === '' && n < lines.length - 1) || rest.startsWith('#')) continue;
-      value = false;
+      if ((rest === '' && lineIndex < lines.length - 1) || rest.startsWith('#')) continue;
+      expectsValue = false;
       // List items may have the same indentation as their parent key.
-      const own = rest.startsWith('- ') || rest === '-';
+      const isListItem = rest.startsWith('- ') || rest === '-';
       while (
         (block.at(-1)?.indent ?? -1) > indent ||
-        (block.at(-1)?.indent === indent && !(own && block.at(-1)?.key !== '-'))
+        (block.at(-1)?.indent === indent && !(isListItem && block.at(-1)?.key !== '-'))
       )
         block.pop();
-      let at = indent;
+      let column = indent;
       for (let item = /^-(\s+|$)/.exec(rest); item; item = /^-(\s+|$)/.exec(rest)) {
-        block.push({ indent: at, key: '-' });
-        at += item[0].length;
+        block.push({ indent: column, key: '-' });
+        column += item[0].length;
         rest = rest.slice(item[0].length);
       }
       const key = KEY.exec(rest);
       if (key) {
-        block.push({ indent: at, key: plain(key[1]) });
+        block.push({ indent: column, key: unquote(key[1]) });
         rest = rest.slice(key[0].length).replace(ANCHOR, '');
-        value = true;
+        expectsValue = true;
       }
     }
-    follow(rest, open);
+    scanFlowCollections(rest, open);
   }
-  const inner = open.flatMap(({ list, key }) => (list ? ['-'] : key === undefined ? [] : [key]));
+  const inner = open.flatMap(({ list: isList, key }) => (isList ? ['-'] : key === undefined ? [] : [key]));
   const last = open.at(-1);
   return {
     path: [...block.map((b) => b.key), ...inner],
-    next: last ? (last.list || last.key !== undefined ? 'value' : 'key') : value ? 'value' : 'key',
+    next: last ? (last.list || last.key !== undefined ? 'value' : 'key') : expectsValue ? 'value' : 'key',
   };
 }
 
 /** Updates the stack of open collections, and the current key of each, for one line. */
-function follow(text: string, open: FlowCollection[]): void {
+function scanFlowCollections(text: string, open: FlowCollection[]): void {
   let rest = text;
   while (rest !== '') {
     const [part = ''] = /^(?:"[^"]*"?|'[^']*'?|\s#.*|.)/.exec(rest) ?? [];
     const last = open.at(-1);
     const key = last && !last.list && last.key === undefined ? KEY.exec(rest) : null;
     if (key && last) {
-      last.key = plain(key[1]);
+      last.key = unquote(key[1]);
       rest = rest.slice(key[0].length).replace(ANCHOR, '');
       continue;
     }
@@ -98,35 +98,38 @@ function follow(text: string, open: FlowCollection[]): void {
   }
 }
 
-function plain(key = ''): string {
+function unquote(key = ''): string {
   return key.trim().replace(/^(["'])(.*)\1$/, '$2');
 }
 
 /** Returns a schema and all of its `anyOf` and `allOf` subschemas. */
-function all(schema: EditorSchema): readonly EditorSchema[] {
-  return [schema, ...[...(schema.anyOf ?? []), ...(schema.allOf ?? [])].flatMap(all)];
+function flattenSchema(schema: EditorSchema): readonly EditorSchema[] {
+  return [schema, ...[...(schema.anyOf ?? []), ...(schema.allOf ?? [])].flatMap(flattenSchema)];
 }
 
 /** Returns the schemas that apply to the value at a path. */
-export function schemasAt(schema: EditorSchema, path: readonly string[]): readonly EditorSchema[] {
+export function findSchemasAt(schema: EditorSchema, path: readonly string[]): readonly EditorSchema[] {
   return path.reduce<readonly EditorSchema[]>(
     (schemas, key) =>
       schemas.flatMap((s): readonly EditorSchema[] => {
-        const { items, properties, additionalProperties: more } = s;
-        const own = key === '-' ? items : (properties?.[key] ?? (typeof more === 'object' ? more : undefined));
-        return own ? all(own) : [];
+        const { items, properties, additionalProperties } = s;
+        const child =
+          key === '-'
+            ? items
+            : (properties?.[key] ?? (typeof additionalProperties === 'object' ? additionalProperties : undefined));
+        return child ? flattenSchema(child) : [];
       }),
-    all(schema),
+    flattenSchema(schema),
   );
 }
 
 /** Returns the keys or values that are valid at the cursor. */
-export function hintsAt(schema: EditorSchema, { path, next }: CursorContext): readonly CompletionHint[] {
-  const schemas = schemasAt(schema, path);
+export function getCompletionHints(schema: EditorSchema, { path, next }: CursorContext): readonly CompletionHint[] {
+  const schemas = findSchemasAt(schema, path);
   const hints = schemas.flatMap((s): readonly CompletionHint[] => {
     if (next === 'key')
-      return Object.entries(s.properties ?? {}).map(([label, own]) => ({
-        ...{ label, about: own.description ?? '' },
+      return Object.entries(s.properties ?? {}).map(([label, child]) => ({
+        ...{ label, about: child.description ?? '' },
         end: ': ',
       }));
     const values = s.enum ?? (s.const !== undefined ? [s.const] : s.type === 'boolean' ? [true, false] : []);
@@ -136,19 +139,19 @@ export function hintsAt(schema: EditorSchema, { path, next }: CursorContext): re
 }
 
 /** Returns the description of the value at a path, followed by one line per example. */
-export function aboutPath(schema: EditorSchema, path: readonly string[]): readonly string[] {
-  const schemas = schemasAt(schema, path);
-  const about = schemas.flatMap((s) => s.description ?? []).slice(0, 1);
-  const examples = schemas.flatMap((s) => s.examples ?? []).map((e) => `${path.at(-1)}: ${flow(e)}`);
-  return about.length > 0 ? [...about, ...examples] : [];
+export function describeSchemaPath(schema: EditorSchema, path: readonly string[]): readonly string[] {
+  const schemas = findSchemasAt(schema, path);
+  const description = schemas.flatMap((s) => s.description ?? []).slice(0, 1);
+  const examples = schemas.flatMap((s) => s.examples ?? []).map((e) => `${path.at(-1)}: ${toFlowYaml(e)}`);
+  return description.length > 0 ? [...description, ...examples] : [];
 }
 
 /** Returns a value as YAML on one line. */
-function flow(value: unknown): string {
-  if (Array.isArray(value)) return `[${value.map(flow).join(', ')}]`;
+function toFlowYaml(value: unknown): string {
+  if (Array.isArray(value)) return `[${value.map(toFlowYaml).join(', ')}]`;
   if (typeof value === 'object' && value !== null)
     return `{ ${Object.entries(value)
-      .map(([key, own]) => `${key}: ${flow(own)}`)
+      .map(([key, child]) => `${key}: ${toFlowYaml(child)}`)
       .join(', ')} }`;
   return `${value}`;
 }

@@ -31,8 +31,8 @@ export interface LivePageState {
   readonly said?: { readonly ok: boolean; readonly text: string };
 }
 
-const MOST_LOG = 300;
-const MOST_PACKETS = 100;
+const MAX_LOG_ENTRIES = 300;
+const MAX_PACKETS = 100;
 
 /** Server messages and user actions that change the page state. */
 export type LivePageAction =
@@ -40,20 +40,20 @@ export type LivePageAction =
   | { readonly type: 'choose'; readonly lab: string }
   | { readonly type: 'close-file'; readonly lab: string };
 
-export function learn(known: LivePageState, message: LivePageAction): LivePageState {
+export function reducePageState(state: LivePageState, message: LivePageAction): LivePageState {
   switch (message.type) {
     case 'choose':
-      return { ...known, lab: { name: message.lab, log: [] } };
+      return { ...state, lab: { name: message.lab, log: [] } };
     case 'labs':
-      return { ...known, labs: message };
+      return { ...state, labs: message };
     case 'done':
-      return message.text === '' ? known : { ...known, said: { ok: message.ok, text: message.text } };
+      return message.text === '' ? state : { ...state, said: { ok: message.ok, text: message.text } };
     default:
-      return known.lab?.name === message.lab ? { ...known, lab: learnOf(known.lab, message) } : known;
+      return state.lab?.name === message.lab ? { ...state, lab: reduceLabState(state.lab, message) } : state;
   }
 }
 
-function learnOf(
+function reduceLabState(
   lab: LabViewState,
   message: Exclude<LivePageAction, { type: 'labs' | 'done' | 'choose' }>,
 ): LabViewState {
@@ -65,12 +65,12 @@ function learnOf(
     case 'strip':
       return { ...lab, strip: message.timeline };
     case 'log':
-      return { ...lab, log: [...lab.log, ...message.entries].slice(-MOST_LOG) };
+      return { ...lab, log: [...lab.log, ...message.entries].slice(-MAX_LOG_ENTRIES) };
     case 'test':
       return { ...lab, test: message.test };
     case 'packets': {
-      const before = lab.packets?.runs || !message.runs ? (lab.packets?.frames ?? []) : []; // a new capture starts empty
-      const frames = [...before, ...message.frames].slice(-MOST_PACKETS);
+      const previousFrames = lab.packets?.runs || !message.runs ? (lab.packets?.frames ?? []) : []; // a new capture starts empty
+      const frames = [...previousFrames, ...message.frames].slice(-MAX_PACKETS);
       return { ...lab, packets: { frames, runs: message.runs, file: message.file } };
     }
     case 'output':

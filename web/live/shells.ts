@@ -14,8 +14,8 @@ export class Terminals {
   readonly #terminals = new Map<number, (message: ShellMessage) => void>();
 
   /** Subscribes to a shell's messages and returns a function that unsubscribes. */
-  join(shell: number, hear: (message: ShellMessage) => void): () => void {
-    this.#terminals.set(shell, hear);
+  join(shell: number, listener: (message: ShellMessage) => void): () => void {
+    this.#terminals.set(shell, listener);
     return () => this.#terminals.delete(shell);
   }
 
@@ -25,6 +25,6 @@ export class Terminals {
 
   /** Marks all shells as ended after the server connection is lost. */
   lost(): void {
-    for (const [shell, hear] of this.#terminals) hear({ type: 'shell-ended', shell, text: 'connection lost' });
+    for (const [shell, listener] of this.#terminals) listener({ type: 'shell-ended', shell, text: 'connection lost' });
   }
 }

@@ -2,7 +2,7 @@ import type { CompletionContext, CompletionResult } from '@codemirror/autocomple
 import { EditorState, type Extension } from '@codemirror/state';
 import { hoverTooltip } from '@codemirror/view';
 import schema from '../../lab.schema.json' with { type: 'json' };
-import { aboutPath, type EditorSchema, hintsAt, placeOf } from './hints.ts';
+import { describeSchemaPath, type EditorSchema, getCompletionHints, getCursorContext } from './hints.ts';
 
 const WORD = /[\w.-]*$/;
 
@@ -11,27 +11,29 @@ function complete(context: CompletionContext): CompletionResult | null {
   const before = context.state.sliceDoc(0, context.pos);
   const typed = WORD.exec(before)?.[0] ?? '';
   if (typed === '' && !context.explicit) return null;
-  const options = hintsAt(schema as EditorSchema, placeOf(before)).map(({ label, about, end }) => ({
-    ...{ label, apply: `${label}${end}`, type: end === '' ? 'enum' : 'property' },
-    ...(about === '' ? {} : { info: about }),
-  }));
+  const options = getCompletionHints(schema as EditorSchema, getCursorContext(before)).map(
+    ({ label, about: description, end: suffix }) => ({
+      ...{ label, apply: `${label}${suffix}`, type: suffix === '' ? 'enum' : 'property' },
+      ...(description === '' ? {} : { info: description }),
+    }),
+  );
   return options.length === 0 ? null : { from: context.pos - typed.length, options, validFor: WORD };
 }
 
 /** Shows the documentation for the key or value under the pointer. */
-const explain = hoverTooltip((view, pos) => {
+const schemaTooltip = hoverTooltip((view, pos) => {
   const { from, to, text } = view.state.doc.lineAt(pos);
   const end = pos + (/^[\w.-]*/.exec(text.slice(pos - from))?.[0].length ?? 0);
   const isKey = text[end - from] === ':';
-  const { path } = placeOf(`${view.state.sliceDoc(0, end)}${isKey ? ': ' : ''}`);
-  const [about, ...examples] = aboutPath(schema as EditorSchema, path);
-  if (about === undefined) return null;
+  const { path } = getCursorContext(`${view.state.sliceDoc(0, end)}${isKey ? ': ' : ''}`);
+  const [description, ...examples] = describeSchemaPath(schema as EditorSchema, path);
+  if (description === undefined) return null;
   return {
     ...{ pos, end: Math.min(end, to), above: true },
     create: () => {
       const dom = document.createElement('div');
       dom.className = 'hint';
-      for (const [i, line] of [about, ...examples].entries()) {
+      for (const [i, line] of [description, ...examples].entries()) {
         const part = document.createElement(i === 0 ? 'p' : 'code');
         part.textContent = line;
         dom.append(part);
@@ -42,4 +44,4 @@ const explain = hoverTooltip((view, pos) => {
 });
 
 /** Completion and tooltips based on the lab file schema. */
-export const suggestions: Extension = [EditorState.languageData.of(() => [{ autocomplete: complete }]), explain];
+export const suggestions: Extension = [EditorState.languageData.of(() => [{ autocomplete: complete }]), schemaTooltip];

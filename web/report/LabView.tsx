@@ -7,7 +7,7 @@ import { formatDate, formatMs } from '../components/format.ts';
 import { ServiceTables } from '../components/ServiceTables.tsx';
 import { Topology } from '../components/Topology.tsx';
 import { VerdictMark } from '../components/VerdictMark.tsx';
-import { factsOf, labVerdict } from './digest.ts';
+import { getEnvironmentEntries, getLabVerdict } from './digest.ts';
 import type { ReportRoute } from './route.ts';
 import { StepView } from './StepView.tsx';
 
@@ -20,36 +20,36 @@ export interface LabViewProps {
 }
 
 /** Shows one lab's topology, steps, checks, service tables and files. */
-export function LabView({ lab, filter, route, alone }: LabViewProps) {
-  const Heading = alone ? 'h2' : 'h1';
+export function LabView({ lab, filter, route, alone: isOnlyLab }: LabViewProps) {
+  const Heading = isOnlyLab ? 'h2' : 'h1';
   return (
     <article class="lab" aria-labelledby="lab-name">
       <header class="lab-head">
         <Heading class="lab-name" id="lab-name" tabIndex={-1}>
-          {!alone && <VerdictMark verdict={labVerdict(lab)} />}
+          {!isOnlyLab && <VerdictMark verdict={getLabVerdict(lab)} />}
           {lab.name}
         </Heading>
         <p class="muted">
           {lab.source}
-          {!alone && ` · ${formatDate(lab.started)} · ${formatMs(lab.ms)}`}
+          {!isOnlyLab && ` · ${formatDate(lab.started)} · ${formatMs(lab.ms)}`}
         </p>
-        {!alone && <CountsBar counts={lab.counts} />}
+        {!isOnlyLab && <CountsBar counts={lab.counts} />}
         {lab.ended !== undefined && <p class="notice">The run ended early: {lab.ended}</p>}
         {lab.flaky !== undefined && <p class="notice">Flaky: {lab.flaky}</p>}
         {lab.left.map((change) => (
           <p class="notice">Change not reverted: {change}</p>
         ))}
-        {lab.earlier.map((why) => (
-          <p class="notice">An earlier run was inconclusive: {why}</p>
+        {lab.earlier.map((reason) => (
+          <p class="notice">An earlier run was inconclusive: {reason}</p>
         ))}
       </header>
       {lab.picture && <Topology picture={lab.picture} name={lab.name} />}
       <div class="steps">
         {lab.steps.map((_, index) => (
-          <StepView lab={lab} index={index} filter={filter} route={route} heading={alone ? 'h3' : 'h2'} />
+          <StepView lab={lab} index={index} filter={filter} route={route} heading={isOnlyLab ? 'h3' : 'h2'} />
         ))}
       </div>
-      {!alone && <Environment facts={factsOf([lab])} software={lab.software} />}
+      {!isOnlyLab && <Environment facts={getEnvironmentEntries([lab])} software={lab.software} />}
       {lab.tables.length > 0 && (
         <details class="fold">
           <summary>Service tables ({lab.tables.length})</summary>

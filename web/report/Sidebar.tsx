@@ -1,7 +1,7 @@
 import type { LabPage } from '../../src/page/data.ts';
 import { VerdictMark } from '../components/VerdictMark.tsx';
-import { labVerdict } from './digest.ts';
-import { fragmentOf } from './route.ts';
+import { getLabVerdict } from './digest.ts';
+import { toFragment } from './route.ts';
 
 /** Navigation between the labs of a report. */
 export function Sidebar({ labs, current }: { labs: readonly LabPage[]; current: string | undefined }) {
@@ -13,8 +13,8 @@ export function Sidebar({ labs, current }: { labs: readonly LabPage[]; current: 
       <ul>
         {labs.map((lab) => (
           <li>
-            <a href={`#${fragmentOf({ lab: lab.name })}`} aria-current={current === lab.name ? 'page' : undefined}>
-              <VerdictMark verdict={labVerdict(lab)} />
+            <a href={`#${toFragment({ lab: lab.name })}`} aria-current={current === lab.name ? 'page' : undefined}>
+              <VerdictMark verdict={getLabVerdict(lab)} />
               <span>{lab.name}</span>
             </a>
           </li>

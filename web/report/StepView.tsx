@@ -2,12 +2,12 @@ import type { CheckPage, LabPage, StepPage } from '../../src/page/data.ts';
 import { CheckRow } from '../components/CheckRow.tsx';
 import { DotPlot } from '../components/DotPlot.tsx';
 import type { CheckFilter } from '../components/FilterBar.tsx';
-import { countVerdicts, formatMs, verdictOf } from '../components/format.ts';
+import { countVerdicts, formatMs, summarizeVerdict } from '../components/format.ts';
 import { TimelineView } from '../components/TimelineView.tsx';
 import { VerdictMark } from '../components/VerdictMark.tsx';
-import { outagesOfStep } from './digest.ts';
-import { isFiltering, shows } from './filter.ts';
-import { fragmentOf, type ReportRoute } from './route.ts';
+import { getStepOutageRows } from './digest.ts';
+import { checkMatchesFilter, isFiltering } from './filter.ts';
+import { type ReportRoute, toFragment } from './route.ts';
 
 export interface StepViewProps {
   readonly lab: LabPage;
@@ -20,12 +20,12 @@ export interface StepViewProps {
 
 /** Shows a single timeline directly. For repeated runs, shows an outage plot and collapsible timelines. */
 function Timelines({ step, lab, index }: { step: StepPage } & Pick<StepViewProps, 'lab' | 'index'>) {
-  const [first, ...more] = step.timelines;
+  const [first, ...rest] = step.timelines;
   if (!first) return null;
-  if (more.length === 0) return <TimelineView timeline={first} name={step.title} />;
+  if (rest.length === 0) return <TimelineView timeline={first} name={step.title} />;
   return (
     <>
-      <DotPlot rows={outagesOfStep(lab, index)} />
+      <DotPlot rows={getStepOutageRows(lab, index)} />
       {step.timelines.map((timeline, i) => (
         <details class="run" open={timeline.outages.some((o) => o.verdict !== 'passed')}>
           <summary>
@@ -46,15 +46,15 @@ function Timelines({ step, lab, index }: { step: StepPage } & Pick<StepViewProps
 export function StepView({ lab, index, filter, route, heading: Heading }: StepViewProps) {
   const step = lab.steps[index];
   if (!step) return null;
-  const checks = step.checks.filter((check) => shows(filter, lab, step.title, check));
+  const checks = step.checks.filter((check) => checkMatchesFilter(filter, lab, step.title, check));
   if (checks.length === 0) return null;
-  const anchor = fragmentOf({ lab: lab.name, step: index + 1 });
+  const anchor = toFragment({ lab: lab.name, step: index + 1 });
   const isCurrent = (check: CheckPage) => route.step === index + 1 && route.check === check.key;
   const counts = countVerdicts(step.checks);
   return (
     <section class="step" id={anchor} aria-label={step.title}>
       <Heading class="step-head">
-        <VerdictMark verdict={verdictOf(counts)} />
+        <VerdictMark verdict={summarizeVerdict(counts)} />
         <span class="step-number">{index + 1}</span>
         <a href={`#${anchor}`}>{step.title}</a>
         <span class="muted step-count">
@@ -67,7 +67,7 @@ export function StepView({ lab, index, filter, route, heading: Heading }: StepVi
           <CheckRow
             key={check.key}
             check={check}
-            anchor={fragmentOf({ lab: lab.name, step: index + 1, check: check.key })}
+            anchor={toFragment({ lab: lab.name, step: index + 1, check: check.key })}
             open={check.verdict === 'failed' || check.verdict === 'inconclusive' || isCurrent(check)}
             current={isCurrent(check)}
           />

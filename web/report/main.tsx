@@ -1,10 +1,10 @@
 import { render } from 'preact';
 import { App } from './App.tsx';
-import { load } from './load.ts';
+import { decodePageData } from './load.ts';
 
 const root = document.getElementById('app');
 const packed = document.getElementById('data')?.textContent ?? '';
-load(packed).then(
+decodePageData(packed).then(
   (data) => {
     if (root) render(<App data={data} />, root);
   },

@@ -8,7 +8,7 @@ export interface ReportRoute {
 }
 
 /** Returns the URL fragment for a route, without the `#`. */
-export function fragmentOf({ lab, step, check }: ReportRoute): string {
+export function toFragment({ lab, step, check }: ReportRoute): string {
   return [lab, step?.toString(), check]
     .filter((part) => part !== undefined)
     .map(encodeURIComponent)
@@ -16,8 +16,8 @@ export function fragmentOf({ lab, step, check }: ReportRoute): string {
 }
 
 /** Parses a URL fragment, falling back to the overview. */
-export function routeOf(fragment: string): ReportRoute {
-  const [lab, step, check] = fragment.replace(/^#/, '').split('/').map(decoded);
+export function parseFragment(fragment: string): ReportRoute {
+  const [lab, step, check] = fragment.replace(/^#/, '').split('/').map(safeDecode);
   if (lab === undefined || lab === '') return {};
   const number = Number(step);
   return {
@@ -27,7 +27,7 @@ export function routeOf(fragment: string): ReportRoute {
   };
 }
 
-function decoded(part: string): string {
+function safeDecode(part: string): string {
   try {
     return decodeURIComponent(part);
   } catch {

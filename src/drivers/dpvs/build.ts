@@ -1,15 +1,15 @@
 import { accessSync, constants, existsSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { type Image, NODE } from '../../engine/images.ts';
+import { type Image, NODE_IMAGE } from '../../engine/images.ts';
 import type { ImageDetails, ImageInspector } from '../../model/container.ts';
 
 /** Location of the user's DPVS build when LAB_DPVS is not set. */
-const STANDARD_FOLDER = '/opt/dpvs/bin';
+const DEFAULT_FOLDER = '/opt/dpvs/bin';
 /** The executables that a build must contain. */
-export const PROGRAMS = ['dpvs', 'dpip', 'ipvsadm', 'keepalived'] as const;
+export const DPVS_PROGRAMS = ['dpvs', 'dpip', 'ipvsadm', 'keepalived'] as const;
 /** Docker's default PATH, used when an image does not set one. */
-const USUAL_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
-const OWN_FOLDERS = '/dpvs/bin:/opt/dpvs/bin';
+const DEFAULT_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
+const DPVS_BIN_FOLDERS = '/dpvs/bin:/opt/dpvs/bin';
 /** Library folders searched after the image's LD_LIBRARY_PATH. */
 const LIBRARY_FOLDERS = ['/usr/local/lib', '/usr/lib', '/lib'].flatMap((folder) => [
   `${folder}/x86_64-linux-gnu`,
@@ -19,7 +19,7 @@ const LIBRARY_FOLDERS = ['/usr/local/lib', '/usr/lib', '/lib'].flatMap((folder) 
 ]);
 
 /** Base image with the libraries and scripts that any DPVS build needs. */
-export const RUNTIME: Image = { name: 'dpvs-runtime', on: NODE };
+export const DPVS_RUNTIME_IMAGE: Image = { name: 'dpvs-runtime', on: NODE_IMAGE };
 
 /** The source of the user's DPVS build: a local folder or a container image. */
 export type DpvsBuild =
@@ -30,42 +30,42 @@ export type DpvsBuild =
  * Returns the build specified by LAB_DPVS (default: /opt/dpvs/bin). A value that looks like a path or exists on disk is
  * a folder. Anything else is an image reference.
  */
-export function buildNamed(): DpvsBuild {
-  const named = process.env['LAB_DPVS'] || STANDARD_FOLDER;
-  return /^[./~]/.test(named) || existsSync(named)
-    ? { kind: 'folder', folder: resolve(named) }
-    : { kind: 'image', reference: named };
+export function getConfiguredDpvsBuild(): DpvsBuild {
+  const setting = process.env['LAB_DPVS'] || DEFAULT_FOLDER;
+  return /^[./~]/.test(setting) || existsSync(setting)
+    ? { kind: 'folder', folder: resolve(setting) }
+    : { kind: 'image', reference: setting };
 }
 
 /** Results of image lookups. The value is undefined if the engine does not have the image. */
-const looked = new Map<string, ImageDetails | undefined>();
+const imageCache = new Map<string, ImageDetails | undefined>();
 
 /** If the build is an image, looks it up and caches the result for `checkDpvsBuild` and `getDpvsImage`. */
-export async function lookForBuild(engine: ImageInspector): Promise<void> {
-  const build = buildNamed();
-  if (build.kind === 'image') looked.set(build.reference, await engine.image(build.reference));
+export async function inspectDpvsBuild(engine: ImageInspector): Promise<void> {
+  const build = getConfiguredDpvsBuild();
+  if (build.kind === 'image') imageCache.set(build.reference, await engine.image(build.reference));
 }
 
 /**
  * Returns an error message if the build is missing or incomplete. An image that has not been looked up yet is assumed
  * to exist.
  */
-export function whyNoBuild(build = buildNamed()): string | undefined {
-  if (build.kind === 'folder') return whyNoFolder(build.folder);
+export function checkDpvsBuild(build = getConfiguredDpvsBuild()): string | undefined {
+  if (build.kind === 'folder') return checkBuildFolder(build.folder);
   const { reference } = build;
-  return looked.has(reference) && looked.get(reference) === undefined
+  return imageCache.has(reference) && imageCache.get(reference) === undefined
     ? `no DPVS build found: LAB_DPVS or --dpvs is set to ${reference}, which is neither a local folder nor an image on the engine; ` +
         `load the image (docker load, docker pull) or specify the bin folder of your build`
     : undefined;
 }
 
-function whyNoFolder(folder: string): string | undefined {
-  const where = process.env['LAB_DPVS'] ? `LAB_DPVS or --dpvs is set to ${folder}, which is` : `${folder} is`;
+function checkBuildFolder(folder: string): string | undefined {
+  const subject = process.env['LAB_DPVS'] ? `LAB_DPVS or --dpvs is set to ${folder}, which is` : `${folder} is`;
   const isFolder = statSync(folder, { throwIfNoEntry: false })?.isDirectory() ?? false;
   if (!isFolder)
-    return `no DPVS build found: ${where} not a folder; set LAB_DPVS or --dpvs to the bin folder of your build or to an image that contains it`;
-  const lacks = PROGRAMS.filter((program) => !isReadable(join(folder, program)));
-  return lacks.length > 0 ? `the DPVS build in ${folder} is missing ${lacks.join(', ')}` : undefined;
+    return `no DPVS build found: ${subject} not a folder; set LAB_DPVS or --dpvs to the bin folder of your build or to an image that contains it`;
+  const missing = DPVS_PROGRAMS.filter((program) => !isReadable(join(folder, program)));
+  return missing.length > 0 ? `the DPVS build in ${folder} is missing ${missing.join(', ')}` : undefined;
 }
 
 function isReadable(file: string): boolean {
@@ -78,25 +78,25 @@ function isReadable(file: string): boolean {
 }
 
 /** Returns the director image that contains the user's build. */
-export function buildImage(build = buildNamed()): Image {
-  if (build.kind === 'folder') return { name: 'dpvs', on: RUNTIME, brings: build.folder };
-  const { id = '', env = {} } = looked.get(build.reference) ?? {};
+export function getDpvsImage(build = getConfiguredDpvsBuild()): Image {
+  if (build.kind === 'folder') return { name: 'dpvs', on: DPVS_RUNTIME_IMAGE, brings: build.folder };
+  const { id = '', env = {} } = imageCache.get(build.reference) ?? {};
   return {
     name: 'dpvs-from-image',
     own: true,
-    on: RUNTIME,
+    on: DPVS_RUNTIME_IMAGE,
     arguments: {
       GIVEN: build.reference,
       ID: id,
-      PROGRAMS: [env['PATH'] || USUAL_PATH, OWN_FOLDERS].join(':'),
+      PROGRAMS: [env['PATH'] || DEFAULT_PATH, DPVS_BIN_FOLDERS].join(':'),
       LIBRARIES: [...(env['LD_LIBRARY_PATH'] ? [env['LD_LIBRARY_PATH']] : []), ...LIBRARY_FOLDERS].join(':'),
     },
   };
 }
 
 /** Describes where the build comes from. */
-export function buildWords(build = buildNamed()): string {
+export function describeDpvsBuild(build = getConfiguredDpvsBuild()): string {
   if (build.kind === 'folder') return `folder ${build.folder}`;
-  const found = looked.get(build.reference);
-  return `image ${build.reference}${found ? ` on the engine (${found.id.slice(0, 19)}, ${Math.round(found.bytes / 1e6)} MB)` : ''}`;
+  const image = imageCache.get(build.reference);
+  return `image ${build.reference}${image ? ` on the engine (${image.id.slice(0, 19)}, ${Math.round(image.bytes / 1e6)} MB)` : ''}`;
 }

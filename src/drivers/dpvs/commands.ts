@@ -1,14 +1,31 @@
 import type { Lab } from '../../model/lab.ts';
-import { domainOf, familyOf, found, instancesOf, linksOf, linkTo, lipsOf, moverOf } from '../../model/lookup.ts';
+import {
+  findRoutingDomain,
+  findSubnetLink,
+  findVrrpInstanceByAddress,
+  getAddressFamily,
+  getLinks,
+  getNodeVrrpInstances,
+  getServiceLips,
+  requireDefined,
+} from '../../model/lookup.ts';
 import type { Device, LabNode, Route } from '../../model/node.ts';
 import type { RealServer, Service } from '../../model/service.ts';
 import { modes } from '../../modes/index.ts';
-import { contains, endpoint, maskText, networkText, parseAddress, parseSubnet, type Subnet } from '../../net/cidr.ts';
-import { LATE } from '../../nodes/part.ts';
+import {
+  formatEndpoint,
+  formatNetmask,
+  parseAddress,
+  parseSubnet,
+  type Subnet,
+  subnetContains,
+  toNetworkCidr,
+} from '../../net/cidr.ts';
+import { LATE_SETUP_FILES } from '../../nodes/part.ts';
 import type { DriverLabView } from '../driver.ts';
-import { methodFor } from '../methods.ts';
-import { isVirtio, kniOf, portNamed, portOf } from './ports.ts';
-import { snatCommands } from './snat.ts';
+import { getForwardingMethod } from '../methods.ts';
+import { getDpvsPort, getDpvsPortByLinkName, getKniDevice, isVirtio } from './ports.ts';
+import { buildDpvsSnatCommands } from './snat.ts';
 
 type Command = readonly string[];
 
@@ -20,62 +37,72 @@ type Command = readonly string[];
 export function kernelHasAddresses(lab: DriverLabView, node: LabNode): boolean {
   return (
     node.keepalived !== undefined ||
-    instancesOf(lab, node).length > 0 ||
-    lab.services.some((s) => isKept(lab, s) || domainOf(lab, s.name) !== undefined)
+    getNodeVrrpInstances(lab, node).length > 0 ||
+    lab.services.some((s) => isManagedByKeepalived(lab, s) || findRoutingDomain(lab, s.name) !== undefined)
   );
 }
 
 /** keepalived configures a service if it has a floating VIP, a health check, a quorum or a sorry server. */
-export function isKept(lab: DriverLabView, service: Service): boolean {
+export function isManagedByKeepalived(lab: DriverLabView, service: Service): boolean {
   const { health, quorum, sorry } = service;
-  return moverOf(lab, service.vip) !== undefined || health !== undefined || quorum !== undefined || sorry !== undefined;
+  return (
+    findVrrpInstanceByAddress(lab, service.vip) !== undefined ||
+    health !== undefined ||
+    quorum !== undefined ||
+    sorry !== undefined
+  );
 }
 
 /** Returns the services that keepalived sets up. */
-export function keptServices(lab: DriverLabView): readonly Service[] {
-  return lab.services.filter((s) => isKept(lab, s));
+export function getKeepalivedServices(lab: DriverLabView): readonly Service[] {
+  return lab.services.filter((s) => isManagedByKeepalived(lab, s));
 }
 
 /** Returns the ipvsadm arguments that identify a service. */
-function named({ protocol, vip, port }: Service): Command {
-  return [protocol === 'tcp' ? '-t' : '-u', endpoint(vip, port)];
+function toServiceArgs({ protocol, vip, port }: Service): Command {
+  return [protocol === 'tcp' ? '-t' : '-u', formatEndpoint(vip, port)];
 }
 
 /**
  * Builds the ipvsadm command that adds (`-a`), edits (`-e`) or deletes (`-d`) a real server. Adding and editing need a
  * weight. The port is always included, because DPVS would default to port 0.
  */
-export function serverCommand(verb: '-a' | '-e' | '-d', service: Service, real: RealServer, weight?: number): Command {
+export function buildDpvsServerCommand(
+  action: '-a' | '-e' | '-d',
+  service: Service,
+  realServer: RealServer,
+  weight?: number,
+): Command {
   return [
     'ipvsadm',
-    verb,
-    ...named(service),
+    action,
+    ...toServiceArgs(service),
     '-r',
-    endpoint(real.address, real.port),
-    ...(weight === undefined ? [] : [methodFor(modes[service.mode].wire).option, '-w', String(weight)]),
+    formatEndpoint(realServer.address, realServer.port),
+    ...(weight === undefined ? [] : [getForwardingMethod(modes[service.mode].wire).option, '-w', String(weight)]),
   ];
 }
 
 /** Builds the commands that add a service, its real servers and its LIPs, following the DPVS tutorial. */
-function serviceCommands(node: LabNode, service: Service): readonly Command[] {
-  const { scheduler, persistence, vip, reals } = service;
-  const lips = modes[service.mode].needsLips ? lipsOf(node, service) : [];
+function buildServiceCommands(node: LabNode, service: Service): readonly Command[] {
+  const { scheduler, persistence, vip, reals: realServers } = service;
+  const lips = modes[service.mode].needsLips ? getServiceLips(node, service) : [];
   return [
     [
       'ipvsadm',
       '-A',
-      ...named(service),
+      ...toServiceArgs(service),
       '-s',
       scheduler,
       ...(persistence === undefined ? [] : ['-p', String(Math.ceil(persistence.time / 1000))]),
-      ...(persistence === undefined || persistence.mask >= (familyOf(vip) === 4 ? 32 : 128)
+      ...(persistence === undefined || persistence.mask >= (getAddressFamily(vip) === 4 ? 32 : 128)
         ? []
-        : ['-M', maskText(persistence.mask, familyOf(vip))]),
+        : ['-M', formatNetmask(persistence.mask, getAddressFamily(vip))]),
     ],
-    ...reals.map((r) => serverCommand('-a', service, r, r.weight)),
+    ...realServers.map((r) => buildDpvsServerCommand('-a', service, r, r.weight)),
     ...lips.map((l) => [
       ...['ipvsadm', '--add-laddr', '-z', l.address],
-      ...[...named(service), '-F', portNamed(node, l.interface)],
+      ...[...toServiceArgs(service), '-F', getDpvsPortByLinkName(node, l.interface)],
     ]),
   ];
 }
@@ -102,65 +129,74 @@ interface DpvsRoute {
  * Returns the addresses and routes configured at DPVS startup. As in the DPVS tutorial, node addresses come before
  * VIPs. Floating VIPs are left to keepalived.
  */
-export function ownNetwork(
+export function planDpvsNetwork(
   lab: Lab,
   node: LabNode,
 ): { readonly addresses: readonly DpvsAddress[]; readonly routes: readonly DpvsRoute[] } {
-  const foreign = kernelHasAddresses(lab, node);
-  const links = linksOf(node).flatMap((link) =>
-    link.addresses.map(({ address, prefix }) => ({ address, prefix, port: portOf(node, link) })),
+  const kernelOwnsAddresses = kernelHasAddresses(lab, node);
+  const links = getLinks(node).flatMap((link) =>
+    link.addresses.map(({ address, prefix }) => ({ address, prefix, port: getDpvsPort(node, link) })),
   );
   const pools = lab.snat.filter((rule) => rule.director === node.name).map((rule) => rule.to);
-  const own = links.map(({ address, prefix, port }) => ({
+  const nodeAddresses = links.map(({ address, prefix, port }) => ({
     address: `${address}/${prefix}`,
     port,
     pool: pools.includes(address),
   }));
   const vips = lab.services
-    .filter((s) => moverOf(lab, s.vip) === undefined && !links.some(({ address }) => address === s.vip))
-    .map((s) => ({ vip: s.vip, port: vipPort(lab, node, s) }));
+    .filter(
+      (s) => findVrrpInstanceByAddress(lab, s.vip) === undefined && !links.some(({ address }) => address === s.vip),
+    )
+    .map((s) => ({ vip: s.vip, port: findVipPort(lab, node, s) }));
   return {
     addresses: [
-      ...(foreign ? [] : own),
+      ...(kernelOwnsAddresses ? [] : nodeAddresses),
       ...vips
         .filter(({ vip }, i) => vips.findIndex((other) => other.vip === vip) === i)
-        .map(({ vip, port }) => ({ address: `${vip}/${familyOf(vip) === 4 ? 32 : 128}`, port, pool: false })),
+        .map(({ vip, port }) => ({ address: `${vip}/${getAddressFamily(vip) === 4 ? 32 : 128}`, port, pool: false })),
     ],
     routes: [
-      ...(foreign ? links.map(({ address, prefix, port }) => ({ to: networkText(address, prefix), port })) : []),
-      ...node.routes.map((route) => ownRoute(lab, node, route)),
-      ...(foreign && isVirtio(node) ? links.map((link) => toKernel(link)) : []),
-      ...(node.kni ?? []).map(({ address, interface: name }) => toKernel({ address, port: portNamed(node, name) })),
+      ...(kernelOwnsAddresses
+        ? links.map(({ address, prefix, port }) => ({ to: toNetworkCidr(address, prefix), port }))
+        : []),
+      ...node.routes.map((route) => toDpvsRoute(lab, node, route)),
+      ...(kernelOwnsAddresses && isVirtio(node) ? links.map((link) => buildKniRoute(link)) : []),
+      ...(node.kni ?? []).map(({ address, interface: name }) =>
+        buildKniRoute({ address, port: getDpvsPortByLinkName(node, name) }),
+      ),
     ],
   };
 }
 
 /** Builds the host route for a kernel address on a port's KNI device. */
-function toKernel({ address, port }: { readonly address: string; readonly port: string }): DpvsRoute {
+function buildKniRoute({ address, port }: { readonly address: string; readonly port: string }): DpvsRoute {
   return { to: `${address}/32`, port, toKernel: true };
 }
 
 /** Returns the port for a VIP: the one on its subnet, or else the one facing the OSPF router. */
-function vipPort(lab: Lab, node: LabNode, service: Service): string {
-  const announced = domainOf(lab, service.name)?.segments ?? [];
-  const link = linkTo(node, service.vip) ?? node.interfaces.find((card) => announced.includes(card.segment));
-  return portOf(node, link ?? found(node.interfaces[0], `interface of ${node.name}`));
+function findVipPort(lab: Lab, node: LabNode, service: Service): string {
+  const announced = findRoutingDomain(lab, service.name)?.segments ?? [];
+  const link = findSubnetLink(node, service.vip) ?? node.interfaces.find((iface) => announced.includes(iface.segment));
+  return getDpvsPort(node, link ?? requireDefined(node.interfaces[0], `interface of ${node.name}`));
 }
 
 /** In tunnel mode, the outer header takes its source address from the route (DPVS tutorial, Tunnel). */
-function ownRoute(lab: Lab, node: LabNode, { to, via, dev }: Route): DpvsRoute {
-  const family = familyOf(via ?? to);
-  const link = dev === undefined ? linkTo(node, via ?? to) : linksOf(node).find((l) => l.name === dev);
-  const out = found(link, `link of ${node.name} towards ${via ?? to}`);
-  const tunnels =
+function toDpvsRoute(lab: Lab, node: LabNode, { to, via, dev }: Route): DpvsRoute {
+  const family = getAddressFamily(via ?? to);
+  const link = dev === undefined ? findSubnetLink(node, via ?? to) : getLinks(node).find((l) => l.name === dev);
+  const egressLink = requireDefined(link, `link of ${node.name} towards ${via ?? to}`);
+  const usesTunnels =
     lab.services.some((s) => modes[s.mode].wire.outer !== 'none') ||
     (via !== undefined && node.devices.some((d) => d.kind === 'gre' || d.kind === 'ipip'));
-  const source = tunnels && family === 4 ? out.addresses.find((a) => familyOf(a.address) === 4)?.address : undefined;
+  const source =
+    usesTunnels && family === 4
+      ? egressLink.addresses.find((a) => getAddressFamily(a.address) === 4)?.address
+      : undefined;
   return {
     to: isDefault(to) ? 'default' : to,
     ...(via === undefined ? {} : { via }),
     ...(source === undefined ? {} : { source }),
-    port: portOf(node, out),
+    port: getDpvsPort(node, egressLink),
   };
 }
 
@@ -171,12 +207,12 @@ function isDefault(to: string): boolean {
 /**
  * Builds the command that creates a VLAN or tunnel. Bonds are defined in dpvs.conf (DPVS tutorial, virtual devices).
  */
-function deviceCommands(node: LabNode, device: Device): readonly Command[] {
+function buildDeviceCommands(node: LabNode, device: Device): readonly Command[] {
   const { name } = device;
   switch (device.kind) {
     case 'vlan': {
-      const below = portNamed(node, device.over[0] ?? '');
-      return [['dpip', 'vlan', 'add', name, 'link', below, 'proto', '802.1q', 'id', String(device.id)]];
+      const parentPort = getDpvsPortByLinkName(node, device.over[0] ?? '');
+      return [['dpip', 'vlan', 'add', name, 'link', parentPort, 'proto', '802.1q', 'id', String(device.id)]];
     }
     case 'gre':
     case 'ipip':
@@ -187,13 +223,13 @@ function deviceCommands(node: LabNode, device: Device): readonly Command[] {
   }
 }
 
-function addressCommand({ address, port, pool }: DpvsAddress): Command {
+function buildAddressCommand({ address, port, pool }: DpvsAddress): Command {
   return ['dpip', 'addr', 'add', address, 'dev', port, ...(pool ? ['sapool'] : [])];
 }
 
-function routeCommand({ to, via, source, port, toKernel }: DpvsRoute): Command {
+function buildRouteCommand({ to, via, source, port, toKernel }: DpvsRoute): Command {
   return [
-    ...['dpip', ...(familyOf(via ?? to) === 6 ? ['-6'] : []), 'route', 'add', to],
+    ...['dpip', ...(getAddressFamily(via ?? to) === 6 ? ['-6'] : []), 'route', 'add', to],
     ...(via === undefined ? [] : ['via', via]),
     ...(source === undefined ? [] : ['src', source]),
     ...['dev', port],
@@ -205,46 +241,48 @@ function routeCommand({ to, via, source, port, toKernel }: DpvsRoute): Command {
  * Builds the commands that add kernel addresses and gateway routes to the KNI devices, which DPVS creates at startup
  * (DPVS tutorial, KNI). If the kernel has no other interfaces, the KNI devices are the node's links.
  */
-function kniCommands(lab: Lab, node: LabNode): readonly Command[] {
+function buildKniCommands(lab: Lab, node: LabNode): readonly Command[] {
   if (isVirtio(node) && kernelHasAddresses(lab, node))
     return [
-      ['sysctl', '-q', '-p', LATE.sysctls],
-      ['ip', '-batch', LATE.ip],
+      ['sysctl', '-q', '-p', LATE_SETUP_FILES.sysctls],
+      ['ip', '-batch', LATE_SETUP_FILES.ip],
     ];
   return (node.kni ?? []).flatMap(({ address, prefix, interface: name }) => {
-    const device = kniOf(node, name);
+    const device = getKniDevice(node, name);
     const subnet = parseSubnet(`${address}/${prefix}`);
-    const near = (via: string) => subnet !== undefined && isIn(subnet, via);
+    const isOnLink = (via: string) => subnet !== undefined && isInSubnet(subnet, via);
     return [
       ['ip', 'addr', 'replace', `${address}/${prefix}`, 'dev', device],
       ['ip', 'link', 'set', device, 'up'],
       ...node.routes.flatMap(({ to, via }) =>
-        via !== undefined && near(via) ? [['ip', 'route', 'replace', to, 'via', via, 'dev', device]] : [],
+        via !== undefined && isOnLink(via) ? [['ip', 'route', 'replace', to, 'via', via, 'dev', device]] : [],
       ),
     ];
   });
 }
 
-function isIn(subnet: Subnet, address: string): boolean {
+function isInSubnet(subnet: Subnet, address: string): boolean {
   const parsed = parseAddress(address);
-  return parsed !== undefined && contains(subnet, parsed);
+  return parsed !== undefined && subnetContains(subnet, parsed);
 }
 
 /** Builds the commands that configure a freshly started DPVS as a director, following the DPVS tutorial. */
-export function setupCommands(lab: Lab, node: LabNode): readonly Command[] {
-  const { addresses, routes } = ownNetwork(lab, node);
+export function buildDpvsSetupCommands(lab: Lab, node: LabNode): readonly Command[] {
+  const { addresses, routes } = planDpvsNetwork(lab, node);
   return [
-    ...node.devices.flatMap((device) => deviceCommands(node, device)),
-    ...addresses.map(addressCommand),
-    ...kniCommands(lab, node),
-    ...routes.map(routeCommand),
-    ...lab.services.filter((s) => !isKept(lab, s)).flatMap((service) => serviceCommands(node, service)),
-    ...distinct(snatCommands(lab.snat, node)),
+    ...node.devices.flatMap((device) => buildDeviceCommands(node, device)),
+    ...addresses.map(buildAddressCommand),
+    ...buildKniCommands(lab, node),
+    ...routes.map(buildRouteCommand),
+    ...lab.services
+      .filter((s) => !isManagedByKeepalived(lab, s))
+      .flatMap((service) => buildServiceCommands(node, service)),
+    ...deduplicate(buildDpvsSnatCommands(lab.snat, node)),
   ];
 }
 
 /** SNAT rules for hosts on the same network map to the same service. */
-function distinct(commands: readonly Command[]): readonly Command[] {
+function deduplicate(commands: readonly Command[]): readonly Command[] {
   const texts = commands.map((c) => c.join(' '));
   return commands.filter((_, i) => texts.indexOf(texts[i] ?? '') === i);
 }

@@ -1,27 +1,35 @@
 import type { Lab } from '../../model/lab.ts';
 import type { LabNode } from '../../model/node.ts';
-import { type ConfigBlock, writeBlocks } from '../blocks.ts';
+import { type ConfigBlock, renderConfigBlocks } from '../blocks.ts';
 import { kernelHasAddresses } from './commands.ts';
-import { type Bond, bondsOf, isVirtio, kniOf, openPorts, portName, portNamed } from './ports.ts';
+import {
+  type Bond,
+  formatDpdkPortName,
+  getActiveDpvsPorts,
+  getBonds,
+  getDpvsPortByLinkName,
+  getKniDevice,
+  isVirtio,
+} from './ports.ts';
 
 /** The path of DPVS's configuration. */
 export const DPVS_CONF = '/etc/dpvs.conf';
 
 /** Returns the zero-based worker indexes, which are also the queue IDs. */
-function numbers(workers: number): readonly number[] {
+function listWorkerIndexes(workers: number): readonly number[] {
   return Array.from({ length: workers }, (_, i) => i);
 }
 
 /** Defines a port with one RX and one TX queue per worker. */
-function device(port: string, workers: number, kni: string | undefined): ConfigBlock {
+function buildDeviceBlock(port: string, workers: number, kni: string | undefined): ConfigBlock {
   const queue = [`queue_number ${workers}`, 'descriptor_number 256'];
   const name = kni === undefined ? [] : [`kni_name ${kni}`];
   return [`<init> device ${port}`, [['rx', [...queue, 'rss all']], ['tx', queue], 'promisc_mode', ...name]];
 }
 
 /** Dedicated queues are disabled because they require multi-queue NICs. */
-function bonding(node: LabNode, { name, mode, over }: Bond): ConfigBlock {
-  const slaves = over.map((slave) => portNamed(node, slave));
+function buildBondBlock(node: LabNode, { name, mode, over }: Bond): ConfigBlock {
+  const slaves = over.map((slave) => getDpvsPortByLinkName(node, slave));
   return [
     `<init> bonding ${name}`,
     [
@@ -34,26 +42,31 @@ function bonding(node: LabNode, { name, mode, over }: Bond): ConfigBlock {
 }
 
 /** The first thread runs the control plane. Every other thread handles one queue on each port. */
-function worker(number: number, type: 'master' | 'slave', ports: readonly string[]): ConfigBlock {
-  const queue = number - 1;
+function buildWorkerBlock(cpuId: number, type: 'master' | 'slave', ports: readonly string[]): ConfigBlock {
+  const queue = cpuId - 1;
   return [
-    `<init> worker cpu${number}`,
+    `<init> worker cpu${cpuId}`,
     [
       `type ${type}`,
-      `cpu_id ${number}`,
+      `cpu_id ${cpuId}`,
       ...ports.map((port): ConfigBlock => [`port ${port}`, [`rx_queue_ids ${queue}`, `tx_queue_ids ${queue}`]]),
     ],
   ];
 }
 
 /** Maps the lab's timeouts to DPVS connection states. DPVS's defaults apply if the lab sets none. */
-function timeouts({ timeouts: set }: Lab): { tcp: readonly ConfigBlock[]; udp: readonly ConfigBlock[] } {
-  if (!set) return { tcp: [], udp: [] };
-  const seconds = (ms: number) => Math.ceil(ms / 1000);
-  const ended = ['fin_wait', 'time_wait', 'close_wait', 'last_ack'].map((state) => `${state} ${seconds(set.fin)}`);
+function buildTimeoutBlocks({ timeouts: configured }: Lab): {
+  tcp: readonly ConfigBlock[];
+  udp: readonly ConfigBlock[];
+} {
+  if (!configured) return { tcp: [], udp: [] };
+  const toSeconds = (ms: number) => Math.ceil(ms / 1000);
+  const closingStates = ['fin_wait', 'time_wait', 'close_wait', 'last_ack'].map(
+    (state) => `${state} ${toSeconds(configured.fin)}`,
+  );
   return {
-    tcp: [['timeout', [`established ${seconds(set.tcp)}`, ...ended]]],
-    udp: [['timeout', [`oneway ${seconds(set.udp)}`, `normal ${seconds(set.udp)}`]]],
+    tcp: [['timeout', [`established ${toSeconds(configured.tcp)}`, ...closingStates]]],
+    udp: [['timeout', [`oneway ${toSeconds(configured.udp)}`, `normal ${toSeconds(configured.udp)}`]]],
   };
 }
 
@@ -61,7 +74,7 @@ function timeouts({ timeouts: set }: Lab): { tcp: readonly ConfigBlock[]; udp: r
  * The NIC distributes replies across queues regardless of LIP, so a worker must redirect packets to the worker that
  * owns the connection. Without this, about half of all connections fail with two workers.
  */
-function redirect(workers: number): readonly string[] {
+function buildRedirectLines(workers: number): readonly string[] {
   return workers > 1 ? ['<init> redirect on'] : [];
 }
 
@@ -72,7 +85,7 @@ function redirect(workers: number): readonly string[] {
 const PORT_POOLS = 1;
 
 /** Returns the number of worker threads on a director. */
-export function workersOf({ workers = 1 }: Pick<LabNode, 'workers'>): number {
+export function getWorkerCount({ workers = 1 }: Pick<LabNode, 'workers'>): number {
   return workers;
 }
 
@@ -88,25 +101,33 @@ export function hasKni(lab: Lab, node: LabNode): boolean {
  * Renders a director's dpvs.conf (see conf/dpvs.conf.items in DPVS). Pools are small because a lab has little memory
  * and few connections.
  */
-export function dpvsConf(lab: Lab, node: LabNode): string {
-  const bonds = bondsOf(node);
+export function renderDpvsConf(lab: Lab, node: LabNode): string {
+  const bonds = getBonds(node);
   // Workers serve a bond, not its slaves.
-  const ports = openPorts(node);
-  const { tcp, udp } = timeouts(lab);
-  const workers = workersOf(node);
+  const ports = getActiveDpvsPorts(node);
+  const { tcp, udp } = buildTimeoutBlocks(lab);
+  const workers = getWorkerCount(node);
   const kni = hasKni(lab, node);
-  return writeBlocks([
+  return renderConfigBlocks([
     ['global_defs', ['log_level INFO', 'log_async_mode off', `kni ${kni ? 'on' : 'off'}`, 'lldp off']],
     [
       'netif_defs',
       [
         '<init> pktpool_size 16383',
         '<init> pktpool_cache 256',
-        ...node.interfaces.map((card, i) => device(portName(i), workers, kni ? kniOf(node, card.name) : undefined)),
-        ...bonds.map((b) => bonding(node, b)),
+        ...node.interfaces.map((iface, i) =>
+          buildDeviceBlock(formatDpdkPortName(i), workers, kni ? getKniDevice(node, iface.name) : undefined),
+        ),
+        ...bonds.map((b) => buildBondBlock(node, b)),
       ],
     ],
-    ['worker_defs', [worker(0, 'master', []), ...numbers(workers).map((i) => worker(i + 1, 'slave', ports))]],
+    [
+      'worker_defs',
+      [
+        buildWorkerBlock(0, 'master', []),
+        ...listWorkerIndexes(workers).map((i) => buildWorkerBlock(i + 1, 'slave', ports)),
+      ],
+    ],
     ['timer_defs', ['schedule_interval 10']],
     ['neigh_defs', ['<init> unres_queue_length 128', 'timeout 60']],
     ['ipv4_defs', ['forwarding off', 'default_ttl 64']],
@@ -116,7 +137,7 @@ export function dpvsConf(lab: Lab, node: LabNode): string {
     [
       'ipvs_defs',
       [
-        ['conn', ['<init> conn_pool_size 65536', '<init> conn_pool_cache 256', ...redirect(workers)]],
+        ['conn', ['<init> conn_pool_size 65536', '<init> conn_pool_cache 256', ...buildRedirectLines(workers)]],
         // `ipo` puts the client's address into an IP option; the default, `opp`, is a protocol that plain servers drop.
         ['udp', ['uoa_mode ipo', ...udp]],
         ...(tcp.length > 0 ? [['tcp', tcp] as ConfigBlock] : []),

@@ -1,90 +1,120 @@
 import type { Image } from '../../engine/images.ts';
 import type { Lab } from '../../model/lab.ts';
-import { addressesOf, domainsIn, familyOf, firstMacOf, instancesOf, lipsOf, serviceOf } from '../../model/lookup.ts';
+import {
+  getAddressFamily,
+  getInitialMac,
+  getNodeAddresses,
+  getNodeVrrpInstances,
+  getRoutingDomains,
+  getService,
+  getServiceLips,
+} from '../../model/lookup.ts';
 import type { LabNode } from '../../model/node.ts';
 import { modes } from '../../modes/index.ts';
-import { endpoint } from '../../net/cidr.ts';
-import { readAddresses } from '../../nodes/addresses.ts';
+import { formatEndpoint } from '../../net/cidr.ts';
+import { parseIpAddrOutput } from '../../nodes/addresses.ts';
 import { VHOST_NET } from '../../nodes/modules.ts';
-import { type NodeConfig, nothing } from '../../nodes/part.ts';
-import { script, shell } from '../../shell.ts';
+import { EMPTY_NODE_CONFIG, type NodeConfig } from '../../nodes/part.ts';
+import { scriptCommand, shellCommand } from '../../shell.ts';
 import type { BalancerAdmin, DataPlane, DirectorRequirement, Driver, RunInNode } from '../driver.ts';
-import { joinTable, parseReals, parseTable, readCounters, readLimits } from '../ipvsadm.ts';
-import { KEEPALIVED, keepalivedPart, keepalivedPids } from '../keepalived-conf.ts';
+import {
+  mergeTableDetails,
+  parseCounterColumns,
+  parseIpvsadmTable,
+  parseRealServerRows,
+  parseThresholdColumns,
+} from '../ipvsadm.ts';
+import { buildKeepalivedSetup, getKeepalivedPidFiles, KEEPALIVED } from '../keepalived-conf.ts';
 import type { KeepalivedScope } from '../keepalived-kept.ts';
-import { methodFor } from '../methods.ts';
+import { getForwardingMethod } from '../methods.ts';
 import type { ServiceTable } from '../service-table.ts';
-import { buildImage, buildWords, lookForBuild, RUNTIME, whyNoBuild } from './build.ts';
-import { keptServices, kernelHasAddresses, ownNetwork, serverCommand, setupCommands } from './commands.ts';
-import { DPVS_CONF, dpvsConf, hasKni, workersOf } from './conf.ts';
-import { DIALECT, OWN_STATEMENTS } from './dialect.ts';
-import { isVirtio, kniName, linkOfPort, openPorts, portName } from './ports.ts';
-import { refuses, refusesOf } from './refusals.ts';
-import { keptSnat, shownSnat } from './snat.ts';
-import { explainStart } from './start-failures.ts';
-import { missedPorts, parseAddresses, parseConnections, parseLips, parseRoutes, type ServiceLips } from './tables.ts';
+import { checkDpvsBuild, DPVS_RUNTIME_IMAGE, describeDpvsBuild, getDpvsImage, inspectDpvsBuild } from './build.ts';
+import {
+  buildDpvsServerCommand,
+  buildDpvsSetupCommands,
+  getKeepalivedServices,
+  kernelHasAddresses,
+  planDpvsNetwork,
+} from './commands.ts';
+import { DPVS_CONF, getWorkerCount, hasKni, renderDpvsConf } from './conf.ts';
+import { DPVS_DIALECT, DPVS_ONLY_STATEMENTS } from './dialect.ts';
+import { formatDpdkPortName, formatKniName, getActiveDpvsPorts, getLinkNameForPort, isVirtio } from './ports.ts';
+import { validateDpvsDirector, validateDpvsService } from './refusals.ts';
+import { getExpectedSnatEntries, getKeepalivedSnatServers } from './snat.ts';
+import { explainDpvsStartFailure } from './start-failures.ts';
+import {
+  parseDpvsAddresses,
+  parseDpvsConnections,
+  parseDpvsRoutes,
+  parseLips,
+  type ServiceLips,
+  sumPortAllocationFailures,
+} from './tables.ts';
 
 /** Program names for DPVS and for the script that configures it. */
 const DPVS = 'dpvs';
 const SETUP = 'dpvs-setup';
 /** Exists while DPVS is fully configured. */
-const READY = '/run/dpvs.ready';
+const READY_FILE = '/run/dpvs.ready';
 /** The commands that configure DPVS, one per line. */
-const COMMANDS = '/lab/dpvs.commands';
+const COMMANDS_FILE = '/lab/dpvs.commands';
 /** The VIPs that OSPF announces while DPVS is healthy, one per line. */
-const ANNOUNCED = '/lab/dpvs.announced';
+const ANNOUNCED_VIPS_FILE = '/lab/dpvs.announced';
 
 /**
  * Poll interval and timeout for dpvs-setup.sh in a guest. The CPU may be emulated, in which case dpip takes 0.3 to 2.3
  * s.
  */
-const GUEST_PACE = ['2', '10'];
+const GUEST_POLLING_SECONDS = ['2', '10'];
 
 /** Separates the sections of a script's output. */
 const MARKER = '--lvslab--';
 
 async function readTable(run: RunInNode): Promise<ServiceTable> {
-  const output = await run(script('dpvs-table', MARKER));
+  const output = await run(scriptCommand('dpvs-table', MARKER));
   const [table = '', stats = '', rate = '', limits = ''] = output.split(MARKER);
-  return joinTable(parseTable(table), [
-    parseReals(stats, (words) => ({ stats: readCounters(words) })),
-    parseReals(rate, (words) => ({ rate: readCounters(words) })),
-    parseReals(limits, readLimits),
+  return mergeTableDetails(parseIpvsadmTable(table), [
+    parseRealServerRows(stats, (tokens) => ({ stats: parseCounterColumns(tokens) })),
+    parseRealServerRows(rate, (tokens) => ({ rate: parseCounterColumns(tokens) })),
+    parseRealServerRows(limits, parseThresholdColumns),
   ]);
 }
 
-function control(run: RunInNode, node: LabNode): BalancerAdmin {
-  const list = async (...which: readonly string[]) => parseConnections(await run(['ipvsadm', '-lnc', ...which]));
+function createAdmin(run: RunInNode, node: LabNode): BalancerAdmin {
+  const list = async (...flags: readonly string[]) => parseDpvsConnections(await run(['ipvsadm', '-lnc', ...flags]));
   return {
     table: () => readTable(run),
-    servers: async () => parseTable(await run(['ipvsadm', '-ln'])),
+    servers: async () => parseIpvsadmTable(await run(['ipvsadm', '-ln'])),
     save: ['ipvsadm', '-Sn'],
-    setWeight: (service, real, weight) => serverCommand('-e', service, real, weight),
-    removeServer: (service, real) => serverCommand('-d', service, real),
-    restoreServer: (service, real, weight) =>
-      shell(
+    setWeight: (service, realServer, weight) => buildDpvsServerCommand('-e', service, realServer, weight),
+    removeServer: (service, realServer) => buildDpvsServerCommand('-d', service, realServer),
+    restoreServer: (service, realServer, weight) =>
+      shellCommand(
         'program=$1; shift 2; "$program" -a "$@" > /dev/null 2>&1 || exec "$program" -e "$@"',
-        ...serverCommand('-a', service, real, weight),
+        ...buildDpvsServerCommand('-a', service, realServer, weight),
       ),
-    restoreWeight: (service, real, weight) =>
-      shell(
+    restoreWeight: (service, realServer, weight) =>
+      shellCommand(
         'why=$("$@" 2>&1) || case $why in *"not exist"*) ;; *) echo "$why" >&2; exit 1 ;; esac',
-        ...serverCommand('-e', service, real, weight),
+        ...buildDpvsServerCommand('-e', service, realServer, weight),
       ),
     connections: () => list(),
     templates: () => list('--persistent-conn'),
     addressesHeld: async () => {
-      const output = await run(script('dpvs-addresses', MARKER));
+      const output = await run(scriptCommand('dpvs-addresses', MARKER));
       const [kernel = '', dpvs = ''] = output.split(`${MARKER}\n`);
-      const own = parseAddresses(dpvs).map((a) => ({ interface: linkOfPort(node, a.port), address: a.address }));
-      return [...readAddresses(kernel), ...own];
+      const dpvsAddresses = parseDpvsAddresses(dpvs).map((a) => ({
+        interface: getLinkNameForPort(node, a.port),
+        address: a.address,
+      }));
+      return [...parseIpAddrOutput(kernel), ...dpvsAddresses];
     },
-    differences: async (lab) => differences(lab, node, await run(script('dpvs-network', MARKER))),
+    differences: async (lab) => findNetworkDifferences(lab, node, await run(scriptCommand('dpvs-network', MARKER))),
     about: async () => {
-      const [version = '', ...ways] = (await run(script('dpvs-info'))).trim().split('\n');
-      return [`DPVS ${version}`, ...ways].join(', ');
+      const [version = '', ...details] = (await run(scriptCommand('dpvs-info'))).trim().split('\n');
+      return [`DPVS ${version}`, ...details].join(', ');
     },
-    portsRefused: async () => missedPorts(parseAddresses(await run(['dpip', '-s', 'addr', 'show']))),
+    portsRefused: async () => sumPortAllocationFailures(parseDpvsAddresses(await run(['dpip', '-s', 'addr', 'show']))),
   };
 }
 
@@ -92,23 +122,23 @@ function control(run: RunInNode, node: LabNode): BalancerAdmin {
  * Compares DPVS's addresses, LIPs and routes with the lab. Everything configured at startup must be present, no address
  * may belong to another node, and each listed service must have the expected LIPs.
  */
-function differences(lab: Lab, node: LabNode, output: string): readonly string[] {
-  const [shown = '', lips = '', ...lists] = output.split(`${MARKER}\n`);
-  const held = parseAddresses(shown);
-  const routes = parseRoutes(lists.join(''));
-  const meant = ownNetwork(lab, node);
-  const others = new Set(lab.nodes.filter((n) => n.name !== node.name).flatMap(addressesOf));
+function findNetworkDifferences(lab: Lab, node: LabNode, output: string): readonly string[] {
+  const [addressOutput = '', lips = '', ...routeOutputs] = output.split(`${MARKER}\n`);
+  const actualAddresses = parseDpvsAddresses(addressOutput);
+  const routes = parseDpvsRoutes(routeOutputs.join(''));
+  const expected = planDpvsNetwork(lab, node);
+  const otherNodeAddresses = new Set(lab.nodes.filter((n) => n.name !== node.name).flatMap(getNodeAddresses));
   return [
-    ...meant.addresses.flatMap((a) => {
-      const seen = held.find((h) => h.port === a.port && h.address === a.address);
-      if (!seen) return [`${a.port} is missing ${a.address}`];
-      return a.pool && seen.missed === undefined ? [`${a.address} on ${a.port} has no port pool (sapool)`] : [];
+    ...expected.addresses.flatMap((a) => {
+      const actual = actualAddresses.find((h) => h.port === a.port && h.address === a.address);
+      if (!actual) return [`${a.port} is missing ${a.address}`];
+      return a.pool && actual.missed === undefined ? [`${a.address} on ${a.port} has no port pool (sapool)`] : [];
     }),
-    ...held
-      .filter((h) => others.has(h.address.split('/')[0] ?? ''))
+    ...actualAddresses
+      .filter((h) => otherNodeAddresses.has(h.address.split('/')[0] ?? ''))
       .map((h) => `${h.port} has ${h.address}, which belongs to another node`),
-    ...lipWords(lab, node, parseLips(lips)),
-    ...meant.routes
+    ...describeLipDifferences(lab, node, parseLips(lips)),
+    ...expected.routes
       .filter((r) => !routes.some((s) => s.to === r.to && s.via === r.via && s.dev === r.port))
       .map((r) => `no route to ${r.to}${r.via === undefined ? '' : ` via ${r.via}`} dev ${r.port}`),
   ];
@@ -118,34 +148,38 @@ function differences(lab: Lab, node: LabNode, output: string): readonly string[]
  * Describes the services whose LIPs differ from the lab. TCP and UDP services on the same address and port are compared
  * together.
  */
-function lipWords(lab: Lab, node: LabNode, shown: readonly ServiceLips[]): readonly string[] {
-  const at = (vip: string, port: number) => (s: ServiceLips) => s.address === vip && s.port === port;
-  const ends = lab.services.filter((s) => modes[s.mode].needsLips && shown.some(at(s.vip, s.port)));
-  return ends
-    .filter((s, i) => ends.findIndex((other) => other.vip === s.vip && other.port === s.port) === i)
+function describeLipDifferences(lab: Lab, node: LabNode, actualLips: readonly ServiceLips[]): readonly string[] {
+  const matchesEndpoint = (vip: string, port: number) => (s: ServiceLips) => s.address === vip && s.port === port;
+  const services = lab.services.filter(
+    (s) => modes[s.mode].needsLips && actualLips.some(matchesEndpoint(s.vip, s.port)),
+  );
+  return services
+    .filter((s, i) => services.findIndex((other) => other.vip === s.vip && other.port === s.port) === i)
     .flatMap(({ vip, port }) => {
-      const meant = ends.filter((s) => s.vip === vip && s.port === port).flatMap((s) => lipsOf(node, s));
-      const wanted = new Set(meant.map((l) => l.address));
-      const held = new Set(shown.filter(at(vip, port)).flatMap((s) => s.lips));
-      const words = (of: ReadonlySet<string>) => [...of].sort().join(', ') || 'none';
-      return words(held) === words(wanted)
+      const configuredLips = services
+        .filter((s) => s.vip === vip && s.port === port)
+        .flatMap((s) => getServiceLips(node, s));
+      const expected = new Set(configuredLips.map((l) => l.address));
+      const actual = new Set(actualLips.filter(matchesEndpoint(vip, port)).flatMap((s) => s.lips));
+      const formatLips = (addresses: ReadonlySet<string>) => [...addresses].sort().join(', ') || 'none';
+      return formatLips(actual) === formatLips(expected)
         ? []
-        : [`the LIPs of ${endpoint(vip, port)} are ${words(held)}, not ${words(wanted)}`];
+        : [`the LIPs of ${formatEndpoint(vip, port)} are ${formatLips(actual)}, not ${formatLips(expected)}`];
     });
 }
 
 /**
  * Builds the `ip` commands that stop the kernel from responding in place of DPVS, which uses the same MAC addresses.
  */
-function shareCard(lab: Lab, node: LabNode): readonly string[] {
+function buildSharedInterfaceCommands(lab: Lab, node: LabNode): readonly string[] {
   const arp = kernelHasAddresses(lab, node) ? 'on' : 'off';
   return node.interfaces.map(
-    (card) => `link set dev ${card.name} address ${firstMacOf(node, card)} promisc on arp ${arp}`,
+    (iface) => `link set dev ${iface.name} address ${getInitialMac(node, iface)} promisc on arp ${arp}`,
   );
 }
 
 /** Stops the kernel from forwarding DPVS's traffic and from answering ARP for addresses on other interfaces. */
-const BESIDE_DPVS: Readonly<Record<string, string>> = {
+const KERNEL_SYSCTLS: Readonly<Record<string, string>> = {
   'net.ipv4.ip_forward': '0',
   'net.ipv6.conf.all.forwarding': '0',
   'net.ipv4.conf.all.arp_ignore': '1',
@@ -153,16 +187,19 @@ const BESIDE_DPVS: Readonly<Record<string, string>> = {
   'net.ipv4.conf.default.rp_filter': '0',
 };
 
-function keepalived(lab: Lab, node: LabNode): Partial<NodeConfig> {
-  const kept: KeepalivedScope = { services: keptServices(lab), snat: keptSnat(lab.snat, node) };
-  const idle = kept.services.length + kept.snat.length + instancesOf(lab, node).length === 0;
-  if (node.keepalived === undefined && idle) return {};
+function configureKeepalived(lab: Lab, node: LabNode): Partial<NodeConfig> {
+  const managed: KeepalivedScope = {
+    services: getKeepalivedServices(lab),
+    snat: getKeepalivedSnatServers(lab.snat, node),
+  };
+  const isUnused = managed.services.length + managed.snat.length + getNodeVrrpInstances(lab, node).length === 0;
+  if (node.keepalived === undefined && isUnused) return {};
   return {
-    ...keepalivedPart(lab, node, DIALECT, kept),
+    ...buildKeepalivedSetup(lab, node, DPVS_DIALECT, managed),
     programs: {
       [KEEPALIVED]: {
         command: [KEEPALIVED, '-n', '-l', '-D'],
-        ready: keepalivedPids(lab, node, kept),
+        ready: getKeepalivedPidFiles(lab, node, managed),
         after: [DPVS],
       },
     },
@@ -170,49 +207,49 @@ function keepalived(lab: Lab, node: LabNode): Partial<NodeConfig> {
 }
 
 /** Returns the VIPs that a director announces by OSPF. */
-function announcedVips(lab: Lab, node: LabNode): readonly string[] {
-  const domains = domainsIn(lab).filter((o) => o.members.includes(node.name));
-  return [...new Set(domains.flatMap((o) => o.services.map((s) => serviceOf(lab, s).vip)))];
+function getAnnouncedVips(lab: Lab, node: LabNode): readonly string[] {
+  const domains = getRoutingDomains(lab).filter((o) => o.members.includes(node.name));
+  return [...new Set(domains.flatMap((o) => o.services.map((s) => getService(lab, s).vip)))];
 }
 
 /**
  * DPVS on packet sockets. It is monitored by dpvs-alive.sh, which both keepalived (every second) and dpvs-setup.sh run.
  */
-const BESIDE_KERNEL: DataPlane = {
+const AF_PACKET_DATA_PLANE: DataPlane = {
   program: DPVS,
   noticed: { ms: 2000, words: 'DPVS liveness check every 1 s, timeout 1 s' },
   returns: { ms: 4000, words: 'restart of DPVS and then keepalived, 4 s' },
 };
 /** DPVS owning the NICs of a guest. keepalived and OSPF send through KNI, which only works while DPVS is running. */
-const OWN_CARDS: DataPlane = {
+const VIRTIO_DATA_PLANE: DataPlane = {
   program: DPVS,
   returns: { ms: 20_000, words: 'restart of DPVS and then keepalived in a guest, 20 s' },
 };
 
 /** KNI devices are backed by the host's vhost-net (DPDK virtio-user). */
-const KNI: DirectorRequirement = {
+const KNI_REQUIREMENT: DirectorRequirement = {
   name: 'kni',
   devices: ['/dev/vhost-net', '/dev/net/tun'],
   trial: {
     modules: [],
-    scripts: [script('try-kni')[0]],
+    scripts: [scriptCommand('try-kni')[0]],
     works: 'DPVS started with KNI and created the KNI device',
     wanted: 'KNI requires /dev/vhost-net and /dev/net/tun on the engine host (modprobe vhost_net tun)',
   },
 };
 
 /** DPVS owns the NICs, and the guest kernel's vhost-net provides the KNI devices. */
-function virtio(node: LabNode): DirectorRequirement {
+function getVirtioRequirement(node: LabNode): DirectorRequirement {
   return {
     name: 'ports: virtio',
     devices: [],
     trial: {
       modules: [VHOST_NET],
-      scripts: [script('try-virtio')[0]],
+      scripts: [scriptCommand('try-virtio')[0]],
       works: 'DPVS started with a virtio port and KNI',
       wanted: 'ports: virtio requires an x86-64 engine host with /dev/net/tun, and a DPVS build that starts on it',
       // One VIP and one LIP use 315 pages of 2 MB. Each additional worker uses 36 more.
-      hugeMb: 704 + 80 * (workersOf(node) - 1),
+      hugeMb: 704 + 80 * (getWorkerCount(node) - 1),
     },
   };
 }
@@ -226,65 +263,65 @@ export const dpvs: Driver = {
   protocols: ['tcp', 'udp'],
   wideEntries: false,
   oneFamily: undefined,
-  refuses,
-  refusesOf,
-  missing: () => whyNoBuild(),
-  runtime: RUNTIME,
-  image: (): Image => buildImage(),
-  look: lookForBuild,
-  broughtFrom: () => buildWords(),
-  ownKeepalived: { name: "DPVS's keepalived", statements: OWN_STATEMENTS },
-  ports: { af_packet: (index) => `eth${index}`, virtio: (index) => kniName(portName(index)) },
+  refuses: validateDpvsService,
+  refusesOf: validateDpvsDirector,
+  missing: () => checkDpvsBuild(),
+  runtime: DPVS_RUNTIME_IMAGE,
+  image: (): Image => getDpvsImage(),
+  look: inspectDpvsBuild,
+  broughtFrom: () => describeDpvsBuild(),
+  ownKeepalived: { name: "DPVS's keepalived", statements: DPVS_ONLY_STATEMENTS },
+  ports: { af_packet: (index) => `eth${index}`, virtio: (index) => formatKniName(formatDpdkPortName(index)) },
   mostWorkers: 4,
   ownKernels: false,
   needs: { capabilities: [], devices: [], tmpfs: {}, memoryMb: 900 },
-  extra: (node) => (isVirtio(node) ? virtio(node) : node.kni ? KNI : undefined),
-  dataPlane: (node) => (isVirtio(node) ? OWN_CARDS : BESIDE_KERNEL),
+  extra: (node) => (isVirtio(node) ? getVirtioRequirement(node) : node.kni ? KNI_REQUIREMENT : undefined),
+  dataPlane: (node) => (isVirtio(node) ? VIRTIO_DATA_PLANE : AF_PACKET_DATA_PLANE),
   announces: 'routes',
   stack: (lab, node) => ({ cards: !isVirtio(node), addresses: kernelHasAddresses(lab, node), devices: false }),
 
   director(lab: Lab, node: LabNode): NodeConfig {
-    const ports = openPorts(node);
-    const cards = isVirtio(node) ? [] : node.interfaces.map((card) => card.name);
-    const idle = process.env['LAB_DPVS_POLLS'] ? 'poll' : 'sleep';
-    const more = keepalived(lab, node);
+    const ports = getActiveDpvsPorts(node);
+    const interfaces = isVirtio(node) ? [] : node.interfaces.map((iface) => iface.name);
+    const idleMode = process.env['LAB_DPVS_POLLS'] ? 'poll' : 'sleep';
+    const keepalivedSetup = configureKeepalived(lab, node);
     return {
-      ...nothing,
-      capabilities: more.capabilities ?? [],
-      sysctls: BESIDE_DPVS,
+      ...EMPTY_NODE_CONFIG,
+      capabilities: keepalivedSetup.capabilities ?? [],
+      sysctls: KERNEL_SYSCTLS,
       modules: isVirtio(node) && hasKni(lab, node) ? [VHOST_NET] : [],
-      ip: isVirtio(node) ? [] : shareCard(lab, node),
+      ip: isVirtio(node) ? [] : buildSharedInterfaceCommands(lab, node),
       files: {
-        [DPVS_CONF]: dpvsConf(lab, node),
-        [COMMANDS]: setupCommands(lab, node)
-          .map((words) => `${words.join(' ')}\n`)
+        [DPVS_CONF]: renderDpvsConf(lab, node),
+        [COMMANDS_FILE]: buildDpvsSetupCommands(lab, node)
+          .map((argv) => `${argv.join(' ')}\n`)
           .join(''),
-        [ANNOUNCED]: announcedVips(lab, node)
+        [ANNOUNCED_VIPS_FILE]: getAnnouncedVips(lab, node)
           .map((vip) => `${vip}\n`)
           .join(''),
-        ...more.files,
+        ...keepalivedSetup.files,
       },
       programs: {
         [DPVS]: {
-          command: script('dpvs-start', idle, String(workersOf(node)), ...cards),
-          ready: [READY],
+          command: scriptCommand('dpvs-start', idleMode, String(getWorkerCount(node)), ...interfaces),
+          ready: [READY_FILE],
           after: [],
         },
         [SETUP]: {
-          command: script('dpvs-setup', ...(isVirtio(node) ? GUEST_PACE : ['0.2', '1']), ...ports),
+          command: scriptCommand('dpvs-setup', ...(isVirtio(node) ? GUEST_POLLING_SECONDS : ['0.2', '1']), ...ports),
           ready: [],
           after: [],
         },
-        ...more.programs,
+        ...keepalivedSetup.programs,
       },
     };
   },
 
-  explains: explainStart,
+  explains: explainDpvsStartFailure,
 
   trial: {
     modules: [],
-    scripts: [script('try-dpvs')[0]],
+    scripts: [scriptCommand('try-dpvs')[0]],
     works: 'DPVS started and its port is up',
     wanted: 'a DPVS build that starts in a container is required',
   },
@@ -305,12 +342,12 @@ export const dpvs: Driver = {
   clientOption: ({ mode, protocol, vip }) => {
     if (modes[mode].wire.source !== 'lip') return undefined;
     if (protocol === 'tcp') return 'toa';
-    return familyOf(vip) === 4 ? 'uoa' : undefined;
+    return getAddressFamily(vip) === 4 ? 'uoa' : undefined;
   },
   shows: (service) => ({
-    forward: methodFor(modes[service.mode].wire).column,
+    forward: getForwardingMethod(modes[service.mode].wire).column,
     flags: service.scheduler === 'conhash' ? ['sip'] : [],
   }),
-  showsSnat: shownSnat,
-  control,
+  showsSnat: getExpectedSnatEntries,
+  control: createAdmin,
 };

@@ -1,29 +1,35 @@
-import { GIVING, kernels } from '../../kernels/index.ts';
-import { addressesOf, familyOf, ownServices, realName } from '../../model/lookup.ts';
-import { hasMtus } from '../../model/mtu.ts';
+import { kernels, PASSTHROUGH_KERNEL } from '../../kernels/index.ts';
+import { getAddressFamily, getLocalServices, getNodeAddresses, getRealServerName } from '../../model/lookup.ts';
+import { hasCustomMtu } from '../../model/mtu.ts';
 import type { LabNode } from '../../model/node.ts';
 import type { Service } from '../../model/service.ts';
-import { snatOn } from '../../model/snat.ts';
+import { getDirectorSnatRules } from '../../model/snat.ts';
 import type { VrrpInstance } from '../../model/vrrp.ts';
 import { modes } from '../../modes/index.ts';
 import type { DriverLabView, UnsupportedLabSetting, UnsupportedServiceFeature } from '../driver.ts';
 import { kernelHasAddresses } from './commands.ts';
-import { workersOf } from './conf.ts';
+import { getWorkerCount } from './conf.ts';
 import { isVirtio } from './ports.ts';
-import { clashingRules } from './snat.ts';
+import { findConflictingSnatRules } from './snat.ts';
 
 /** Reports combinations of address families that DPVS cannot translate. */
-function families({ mode, vip, reals }: Service): readonly UnsupportedServiceFeature[] {
-  const [outside, inside] = [familyOf(vip), ...reals.map((r) => familyOf(r.address))];
-  if (inside === undefined || outside === inside) return [];
-  if (outside === 4) return [{ key: 'vip', why: 'DPVS translates from IPv6 to IPv4 (NAT64), not from IPv4 to IPv6' }];
+function checkAddressFamilies({ mode, vip, reals: realServers }: Service): readonly UnsupportedServiceFeature[] {
+  const [vipFamily, serverFamily] = [getAddressFamily(vip), ...realServers.map((r) => getAddressFamily(r.address))];
+  if (serverFamily === undefined || vipFamily === serverFamily) return [];
+  if (vipFamily === 4) return [{ key: 'vip', why: 'DPVS translates from IPv6 to IPv4 (NAT64), not from IPv4 to IPv6' }];
   return modes[mode].wire.source === 'lip'
     ? []
     : [{ key: 'mode', why: `DPVS translates from IPv6 to IPv4 in Full-NAT only, not in ${mode}` }];
 }
 
 /** Reports service features that only kernel LVS supports. */
-function entries({ entry, ops, reals, mode, tunnel }: Service): readonly UnsupportedServiceFeature[] {
+function checkIpvsOnlyFeatures({
+  entry,
+  ops,
+  reals: realServers,
+  mode,
+  tunnel,
+}: Service): readonly UnsupportedServiceFeature[] {
   return [
     ...(entry?.kind === 'ports'
       ? [{ key: 'port' as const, why: 'the dpvs driver does not support port 0; specify a port or use driver ipvs' }]
@@ -40,21 +46,21 @@ function entries({ entry, ops, reals, mode, tunnel }: Service): readonly Unsuppo
         ]
       : []),
     ...(ops ? [{ key: 'ops' as const, why: 'the dpvs driver does not support one-packet scheduling' }] : []),
-    ...reals
+    ...realServers
       .filter((r) => r.mode !== undefined)
       .map((r) => ({
         key: 'mode' as const,
-        real: realName(r),
+        real: getRealServerName(r),
         why: `the dpvs driver supports one mode per service, and this service uses ${mode}; remove this key or use driver ipvs`,
       })),
   ];
 }
 
 /** Returns the features of a service that DPVS does not support. */
-export function refuses(service: Service): readonly UnsupportedServiceFeature[] {
+export function validateDpvsService(service: Service): readonly UnsupportedServiceFeature[] {
   return [
-    ...families(service),
-    ...entries(service),
+    ...checkAddressFamilies(service),
+    ...checkIpvsOnlyFeatures(service),
     // tools/keepalived/keepalived/check of DPVS 1.10.2
     ...(service.health?.probe.kind === 'ping'
       ? [{ key: 'health' as const, why: "DPVS's keepalived does not support PING_CHECK; use another health check" }]
@@ -63,7 +69,7 @@ export function refuses(service: Service): readonly UnsupportedServiceFeature[] 
       .filter((r) => r.limit !== undefined)
       .map((r) => ({
         key: 'limit' as const,
-        real: realName(r),
+        real: getRealServerName(r),
         why: 'the dpvs driver does not support connection limits; remove this key or use driver ipvs',
       })),
     ...(service.suspends === 'checks'
@@ -79,109 +85,126 @@ export function refuses(service: Service): readonly UnsupportedServiceFeature[] 
 }
 
 /** Reports settings that conflict with running DPVS on the host kernel's packet sockets. */
-function refusesSockets({ name, kernel, needs }: LabNode): readonly UnsupportedLabSetting[] {
-  const at = (key: string, why: string) => ({ path: ['nodes', name, key], why });
+function checkAfPacketDirector({ name, kernel, needs }: LabNode): readonly UnsupportedLabSetting[] {
+  const unsupported = (key: string, reason: string) => ({ path: ['nodes', name, key], why: reason });
   return [
     ...(kernel !== 'auto' && kernels[kernel].own
-      ? [at('kernel', 'DPVS uses packet sockets on the host kernel; remove the kernel setting or use ports: virtio')]
+      ? [
+          unsupported(
+            'kernel',
+            'DPVS uses packet sockets on the host kernel; remove the kernel setting or use ports: virtio',
+          ),
+        ]
       : []),
     ...(needs.length > 0
-      ? [at('needs', 'DPVS runs on the host kernel, but this requirement would select a different one; remove it')]
+      ? [
+          unsupported(
+            'needs',
+            'DPVS runs on the host kernel, but this requirement would select a different one; remove it',
+          ),
+        ]
       : []),
   ];
 }
 
 /** Reports settings that conflict with DPVS owning the NICs of a virtual machine. */
-function refusesVirtio(lab: DriverLabView, node: LabNode): readonly UnsupportedLabSetting[] {
-  const at = (key: string, why: string) => ({ path: ['nodes', node.name, key], why });
-  const watches = lab.vrrp.filter((v) => v.members.some((m) => m.node === node.name));
+function checkVirtioDirector(lab: DriverLabView, node: LabNode): readonly UnsupportedLabSetting[] {
+  const unsupported = (key: string, reason: string) => ({ path: ['nodes', node.name, key], why: reason });
+  const instances = lab.vrrp.filter((v) => v.members.some((m) => m.node === node.name));
   return [
     ...(node.kernel !== 'auto' && !kernels[node.kernel].givesCards
       ? [
-          at(
+          unsupported(
             'kernel',
-            `kernel ${node.kernel} cannot pass NICs to DPVS; remove this key, because ports: virtio uses ${GIVING}`,
+            `kernel ${node.kernel} cannot pass NICs to DPVS; remove this key, because ports: virtio uses ${PASSTHROUGH_KERNEL}`,
           ),
         ]
       : []),
-    ...(kernelHasAddresses(lab, node) && addressesOf(node).some((a) => familyOf(a) === 6)
+    ...(kernelHasAddresses(lab, node) && getNodeAddresses(node).some((a) => getAddressFamily(a) === 6)
       ? [
-          at(
+          unsupported(
             'ports',
             'with keepalived or OSPF, ports: virtio requires IPv4 addresses, because DPVS only passes those to the kernel',
           ),
         ]
       : []),
-    ...watches.flatMap((v) => [
-      ...(v.sync === undefined ? [] : [{ path: ['vrrp', v.name, 'sync'], why: DARK }]),
-      ...(v.track.some((t) => 'segment' in t) ? [{ path: ['vrrp', v.name, 'track'], why: DARK }] : []),
+    ...instances.flatMap((v) => [
+      ...(v.sync === undefined ? [] : [{ path: ['vrrp', v.name, 'sync'], why: NO_LINK_DETECTION }]),
+      ...(v.track.some((t) => 'segment' in t) ? [{ path: ['vrrp', v.name, 'track'], why: NO_LINK_DETECTION }] : []),
     ]),
   ];
 }
 
 /** The reason VRRP cannot track an interface that DPVS owns. */
-const DARK = "with ports: virtio, the director's kernel cannot detect a link failure; use ports: af_packet";
+const NO_LINK_DETECTION =
+  "with ports: virtio, the director's kernel cannot detect a link failure; use ports: af_packet";
 
 /**
  * DPVS has memory for the port pools of about 60 LIPs, or 43 with virtio. Beyond that, ipvsadm reports no error but the
  * workers ignore the LIP.
  */
-const MOST_LIPS = 40;
+const MAX_LIPS = 40;
 
 /** Returns the lab settings that DPVS does not support on this director. */
-export function refusesOf(lab: DriverLabView, node: LabNode): readonly UnsupportedLabSetting[] {
-  const at = (key: string, why: string) => ({ path: ['nodes', node.name, key], why });
-  const beside = kernelHasAddresses(lab, node);
+export function validateDpvsDirector(lab: DriverLabView, node: LabNode): readonly UnsupportedLabSetting[] {
+  const unsupported = (key: string, reason: string) => ({ path: ['nodes', node.name, key], why: reason });
+  const kernelOwnsAddresses = kernelHasAddresses(lab, node);
   const isMember = (v: VrrpInstance) => v.members.some((m) => m.node === node.name);
-  const onDevice = (v: VrrpInstance) =>
-    v.members.some((m) => m.node === node.name && !node.interfaces.some((card) => card.name === m.device));
+  const usesVirtualDevice = (v: VrrpInstance) =>
+    v.members.some((m) => m.node === node.name && !node.interfaces.some((iface) => iface.name === m.device));
   return [
     ...(node.manual || node.setup
       ? [
-          at(
+          unsupported(
             node.manual ? 'manual' : 'setup',
             "a director's script runs before DPVS starts, so it cannot configure DPVS",
           ),
         ]
       : []),
-    ...(isVirtio(node) ? refusesVirtio(lab, node) : refusesSockets(node)),
-    ...(node.lips.length > MOST_LIPS
-      ? [at('lips', `a DPVS director has memory for at most ${MOST_LIPS} LIPs, but ${node.lips.length} are configured`)]
-      : []),
-    ...(hasMtus({ segments: [], nodes: [node] })
-      ? [at('driver', 'the dpvs driver does not support setting the MTU; its ports always use 1500 bytes')]
-      : []),
-    ...(node.kni && beside
+    ...(isVirtio(node) ? checkVirtioDirector(lab, node) : checkAfPacketDirector(node)),
+    ...(node.lips.length > MAX_LIPS
       ? [
-          at(
+          unsupported(
+            'lips',
+            `a DPVS director has memory for at most ${MAX_LIPS} LIPs, but ${node.lips.length} are configured`,
+          ),
+        ]
+      : []),
+    ...(hasCustomMtu({ segments: [], nodes: [node] })
+      ? [unsupported('driver', 'the dpvs driver does not support setting the MTU; its ports always use 1500 bytes')]
+      : []),
+    ...(node.kni && kernelOwnsAddresses
+      ? [
+          unsupported(
             'kni',
             'with keepalived or OSPF, the kernel already has the interface addresses, so KNI addresses cannot be added',
           ),
         ]
       : []),
     ...node.devices.flatMap((device) => {
-      const why = beside
+      const reason = kernelOwnsAddresses
         ? 'with keepalived or OSPF, DPVS shares interfaces with the kernel, but it cannot share a bond, VLAN or tunnel'
         : device.kind === 'bridge'
           ? 'DPVS does not support bridges'
           : undefined;
-      return why === undefined ? [] : [{ path: ['nodes', node.name, 'devices', device.name], why }];
+      return reason === undefined ? [] : [{ path: ['nodes', node.name, 'devices', device.name], why: reason }];
     }),
     ...lab.services
-      .filter((s) => beside && modes[s.mode].wire.source === 'client')
+      .filter((s) => kernelOwnsAddresses && modes[s.mode].wire.source === 'client')
       .map(({ name, mode }) => ({
         path: ['services', name, 'mode'],
         why: `with keepalived or OSPF, the director's addresses belong to the kernel, but ${mode} needs them in DPVS; use fnat`,
       })),
     ...lab.services
       .filter(
-        (s) => workersOf(node) > 1 && modes[s.mode].wire.reply === 'director' && modes[s.mode].wire.source === 'client',
+        (s) =>
+          getWorkerCount(node) > 1 && modes[s.mode].wire.reply === 'director' && modes[s.mode].wire.source === 'client',
       )
       .map(({ name, mode }) => ({
         path: ['services', name, 'mode'],
         why: `DPVS supports only one worker in ${mode} mode, because replies may reach a different worker (DPVS tutorial)`,
       })),
-    ...ownServices(lab, node).map(({ name }) => ({
+    ...getLocalServices(lab, node).map(({ name }) => ({
       path: ['services', name, 'reals', node.name],
       why: 'DPVS does not deliver packets to programs on its own director; use another node as the real server',
     })),
@@ -197,11 +220,11 @@ export function refusesOf(lab: DriverLabView, node: LabNode): readonly Unsupport
         path: ['vrrp', v.name, 'ipvlan'],
         why: 'the VIPs are assigned in DPVS, not on a kernel device; remove ipvlan',
       })),
-    ...snatOn(beside ? lab.snat : [], node.name).map(({ name }) => ({
+    ...getDirectorSnatRules(kernelOwnsAddresses ? lab.snat : [], node.name).map(({ name }) => ({
       path: ['snat', name],
       why: "with keepalived or OSPF, the director's addresses belong to the kernel, but SNAT needs them in DPVS",
     })),
-    ...clashingRules(lab.snat, node),
+    ...findConflictingSnatRules(lab.snat, node),
     ...lab.vrrp
       .filter((v) => isMember(v) && v.syncDaemon)
       .map(({ name }) => ({
@@ -209,7 +232,7 @@ export function refusesOf(lab: DriverLabView, node: LabNode): readonly Unsupport
         why: 'DPVS has no sync daemon: it does not synchronise connections',
       })),
     ...lab.vrrp
-      .filter((v) => isMember(v) && onDevice(v))
+      .filter((v) => isMember(v) && usesVirtualDevice(v))
       .map(({ name }) => ({
         path: ['vrrp', name, 'on'],
         why: 'with DPVS, VRRP must run on a physical interface, because bonds and VLANs exist only inside DPVS',

@@ -89,14 +89,14 @@ const FIRST_LINE = /EAL: Detected/;
  * Explains why DPVS did not start and how to fix it, including silent crashes. Returns undefined if the output matches
  * no known failure.
  */
-export function explainStart(output: string): string | undefined {
+export function explainDpvsStartFailure(output: string): string | undefined {
   if (CRASH.test(output))
     return FIRST_LINE.test(output)
       ? "DPVS crashed while reading dpvs.conf; a device or a worker's port refers to an undefined name"
       : 'DPVS crashed before printing anything: release 1.10.2 seeds the random number generator before DPDK is initialized, which crashes some DPDK releases; move rte_srand after rte_eal_init and rebuild';
-  for (const { says, means } of FAILURES) {
-    const found = says.exec(output);
-    if (found) return means.replaceAll(/\$(\d)/g, (_, n: string) => found[Number(n)] ?? '');
+  for (const { says: pattern, means: explanation } of FAILURES) {
+    const match = pattern.exec(output);
+    if (match) return explanation.replaceAll(/\$(\d)/g, (_, n: string) => match[Number(n)] ?? '');
   }
   return undefined;
 }

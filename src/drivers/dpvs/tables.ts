@@ -13,35 +13,36 @@ export interface PortAddress {
 }
 
 /** Parses `dpip -s addr show`, skipping link-local addresses. */
-export function parseAddresses(output: string): readonly PortAddress[] {
-  const found: (PortAddress & { readonly scope: string | undefined })[] = [];
+export function parseDpvsAddresses(output: string): readonly PortAddress[] {
+  const addresses: (PortAddress & { readonly scope: string | undefined })[] = [];
   for (const line of output.split('\n')) {
     const [, address, scope, port] = /^inet6? (\S+) scope (\S+) (\S+)/.exec(line) ?? [];
     const missed = /\bsa_miss (\d+)/.exec(line)?.[1];
     if (address !== undefined && port !== undefined) {
-      found.push({ port, address, scope });
+      addresses.push({ port, address, scope });
     } else if (missed !== undefined) {
-      const last = found.pop();
-      if (last) found.push({ ...last, missed: Number(missed) });
+      const last = addresses.pop();
+      if (last) addresses.push({ ...last, missed: Number(missed) });
     }
   }
-  return found.filter(({ scope }) => scope !== 'link').map(({ scope, ...address }) => address);
+  return addresses.filter(({ scope }) => scope !== 'link').map(({ scope, ...address }) => address);
 }
 
 /** A route of DPVS: `dev` is a port; `via` is absent on a route to a directly connected network. */
 export type PortRoute = Route & { readonly dev: string };
 
 /** Parses `dpip route show` and `dpip -6 route show`, skipping local and link-local routes. */
-export function parseRoutes(output: string): readonly PortRoute[] {
+export function parseDpvsRoutes(output: string): readonly PortRoute[] {
   return output.split('\n').flatMap((line): PortRoute[] => {
     const [family = '', to = '', ...rest] = line.trim().split(/\s+/);
     if (!/^inet6?$/.test(family)) return [];
-    const after = (word: string) => rest[rest.indexOf(word) + 1];
-    const dev = after('dev');
-    if (!rest.includes('dev') || dev === undefined || after('scope') === 'host' || to.startsWith('fe80:')) return [];
-    const via = rest.includes('via') ? after('via') : undefined;
-    const direct = via === undefined || via === '0.0.0.0' || via === '::';
-    return [{ to: to === '0.0.0.0/0' || to === '::/0' ? 'default' : to, dev, ...(direct ? {} : { via }) }];
+    const valueAfter = (keyword: string) => rest[rest.indexOf(keyword) + 1];
+    const dev = valueAfter('dev');
+    if (!rest.includes('dev') || dev === undefined || valueAfter('scope') === 'host' || to.startsWith('fe80:'))
+      return [];
+    const via = rest.includes('via') ? valueAfter('via') : undefined;
+    const isDirect = via === undefined || via === '0.0.0.0' || via === '::';
+    return [{ to: to === '0.0.0.0/0' || to === '::/0' ? 'default' : to, dev, ...(isDirect ? {} : { via }) }];
   });
 }
 
@@ -54,17 +55,17 @@ export interface ServiceLips {
 
 /** Parses `ipvsadm -G`, which prints a line with each service's LIP count followed by one line per LIP. */
 export function parseLips(output: string): readonly ServiceLips[] {
-  const found: (ServiceLips & { readonly lips: string[] })[] = [];
+  const services: (ServiceLips & { readonly lips: string[] })[] = [];
   for (const line of output.split('\n').slice(1)) {
     const [first = '', total] = line.trim().split(/\s+/);
-    if (/^\S/.test(line) && total !== undefined) found.push({ ...splitEndpoint(first), lips: [] });
-    else if (first !== '') found.at(-1)?.lips.push(first);
+    if (/^\S/.test(line) && total !== undefined) services.push({ ...splitEndpoint(first), lips: [] });
+    else if (first !== '') services.at(-1)?.lips.push(first);
   }
-  return found;
+  return services;
 }
 
 /** Reads `ipvsadm -lnc` of DPVS: `[core]protocol`, remaining time, state, client, VIP, LIP and real server. */
-export function parseConnections(output: string): readonly TableConnection[] {
+export function parseDpvsConnections(output: string): readonly TableConnection[] {
   return output.split('\n').flatMap((line): TableConnection[] => {
     const [head = '', , , source = '', virtual = ''] = line.trim().split(/\s+/);
     if (!/^\[\d+\]/.test(head)) return [];
@@ -77,8 +78,8 @@ export function parseConnections(output: string): readonly TableConnection[] {
  * Returns the number of connections that failed to allocate a source port.
  * @throws ObservationError if no address has such a counter.
  */
-export function missedPorts(addresses: readonly PortAddress[]): number {
-  const counted = addresses.flatMap((a) => a.missed ?? []);
-  if (counted.length === 0) throw new ObservationError('DPVS reports no port counters for any LIP');
-  return counted.reduce((sum, n) => sum + n, 0);
+export function sumPortAllocationFailures(addresses: readonly PortAddress[]): number {
+  const counters = addresses.flatMap((a) => a.missed ?? []);
+  if (counters.length === 0) throw new ObservationError('DPVS reports no port counters for any LIP');
+  return counters.reduce((sum, n) => sum + n, 0);
 }

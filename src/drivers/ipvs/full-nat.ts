@@ -1,24 +1,24 @@
-import { byMode, familyOf, linksOf, lipsOf } from '../../model/lookup.ts';
+import { getAddressFamily, getLinks, getServiceLips, splitServiceByMode } from '../../model/lookup.ts';
 import type { LabNode } from '../../model/node.ts';
 import type { Service } from '../../model/service.ts';
 import { modes } from '../../modes/index.ts';
-import { ranges } from '../../net/cidr.ts';
-import { addHostAddress, FORWARDING, type NodeConfig, nothing } from '../../nodes/part.ts';
-import { TRANSLATION } from './module.ts';
+import { toAddressRanges } from '../../net/cidr.ts';
+import { buildHostAddressCommand, EMPTY_NODE_CONFIG, FORWARDING_SYSCTLS, type NodeConfig } from '../../nodes/part.ts';
+import { TC_NAT_MODULE } from './module.ts';
 
 /**
  * Emulates Full-NAT, which mainline IPVS does not have. IPVS NAT translates the destination, and tc-ct(8) translates
  * the source on egress to a real server and restores it on ingress. Traffic from the director itself, such as health
  * checks, is not translated.
  */
-export function fullNat(service: Service, node: LabNode): NodeConfig {
-  const lips = lipsOf(node, service);
+export function configureFullNat(service: Service, node: LabNode): NodeConfig {
+  const lips = getServiceLips(node, service);
   return {
-    ...nothing,
-    modules: [TRANSLATION],
-    ip: lips.map((l) => addHostAddress(l.address, l.interface)),
-    sysctls: { ...FORWARDING, 'net.ipv4.vs.conntrack': '0' },
-    tc: [...new Set(lips.map((l) => l.interface))].flatMap((device) => translation(service, node, device)),
+    ...EMPTY_NODE_CONFIG,
+    modules: [TC_NAT_MODULE],
+    ip: lips.map((l) => buildHostAddressCommand(l.address, l.interface)),
+    sysctls: { ...FORWARDING_SYSCTLS, 'net.ipv4.vs.conntrack': '0' },
+    tc: [...new Set(lips.map((l) => l.interface))].flatMap((device) => buildNatFilters(service, node, device)),
   };
 }
 
@@ -26,12 +26,12 @@ export function fullNat(service: Service, node: LabNode): NodeConfig {
  * Returns a message for each NAT service that shares a real server port with this one. The Full-NAT filters cannot
  * distinguish their packets.
  */
-export function clashes(service: Service, services: readonly Service[]): readonly string[] {
-  const plain = services.flatMap(byMode).filter(({ mode, protocol }) => {
+export function findFullNatConflicts(service: Service, services: readonly Service[]): readonly string[] {
+  const natServices = services.flatMap(splitServiceByMode).filter(({ mode, protocol }) => {
     const { target, source } = modes[mode].wire;
     return target === 'real' && source === 'client' && protocol === service.protocol;
   });
-  return plain.flatMap((other) =>
+  return natServices.flatMap((other) =>
     service.reals
       .filter((r) => other.reals.some((o) => o.address === r.address && o.port === r.port))
       .map(
@@ -45,48 +45,51 @@ export function clashes(service: Service, services: readonly Service[]): readonl
  * Returns a message for each service that reaches the same real server port from different LIPs. The filters select a
  * LIP by real server address and port, not by VIP.
  */
-export function lipClashes(service: Service, services: readonly Service[]): readonly string[] {
-  const set = ({ lips }: Service) => lips && [...lips].sort().join(', ');
+export function findLipConflicts(service: Service, services: readonly Service[]): readonly string[] {
+  const formatLips = ({ lips }: Service) => lips && [...lips].sort().join(', ');
   if (service.lips === undefined) return [];
   const others = services.filter(
-    (s) => modes[s.mode].wire.source === 'lip' && s.protocol === service.protocol && set(s) !== set(service),
+    (s) =>
+      modes[s.mode].wire.source === 'lip' && s.protocol === service.protocol && formatLips(s) !== formatLips(service),
   );
   return others.flatMap((other) =>
     service.reals
       .filter((r) => other.reals.some((o) => o.address === r.address && o.port === r.port))
       .map(
         (r) =>
-          `service "${other.name}" also forwards to ${r.node} port ${r.port}, from ${set(other) ?? 'any LIP'}, so the director cannot determine which LIP to use; use a different port for one of them, or use driver: dpvs`,
+          `service "${other.name}" also forwards to ${r.node} port ${r.port}, from ${formatLips(other) ?? 'any LIP'}, so the director cannot determine which LIP to use; use a different port for one of them, or use driver: dpvs`,
       ),
   );
 }
 
 /** Returns the filters of one interface for the real servers behind it. */
-function translation(service: Service, node: LabNode, device: string): string[] {
-  const family = familyOf(service.vip);
+function buildNatFilters(service: Service, node: LabNode, device: string): string[] {
+  const family = getAddressFamily(service.vip);
   // All filters at one priority must have the same protocol.
-  const [protocol, first, second] = family === 4 ? ['ip', 1, 2] : ['ipv6', 11, 12];
-  const here = lipsOf(node, service).filter((l) => l.interface === device);
-  const lips = here.map((l) => l.address);
-  const link = linksOf(node).find((l) => l.name === device);
-  const hosts = (link?.addresses ?? []).map((a) => a.address).filter((a) => familyOf(a) === family);
+  const [protocol, highPriority, lowPriority] = family === 4 ? ['ip', 1, 2] : ['ipv6', 11, 12];
+  const deviceLips = getServiceLips(node, service).filter((l) => l.interface === device);
+  const lips = deviceLips.map((l) => l.address);
+  const link = getLinks(node).find((l) => l.name === device);
+  const hosts = (link?.addresses ?? []).map((a) => a.address).filter((a) => getAddressFamily(a) === family);
   const ports = [...new Set(service.reals.map((r) => r.port))];
   const lines = [`qdisc replace dev ${device} clsact`];
   for (const address of [...hosts, service.vip, ...lips]) {
-    lines.push(`filter add dev ${device} egress prio ${first} protocol ${protocol} flower src_ip ${address} action ok`);
+    lines.push(
+      `filter add dev ${device} egress prio ${highPriority} protocol ${protocol} flower src_ip ${address} action ok`,
+    );
   }
-  for (const real of service.reals) {
-    for (const { match, span } of shares(ranges(lips))) {
+  for (const realServer of service.reals) {
+    for (const { match, span } of partitionBySourcePort(toAddressRanges(lips))) {
       const addr = span.first === span.last ? span.first : `${span.first}-${span.last}`;
       lines.push(
-        `filter add dev ${device} egress prio ${second} protocol ${protocol} flower dst_ip ${real.address} ip_proto ${service.protocol} dst_port ${real.port}${match} ct_state -trk action ct commit nat src addr ${addr} pipe action ok`,
+        `filter add dev ${device} egress prio ${lowPriority} protocol ${protocol} flower dst_ip ${realServer.address} ip_proto ${service.protocol} dst_port ${realServer.port}${match} ct_state -trk action ct commit nat src addr ${addr} pipe action ok`,
       );
     }
   }
   for (const lip of lips) {
     for (const port of ports) {
       lines.push(
-        `filter add dev ${device} ingress prio ${first} protocol ${protocol} flower dst_ip ${lip} ip_proto ${service.protocol} src_port ${port} ct_state -trk action ct nat pipe action ok`,
+        `filter add dev ${device} ingress prio ${highPriority} protocol ${protocol} flower dst_ip ${lip} ip_proto ${service.protocol} src_port ${port} ct_state -trk action ct nat pipe action ok`,
       );
     }
   }
@@ -97,7 +100,7 @@ function translation(service: Service, node: LabNode, device: string): string[] 
  * Conntrack accepts one address range per rule, so multiple LIP ranges are selected by client source port. The lowest
  * bit is ignored because Linux assigns even ports first.
  */
-function shares<T>(spans: readonly T[]): { match: string; span: T }[] {
+function partitionBySourcePort<T>(spans: readonly T[]): { match: string; span: T }[] {
   const bits = Math.ceil(Math.log2(spans.length));
   const classes = 2 ** bits;
   return Array.from({ length: classes }, (_, i) => ({

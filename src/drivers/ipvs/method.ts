@@ -1,7 +1,7 @@
 import type { Service, TunnelOptions } from '../../model/service.ts';
 import { modes } from '../../modes/index.ts';
 import { GUE_PORT } from '../../net/packet.ts';
-import { type ForwardingMethod, methodFor } from '../methods.ts';
+import { type ForwardingMethod, getForwardingMethod } from '../methods.ts';
 
 /** How each tool spells an IPVS forwarding method, including its encapsulation. */
 type IpvsMethod = Pick<ForwardingMethod, 'keepalived' | 'column'> & {
@@ -10,7 +10,10 @@ type IpvsMethod = Pick<ForwardingMethod, 'keepalived' | 'column'> & {
 };
 
 /** Adds the options for a tunnel type other than IP-in-IP. */
-function wrapping({ keepalived, column, option }: ForwardingMethod, { kind, checksum }: TunnelOptions): IpvsMethod {
+function withEncapsulation(
+  { keepalived, column, option }: ForwardingMethod,
+  { kind, checksum }: TunnelOptions,
+): IpvsMethod {
   const port = kind === 'gue' ? [String(GUE_PORT)] : [];
   return {
     keepalived: [keepalived, 'type', kind, ...port.map((p) => `port ${p}`), ...(checksum ? ['csum'] : [])].join(' '),
@@ -24,14 +27,14 @@ function wrapping({ keepalived, column, option }: ForwardingMethod, { kind, chec
 }
 
 /** Returns the flags of a hash scheduler, in the order in which ipvsadm prints them. */
-export function hashFlags({ scheduler, hashesPort, fallsBack }: Service): readonly string[] {
+export function getHashFlags({ scheduler, hashesPort, fallsBack }: Service): readonly string[] {
   return [...(fallsBack ? [`${scheduler}-fallback`] : []), ...(hashesPort ? [`${scheduler}-port`] : [])];
 }
 
 /** Returns the IPVS method for a service's mode. Full-NAT uses NAT, with source translation added separately. */
-export function methodOf({ mode, tunnel }: Pick<Service, 'mode' | 'tunnel'>): IpvsMethod {
-  const { wire } = modes[mode];
-  const method = methodFor({ ...wire, source: 'client' });
-  if (wire.outer !== 'none' && tunnel) return wrapping(method, tunnel);
+export function getIpvsMethod({ mode, tunnel }: Pick<Service, 'mode' | 'tunnel'>): IpvsMethod {
+  const { wire: forwardingPath } = modes[mode];
+  const method = getForwardingMethod({ ...forwardingPath, source: 'client' });
+  if (forwardingPath.outer !== 'none' && tunnel) return withEncapsulation(method, tunnel);
   return { keepalived: method.keepalived, column: method.column, options: [method.option] };
 }

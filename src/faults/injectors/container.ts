@@ -1,53 +1,57 @@
-import { eventually } from '../../eventually.ts';
+import { pollUntil } from '../../eventually.ts';
 import { ObservationError } from '../../plan/hand.ts';
 import type { FaultInjector } from '../injector.ts';
-import { byEngine } from '../node.ts';
+import { runEngineFault } from '../node.ts';
 
-const FREEZE_MS = 10_000;
+const FREEZE_TIMEOUT_MS = 10_000;
 
 export const pauseInjector: FaultInjector = {
-  async inject(hand, { node }) {
-    let why = '';
+  async inject(executor, { node }) {
+    let reason = '';
     // The freezer of cgroup version 1 may fail on busy processes and must be retried (the kernel's
     // freezer-subsystem.rst).
-    const paused = await eventually(
+    const pausedAtUs = await pollUntil(
       async () => {
-        const at = await hand.now();
+        const timeUs = await executor.now();
         try {
-          await byEngine(node, () => hand.engine.pause(hand.containerOf(node)));
-          return at;
+          await runEngineFault(node, () => executor.engine.pause(executor.containerOf(node)));
+          return timeUs;
         } catch (error) {
-          why = (error as Error).message;
-          if (!/unable to freeze/.test(why)) throw error;
+          reason = (error as Error).message;
+          if (!/unable to freeze/.test(reason)) throw error;
           return undefined;
         }
       },
-      { within: FREEZE_MS, every: 20, signal: hand.signal },
+      { within: FREEZE_TIMEOUT_MS, every: 20, signal: executor.signal },
     );
-    if (paused === undefined) throw new ObservationError(`cannot pause ${node}: ${why}`);
-    return paused;
+    if (pausedAtUs === undefined) throw new ObservationError(`cannot pause ${node}: ${reason}`);
+    return pausedAtUs;
   },
-  async heal(hand, { node }) {
-    const at = await hand.now();
-    await hand.engine.unpause(hand.containerOf(node)).catch((error: Error) => {
+  async heal(executor, { node }) {
+    const timeUs = await executor.now();
+    await executor.engine.unpause(executor.containerOf(node)).catch((error: Error) => {
       if (!/not (paused|running)/.test(error.message)) throw error;
     });
-    return at;
+    return timeUs;
   },
 };
 
 export const starveInjector: FaultInjector = {
-  async inject(hand, { node, amount = '' }) {
-    const at = await hand.now();
-    await byEngine(node, () => hand.engine.limitCpu(hand.containerOf(node), Number.parseFloat(amount) / 100));
-    return at;
+  async inject(executor, { node, amount = '' }) {
+    const timeUs = await executor.now();
+    await runEngineFault(node, () =>
+      executor.engine.limitCpu(executor.containerOf(node), Number.parseFloat(amount) / 100),
+    );
+    return timeUs;
   },
-  async heal(hand, { node }) {
-    const at = await hand.now();
+  async heal(executor, { node }) {
+    const timeUs = await executor.now();
     // If the engine does not support CPU limits, there is nothing to undo.
-    await byEngine(node, () => hand.engine.limitCpu(hand.containerOf(node), 0)).catch((error: unknown) => {
-      if (!(error instanceof ObservationError)) throw error;
-    });
-    return at;
+    await runEngineFault(node, () => executor.engine.limitCpu(executor.containerOf(node), 0)).catch(
+      (error: unknown) => {
+        if (!(error instanceof ObservationError)) throw error;
+      },
+    );
+    return timeUs;
   },
 };

@@ -1,40 +1,42 @@
 import { KEEPALIVED, KEEPALIVED_CONF } from '../../drivers/keepalived-conf.ts';
-import { eventually } from '../../eventually.ts';
-import { broughtPath } from '../../layout/files.ts';
+import { pollUntil } from '../../eventually.ts';
+import { getFaultFilePath } from '../../layout/files.ts';
 import { type LabExecutor, ObservationError } from '../../plan/hand.ts';
-import { script } from '../../shell.ts';
-import { announcedBy } from '../announcements.ts';
+import { scriptCommand } from '../../shell.ts';
+import { getAnnouncingDomains } from '../announcements.ts';
 import type { FaultInjector } from '../injector.ts';
-import { configure, preference, vips } from '../routing.ts';
-import { weigh } from '../server.ts';
+import { buildPreferenceCommands, buildVipCommands, configureFrr } from '../routing.ts';
+import { updateServerWeight } from '../server.ts';
 
 export const drainInjector: FaultInjector = {
-  inject: (hand, { node }) =>
-    announcedBy(hand.lab, node).length > 0
-      ? configure(hand, node, preference(hand.lab, node, 'last'))
-      : weigh(hand, node, (control, service, real) => control.setWeight(service, real, 0)),
-  heal: (hand, { node }) =>
-    announcedBy(hand.lab, node).length > 0
-      ? configure(hand, node, preference(hand.lab, node, 'usual'))
-      : weigh(hand, node, (control, service, real) => control.restoreWeight(service, real, real.weight)),
+  inject: (executor, { node }) =>
+    getAnnouncingDomains(executor.lab, node).length > 0
+      ? configureFrr(executor, node, buildPreferenceCommands(executor.lab, node, 'last'))
+      : updateServerWeight(executor, node, (admin, service, realServer) => admin.setWeight(service, realServer, 0)),
+  heal: (executor, { node }) =>
+    getAnnouncingDomains(executor.lab, node).length > 0
+      ? configureFrr(executor, node, buildPreferenceCommands(executor.lab, node, 'usual'))
+      : updateServerWeight(executor, node, (admin, service, realServer) =>
+          admin.restoreWeight(service, realServer, realServer.weight),
+        ),
 };
 
 export const withdrawInjector: FaultInjector = {
-  inject: (hand, { node }) => configure(hand, node, vips(hand.lab, node, 'no ')),
-  heal: (hand, { node }) => configure(hand, node, vips(hand.lab, node, '')),
+  inject: (executor, { node }) => configureFrr(executor, node, buildVipCommands(executor.lab, node, 'no ')),
+  heal: (executor, { node }) => configureFrr(executor, node, buildVipCommands(executor.lab, node, '')),
 };
 
 /** keepalived's PID file. */
 const PID_FILE = '/run/keepalived.pid';
 /** How long to wait for keepalived to log the reload. */
-const HEARD_MS = 10_000;
+const RELOAD_TIMEOUT_MS = 10_000;
 
 /** Counts the reload messages in keepalived's log. */
-async function reloads(hand: LabExecutor, node: string): Promise<number> {
-  const stream = await hand.engine.logs(hand.containerOf(node), {
+async function countReloads(executor: LabExecutor, node: string): Promise<number> {
+  const stream = await executor.engine.logs(executor.containerOf(node), {
     follow: false,
     timestamps: false,
-    signal: hand.signal,
+    signal: executor.signal,
   });
   let text = '';
   for await (const chunk of stream) text += String(chunk);
@@ -42,16 +44,23 @@ async function reloads(hand: LabExecutor, node: string): Promise<number> {
 }
 
 export const reloadInjector: FaultInjector = {
-  async inject(hand, { node, brings }) {
-    const before = await reloads(hand, node);
-    const { at } = await hand.timed(
+  async inject(executor, { node, brings: configFile }) {
+    const initialCount = await countReloads(executor, node);
+    const { at: startedAtUs } = await executor.timed(
       node,
-      script('reload', 'apply', KEEPALIVED_CONF, PID_FILE, ...(brings ? [broughtPath(brings)] : [])),
+      scriptCommand(
+        'reload',
+        'apply',
+        KEEPALIVED_CONF,
+        PID_FILE,
+        ...(configFile ? [getFaultFilePath(configFile)] : []),
+      ),
     );
-    const heard = async () => ((await reloads(hand, node)) > before ? true : undefined);
-    if (!(await eventually(heard, { within: HEARD_MS, every: 50, signal: hand.signal })))
+    const hasReloaded = async () => ((await countReloads(executor, node)) > initialCount ? true : undefined);
+    if (!(await pollUntil(hasReloaded, { within: RELOAD_TIMEOUT_MS, every: 50, signal: executor.signal })))
       throw new ObservationError(`keepalived on ${node} did not react to SIGHUP`);
-    return at;
+    return startedAtUs;
   },
-  heal: async (hand, { node }) => (await hand.timed(node, script('reload', 'restore', KEEPALIVED_CONF, PID_FILE))).at,
+  heal: async (executor, { node }) =>
+    (await executor.timed(node, scriptCommand('reload', 'restore', KEEPALIVED_CONF, PID_FILE))).at,
 };

@@ -1,52 +1,63 @@
 import type { Fault } from '../../model/fault.ts';
 import type { Lab } from '../../model/lab.ts';
-import { addressesOf, familyOf, instancesOf, linksOf, macsOf, nodeOf, virtualMacs } from '../../model/lookup.ts';
+import {
+  getAddressFamily,
+  getLinks,
+  getNode,
+  getNodeAddresses,
+  getNodeMacs,
+  getNodeVrrpInstances,
+  getVirtualMacs,
+} from '../../model/lookup.ts';
 import type { LabNode } from '../../model/node.ts';
-import { linkLocalOf } from '../../net/cidr.ts';
+import { macToLinkLocal } from '../../net/cidr.ts';
 import { parseDuration } from '../../net/duration.ts';
-import { script } from '../../shell.ts';
+import { scriptCommand } from '../../shell.ts';
 import type { FaultInjector } from '../injector.ts';
-import { lift, portsOf, rules, tableOf, wires } from '../wires.ts';
+import { addBridgeRules, getFabricPorts, getFaultTableName, removeBridgeRules, setLinkState } from '../wires.ts';
 
 export const cutInjector: FaultInjector = {
-  inject: (hand, f) => wires(hand, f.node, f.segments, 'cut'),
-  heal: (hand, f) => wires(hand, f.node, f.segments, 'mended'),
+  inject: (executor, f) => setLinkState(executor, f.node, f.segments, 'cut'),
+  heal: (executor, f) => setLinkState(executor, f.node, f.segments, 'mended'),
 };
 
 export const muteInjector: FaultInjector = {
-  inject: (hand, f) =>
-    rules(
-      hand,
+  inject: (executor, f) =>
+    addBridgeRules(
+      executor,
       f,
-      portsOf(hand, f.node, f.segments).map((p) => `iifname "${p}" counter drop`),
+      getFabricPorts(executor, f.node, f.segments).map((p) => `iifname "${p}" counter drop`),
     ),
-  heal: lift,
+  heal: removeBridgeRules,
 };
 
 export const deafInjector: FaultInjector = {
-  inject: (hand, f) =>
-    rules(
-      hand,
+  inject: (executor, f) =>
+    addBridgeRules(
+      executor,
       f,
-      portsOf(hand, f.node, f.segments).map((p) => `oifname "${p}" counter drop`),
+      getFabricPorts(executor, f.node, f.segments).map((p) => `oifname "${p}" counter drop`),
     ),
-  heal: lift,
+  heal: removeBridgeRules,
 };
 
 /** Returns the path of the file that exists while the link is flapping. */
-function markOf(fault: Fault): string {
-  return `/lab/${tableOf(fault)}`;
+function getMarkerPath(fault: Fault): string {
+  return `/lab/${getFaultTableName(fault)}`;
 }
 
 export const flapInjector: FaultInjector = {
-  async inject(hand, f) {
-    const pause = String((parseDuration(f.amount ?? '') ?? 0) / 1000);
-    const ports = portsOf(hand, f.node, f.segments);
-    return (await hand.timedInFabric(script('flap', 'on', markOf(f), pause, ...ports))).at;
+  async inject(executor, fault) {
+    const intervalSeconds = String((parseDuration(fault.amount ?? '') ?? 0) / 1000);
+    const ports = getFabricPorts(executor, fault.node, fault.segments);
+    return (await executor.timedInFabric(scriptCommand('flap', 'on', getMarkerPath(fault), intervalSeconds, ...ports)))
+      .at;
   },
-  async heal(hand, f) {
-    await hand.runInFabric(script('flap', 'off', markOf(f), ...portsOf(hand, f.node, f.segments)));
-    return hand.now();
+  async heal(executor, fault) {
+    await executor.runInFabric(
+      scriptCommand('flap', 'off', getMarkerPath(fault), ...getFabricPorts(executor, fault.node, fault.segments)),
+    );
+    return executor.now();
   },
 };
 
@@ -54,42 +65,44 @@ export const flapInjector: FaultInjector = {
  * Builds nftables matches for the frames that a node sends. Virtual MACs are shared between directors, so those frames
  * are also matched by source IP address.
  */
-function sentBy(lab: Lab, node: LabNode): readonly string[] {
-  const own = [...addressesOf(node), ...linksOf(node).map((l) => linkLocalOf(l.mac))];
-  const virtual = [...new Set(instancesOf(lab, node).flatMap(virtualMacs))].join(', ');
-  const from = (word: string, family: 4 | 6) =>
-    `ether saddr { ${virtual} } ${word} saddr { ${own.filter((a) => familyOf(a) === family).join(', ')} }`;
-  const families = ([4, 6] as const).filter((f) => own.some((a) => familyOf(a) === f));
+function buildSenderMatches(lab: Lab, node: LabNode): readonly string[] {
+  const addresses = [...getNodeAddresses(node), ...getLinks(node).map((l) => macToLinkLocal(l.mac))];
+  const virtualMacList = [...new Set(getNodeVrrpInstances(lab, node).flatMap(getVirtualMacs))].join(', ');
+  const matchVirtualMac = (protocol: string, family: 4 | 6) =>
+    `ether saddr { ${virtualMacList} } ${protocol} saddr { ${addresses.filter((a) => getAddressFamily(a) === family).join(', ')} }`;
+  const families = ([4, 6] as const).filter((f) => addresses.some((a) => getAddressFamily(a) === f));
   return [
-    `ether saddr { ${macsOf(node).join(', ')} }`,
-    ...(virtual === '' ? [] : families.map((f) => from(f === 4 ? 'ip' : 'ip6', f))),
+    `ether saddr { ${getNodeMacs(node).join(', ')} }`,
+    ...(virtualMacList === '' ? [] : families.map((f) => matchVirtualMac(f === 4 ? 'ip' : 'ip6', f))),
   ];
 }
 
 export const partitionInjector: FaultInjector = {
-  inject(hand, f) {
-    const all = hand.lab.segments.map((s) => s.name);
+  inject(executor, fault) {
+    const segments = executor.lab.segments.map((s) => s.name);
     // Match on the source address, because frames that pass through a netem hop do not arrive on the sender's port.
-    const between = (from: string, to: string) =>
-      portsOf(hand, to, all).flatMap((port) =>
-        sentBy(hand.lab, nodeOf(hand.lab, from)).map((frames) => `${frames} oifname "${port}" counter drop`),
+    const buildDropRules = (from: string, to: string) =>
+      getFabricPorts(executor, to, segments).flatMap((port) =>
+        buildSenderMatches(executor.lab, getNode(executor.lab, from)).map(
+          (match) => `${match} oifname "${port}" counter drop`,
+        ),
       );
-    const [one, other] = [f.node, f.other ?? ''];
-    return rules(hand, f, [...between(one, other), ...between(other, one)]);
+    const [one, other] = [fault.node, fault.other ?? ''];
+    return addBridgeRules(executor, fault, [...buildDropRules(one, other), ...buildDropRules(other, one)]);
   },
-  heal: lift,
+  heal: removeBridgeRules,
 };
 
 export const lossInjector: FaultInjector = {
-  inject(hand, f) {
-    const share = Math.round(Number.parseFloat(f.amount ?? '') * 100);
-    const dice = `numgen random mod 10000 < ${share} counter drop`;
-    const ports = portsOf(hand, f.node, f.segments);
-    return rules(
-      hand,
-      f,
-      ports.flatMap((p) => [`iifname "${p}" ${dice}`, `oifname "${p}" ${dice}`]),
+  inject(executor, fault) {
+    const basisPoints = Math.round(Number.parseFloat(fault.amount ?? '') * 100);
+    const randomDrop = `numgen random mod 10000 < ${basisPoints} counter drop`;
+    const ports = getFabricPorts(executor, fault.node, fault.segments);
+    return addBridgeRules(
+      executor,
+      fault,
+      ports.flatMap((p) => [`iifname "${p}" ${randomDrop}`, `oifname "${p}" ${randomDrop}`]),
     );
   },
-  heal: lift,
+  heal: removeBridgeRules,
 };

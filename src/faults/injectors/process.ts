@@ -1,21 +1,25 @@
 import type { FaultInjector } from '../injector.ts';
 import { killNode, stopNode } from '../node.ts';
-import { again, goOn, signalTo } from '../program.ts';
-import { KERNEL } from '../program-effects.ts';
+import { restartFaultTarget, resumeProgram, signalProgram } from '../program.ts';
+import { KERNEL_PROGRAM } from '../program-effects.ts';
 
 export const killInjector: FaultInjector = {
-  inject: (hand, f) =>
-    f.program === undefined || f.program === KERNEL ? killNode(hand, f.node) : signalTo(hand, f, 'KILL', ''),
-  heal: again,
+  inject: (executor, f) =>
+    f.program === undefined || f.program === KERNEL_PROGRAM
+      ? killNode(executor, f.node)
+      : signalProgram(executor, f, 'KILL', ''),
+  heal: restartFaultTarget,
 };
 
 export const stopInjector: FaultInjector = {
-  inject: async (hand, f) =>
-    f.program === undefined ? stopNode(hand, f.node) : (await hand.timed(f.node, ['svc', 'stop', f.program])).at,
-  heal: again,
+  inject: async (executor, f) =>
+    f.program === undefined
+      ? stopNode(executor, f.node)
+      : (await executor.timed(f.node, ['svc', 'stop', f.program])).at,
+  heal: restartFaultTarget,
 };
 
 export const hangInjector: FaultInjector = {
-  inject: (hand, f) => signalTo(hand, f, 'STOP', 'T'),
-  heal: goOn,
+  inject: (executor, f) => signalProgram(executor, f, 'STOP', 'T'),
+  heal: resumeProgram,
 };

@@ -1,26 +1,28 @@
 import { parseDuration } from '../../net/duration.ts';
-import { script } from '../../shell.ts';
-import { filter, unfilter } from '../filter.ts';
+import { scriptCommand } from '../../shell.ts';
+import { addServerFilter, removeServerFilter } from '../filter.ts';
 import type { FaultInjector } from '../injector.ts';
-import { programsOf } from '../server.ts';
+import { listServerPrograms } from '../server.ts';
 
 export const slowInjector: FaultInjector = {
-  async inject(hand, { node, amount = '' }) {
-    const pause = String((parseDuration(amount) ?? 0) / 1000);
-    return (await hand.timed(node, script('slow', 'on', pause, ...programsOf(hand.lab, node)))).at;
+  async inject(executor, { node, amount = '' }) {
+    const pauseSeconds = String((parseDuration(amount) ?? 0) / 1000);
+    return (
+      await executor.timed(node, scriptCommand('slow', 'on', pauseSeconds, ...listServerPrograms(executor.lab, node)))
+    ).at;
   },
-  async heal(hand, { node }) {
-    await hand.run(node, script('slow', 'off', ...programsOf(hand.lab, node)));
-    return hand.now();
+  async heal(executor, { node }) {
+    await executor.run(node, scriptCommand('slow', 'off', ...listServerPrograms(executor.lab, node)));
+    return executor.now();
   },
 };
 
 export const resetInjector: FaultInjector = {
-  inject: (hand, f) => filter(hand, f, 'reset'),
-  heal: unfilter,
+  inject: (executor, f) => addServerFilter(executor, f, 'reset'),
+  heal: removeServerFilter,
 };
 
 export const halfopenInjector: FaultInjector = {
-  inject: (hand, f) => filter(hand, f, 'silence'),
-  heal: unfilter,
+  inject: (executor, f) => addServerFilter(executor, f, 'silence'),
+  heal: removeServerFilter,
 };

@@ -1,13 +1,13 @@
 import type { FaultDefinition } from '../fault.ts';
-import { overWiresTo, where } from '../link-effects.ts';
+import { describeFaultLinks, getLinkRoutingEffect } from '../link-effects.ts';
 
 /** Drops a node's incoming traffic. */
-export const deaf: FaultDefinition = {
+export const deafFault: FaultDefinition = {
   aim: 'wires',
   summary: 'drop all traffic to the node; outgoing traffic is unaffected',
-  words: (f) => [`traffic to ${where(f)} is dropped`, `traffic to ${where(f)} is restored`],
+  words: (f) => [`traffic to ${describeFaultLinks(f)} is dropped`, `traffic to ${describeFaultLinks(f)} is restored`],
   adverts: () => 'go on',
-  routing: overWiresTo,
+  routing: getLinkRoutingEffect,
   serving: () => 'silent',
   sparesBackup: false,
   returnsUnaware: () => true,

@@ -1,8 +1,8 @@
 import { parseDuration } from '../../net/duration.ts';
-import { shaping } from '../netem-definition.ts';
+import { defineShapingFault } from '../netem-definition.ts';
 
 /** Frames from the node arrive late. */
-export const delay = shaping({
+export const delayFault = defineShapingFault({
   summary: 'delay traffic from the node',
   amount: { expects: 'a duration such as 50ms', standard: '50ms', fits: (t) => (parseDuration(t) ?? 0) > 0 },
   word: 'is delayed by %',

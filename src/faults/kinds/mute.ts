@@ -1,13 +1,16 @@
 import type { FaultDefinition } from '../fault.ts';
-import { overWires, overWiresTo, where } from '../link-effects.ts';
+import { describeFaultLinks, getBlockedLinkAdvertEffect, getLinkRoutingEffect } from '../link-effects.ts';
 
 /** Drops a node's outgoing traffic. */
-export const mute: FaultDefinition = {
+export const muteFault: FaultDefinition = {
   aim: 'wires',
   summary: 'drop all traffic from the node; incoming traffic is unaffected',
-  words: (f) => [`traffic from ${where(f)} is dropped`, `traffic from ${where(f)} is restored`],
-  adverts: overWires,
-  routing: overWiresTo,
+  words: (f) => [
+    `traffic from ${describeFaultLinks(f)} is dropped`,
+    `traffic from ${describeFaultLinks(f)} is restored`,
+  ],
+  adverts: getBlockedLinkAdvertEffect,
+  routing: getLinkRoutingEffect,
   serving: () => 'silent',
   sparesBackup: true,
   returnsUnaware: () => true,

@@ -1,15 +1,15 @@
-import { bestOf } from '../../model/lookup.ts';
+import { getPreferredMasters } from '../../model/lookup.ts';
 import type { FaultDefinition } from '../fault.ts';
 
 /** Blocks traffic between two nodes. All other nodes can still reach both. */
-export const partition: FaultDefinition = {
+export const partitionFault: FaultDefinition = {
   aim: 'pair',
   summary: 'block traffic between two nodes; all other nodes can still reach both',
   words: (f) => [`${f.node} and ${f.other} are partitioned`, `${f.node} and ${f.other} are reconnected`],
   adverts: (f, vrrp) => {
     const pair = vrrp.members.filter((m) => [f.node, f.other].includes(m.node));
     // Two partitioned backups both still receive the master's adverts.
-    return pair.length === 2 && bestOf(vrrp).some((m) => pair.includes(m)) ? 'split' : 'go on';
+    return pair.length === 2 && getPreferredMasters(vrrp).some((m) => pair.includes(m)) ? 'split' : 'go on';
   },
   routing: () => 'stays',
   serving: () => 'open',

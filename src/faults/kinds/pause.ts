@@ -1,7 +1,7 @@
 import type { FaultDefinition } from '../fault.ts';
 
 /** All processes of a node are frozen, including its kernel, as on a host that swaps or is migrated. */
-export const pause: FaultDefinition = {
+export const pauseFault: FaultDefinition = {
   aim: 'node',
   summary: 'freeze all processes of the node, including its guest kernel',
   words: ({ node }) => [`${node} is paused`, `${node} is resumed`],

@@ -2,7 +2,7 @@ import { parseAddress } from '../../net/cidr.ts';
 import type { FaultDefinition } from '../fault.ts';
 
 /** A node announces an address as its own, although another node holds it. */
-export const poison: FaultDefinition = {
+export const poisonFault: FaultDefinition = {
   aim: 'node',
   amount: { called: 'ADDRESS', expects: 'the IPv4 address to claim', fits: (t) => parseAddress(t)?.family === 4 },
   summary: "claim another node's address with gratuitous ARP",

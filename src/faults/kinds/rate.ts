@@ -1,7 +1,7 @@
-import { shaping } from '../netem-definition.ts';
+import { defineShapingFault } from '../netem-definition.ts';
 
 /** Frames from the node are limited to a rate. */
-export const rate = shaping({
+export const rateFault = defineShapingFault({
   summary: "limit the node's outgoing bandwidth",
   amount: { expects: 'a rate such as 1mbit', standard: '1mbit', fits: (t) => /^\d+(k|m|g)?bit$/.test(t) },
   word: 'is limited to %',

@@ -1,7 +1,7 @@
 import type { FaultDefinition } from '../fault.ts';
 
 /** Connections to the real server are refused, and open ones are reset. */
-export const reset: FaultDefinition = {
+export const resetFault: FaultDefinition = {
   aim: 'server',
   summary: 'make the real server refuse new connections and reset open ones',
   words: ({ node }) => [`${node} resets connections`, `${node} accepts connections again`],

@@ -2,7 +2,7 @@ import { parseDuration } from '../../net/duration.ts';
 import type { FaultDefinition } from '../fault.ts';
 
 /** Slows a real server by keeping its programs suspended most of the time. */
-export const slow: FaultDefinition = {
+export const slowFault: FaultDefinition = {
   aim: 'server',
   amount: { expects: 'a duration such as 200ms', standard: '200ms', fits: (t) => (parseDuration(t) ?? 0) > 0 },
   summary: "delay the real server's responses by up to this long, by repeatedly suspending its programs",

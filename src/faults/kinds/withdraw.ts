@@ -1,7 +1,7 @@
 import type { FaultDefinition } from '../fault.ts';
 
 /** A director stops announcing its VIPs, and continues to work. */
-export const withdraw: FaultDefinition = {
+export const withdrawFault: FaultDefinition = {
   aim: 'announcer',
   summary: "withdraw the director's VIPs from OSPF while it keeps running",
   words: ({ node }) => [`${node} withdraws its VIPs`, `${node} announces its VIPs again`],

@@ -2,17 +2,23 @@ import type { Step } from '../../model/step.ts';
 import { didYouMean } from '../../nearest.ts';
 import type { YamlPath } from '../source.ts';
 import type { StepResolver } from './step-resolver.ts';
-import { type StepResolveContext, serviceName } from './step-word.ts';
+import { type StepResolveContext, serviceNameSchema } from './step-word.ts';
 
-export const shape = serviceName(
+export const shape = serviceNameSchema(
   'Uses packet captures to verify that a service or SNAT rule forwards traffic as its mode requires',
 );
 
-export function resolve(r: StepResolver, known: StepResolveContext, name: string, path: YamlPath): Step | undefined {
-  if (known.snat.some((s) => s.name === name) || r.isDropped(`snat.${name}`)) return { kind: 'snat', rule: name };
-  const service = known.services.some((s) => s.name === name);
-  const names = [...known.services, ...known.snat].map((s) => s.name);
-  if (!service && !r.isDropped(`services.${name}`))
-    r.wrong(path, `there is no service "${name}"${didYouMean(name, names)}`);
-  return service ? { kind: 'contract', service: name } : undefined;
+export function resolve(
+  resolver: StepResolver,
+  context: StepResolveContext,
+  name: string,
+  path: YamlPath,
+): Step | undefined {
+  if (context.snat.some((s) => s.name === name) || resolver.isDropped(`snat.${name}`))
+    return { kind: 'snat', rule: name };
+  const isService = context.services.some((s) => s.name === name);
+  const names = [...context.services, ...context.snat].map((s) => s.name);
+  if (!isService && !resolver.isDropped(`services.${name}`))
+    resolver.wrong(path, `there is no service "${name}"${didYouMean(name, names)}`);
+  return isService ? { kind: 'contract', service: name } : undefined;
 }

@@ -1,153 +1,185 @@
 import * as z from 'zod';
-import { SOURCES } from '../../model/client-addresses.ts';
-import { realName } from '../../model/lookup.ts';
+import { SOURCE_ADDRESS_COUNT } from '../../model/client-addresses.ts';
+import { getRealServerName } from '../../model/lookup.ts';
 import type { Expectation } from '../../model/step.ts';
 import type { VrrpInstance } from '../../model/vrrp.ts';
-import { masterDownInterval, soleAfter } from '../../model/vrrp-timers.ts';
-import { EXPECTATIONS } from '../../model/words.ts';
+import { masterDownIntervalMs, soleMasterConfirmationMs } from '../../model/vrrp-timers.ts';
+import { EXPECTATION_KINDS } from '../../model/words.ts';
 import { didYouMean } from '../../nearest.ts';
-import { ms } from '../../net/duration.ts';
-import { command, duration, freeName, mapping, nodeName, oneOrMore, realServer, text, whole } from '../schema-words.ts';
+import { durationToMs } from '../../net/duration.ts';
+import {
+  commandSchema,
+  durationSchema,
+  expecting,
+  identifierSchema,
+  integerSchema,
+  nodeNameSchema,
+  oneOrMore,
+  realServerKeySchema,
+  stringSchema,
+} from '../schema-words.ts';
 import type { YamlPath } from '../source.ts';
-import { shownOutput, shownShape } from './shown.ts';
+import { documentedOutputSchema, resolveDocumentedOutput } from './shown.ts';
 import type { StepResolver } from './step-resolver.ts';
-import { needsClients, type StepResolveContext, serviceName, serviceNamed, WAIT } from './step-word.ts';
+import {
+  resolveServiceName,
+  type StepResolveContext,
+  serviceNameSchema,
+  validateClientAddressCount,
+  WAIT_RANGE,
+} from './step-word.ts';
 
 /** A command and its expected result. */
-export const runShape = z
+export const runCommandSchema = z
   .strictObject(
     {
-      on: nodeName('The node'),
-      command: command("The command, run under the node's kernel"),
-      title: text('a sentence', 'Title of the check (default: the command)', (v) => v !== '').optional(),
-      exit_code: whole('Expected exit code (default 0)', 0, 255).optional(),
-      matches: text('a regular expression', 'Expected output', isRegExp).optional(),
-      within: duration('Timeout; the command is retried until its result matches', ...WAIT).optional(),
+      on: nodeNameSchema('The node'),
+      command: commandSchema("The command, run under the node's kernel"),
+      title: stringSchema('a sentence', 'Title of the check (default: the command)', (v) => v !== '').optional(),
+      exit_code: integerSchema('Expected exit code (default 0)', 0, 255).optional(),
+      matches: stringSchema('a regular expression', 'Expected output', isRegExp).optional(),
+      within: durationSchema('Timeout; the command is retried until its result matches', ...WAIT_RANGE).optional(),
     },
-    mapping('{ on: NODE, command: COMMAND }'),
+    expecting('{ on: NODE, command: COMMAND }'),
   )
   .meta({ description: 'Runs a command in a node, and checks its exit code and output' });
 
 /** A condition that must hold immediately, within a timeout, or for a duration. */
-export const expectationShape = z
+export const expectationSchema = z
   .strictObject(
     {
-      master: oneOrMore(nodeName('A director'), 'a director', 'The only director that sends adverts').optional(),
-      instance: freeName('The VRRP instance (default: all)').optional(),
-      responds: serviceName('The service must respond to every connection').optional(),
-      by: oneOrMore(nodeName('A real server'), 'a real server', 'The only real servers that respond').optional(),
+      master: oneOrMore(nodeNameSchema('A director'), 'a director', 'The only director that sends adverts').optional(),
+      instance: identifierSchema('The VRRP instance (default: all)').optional(),
+      responds: serviceNameSchema('The service must respond to every connection').optional(),
+      by: oneOrMore(nodeNameSchema('A real server'), 'a real server', 'The only real servers that respond').optional(),
       from: z
-        .union([z.literal('one-port'), whole('Number of client addresses', 2, SOURCES)], {
-          error: `expected one-port, or an integer from 2 to ${SOURCES}`,
+        .union([z.literal('one-port'), integerSchema('Number of client addresses', 2, SOURCE_ADDRESS_COUNT)], {
+          error: `expected one-port, or an integer from 2 to ${SOURCE_ADDRESS_COUNT}`,
         })
         .meta({
-          description: `Source of the requests (default: one client, with a new port each time). \`one-port\` sends all datagrams from one port, so a single real server responds unless the service has \`ops\`. A number from 2 to ${SOURCES} uses that many client addresses in turn`,
+          description: `Source of the requests (default: one client, with a new port each time). \`one-port\` sends all datagrams from one port, so a single real server responds unless the service has \`ops\`. A number from 2 to ${SOURCE_ADDRESS_COUNT} uses that many client addresses in turn`,
         })
         .optional(),
-      unreachable: serviceName('The service must not respond to any connection').optional(),
+      unreachable: serviceNameSchema('The service must not respond to any connection').optional(),
       weight: z
-        .union([whole('A weight', 0, 65535), z.literal('none')], {
+        .union([integerSchema('A weight', 0, 65535), z.literal('none')], {
           error: 'expected a weight from 0 to 65535, or none',
         })
         .meta({
           description: 'Expected weight of `real` on every director, or `none` if it must be absent from the table',
         })
         .optional(),
-      real: realServer('The real server that `weight` refers to').optional(),
-      service: serviceName('The service that `weight` refers to (default: the first)').optional(),
-      run: runShape.optional(),
-      output: shownShape.optional(),
-      within: duration("Timeout (default: derived from the lab's timers)", ...WAIT).optional(),
-      interval: duration('Polling interval (default 50ms)', '10ms', '60m').optional(),
-      for: duration('How long the condition must keep holding', ...WAIT).optional(),
+      real: realServerKeySchema('The real server that `weight` refers to').optional(),
+      service: serviceNameSchema('The service that `weight` refers to (default: the first)').optional(),
+      run: runCommandSchema.optional(),
+      output: documentedOutputSchema.optional(),
+      within: durationSchema("Timeout (default: derived from the lab's timers)", ...WAIT_RANGE).optional(),
+      interval: durationSchema('Polling interval (default 50ms)', '10ms', '60m').optional(),
+      for: durationSchema('How long the condition must keep holding', ...WAIT_RANGE).optional(),
     },
-    mapping(`what must hold: one of ${EXPECTATIONS.join(', ')}, with within, interval, for`),
+    expecting(`what must hold: one of ${EXPECTATION_KINDS.join(', ')}, with within, interval, for`),
   )
-  .refine((e) => EXPECTATIONS.filter((k) => e[k] !== undefined).length === 1, {
-    error: `expected exactly one of ${EXPECTATIONS.join(', ')}`,
+  .refine((e) => EXPECTATION_KINDS.filter((k) => e[k] !== undefined).length === 1, {
+    error: `expected exactly one of ${EXPECTATION_KINDS.join(', ')}`,
   })
   .meta({
     description:
       'An expectation: one of `master`, `responds`, `unreachable`, `weight`, `run`, `output`, with its times',
   });
 
-type RawExpectation = z.infer<typeof expectationShape>;
+type RawExpectation = z.infer<typeof expectationSchema>;
 
 /** Maps each option to the kind of expectation it applies to. */
-const BELONGS = { instance: 'master', by: 'responds', from: 'responds', real: 'weight', service: 'weight' } as const;
+const OPTION_OWNERS = {
+  instance: 'master',
+  by: 'responds',
+  from: 'responds',
+  real: 'weight',
+  service: 'weight',
+} as const;
 
 /** Reports keys that belong to another kind of expectation: they would have no effect. */
-function reportStrays(r: StepResolver, raw: RawExpectation, path: YamlPath): void {
-  for (const [key, owner] of Object.entries(BELONGS) as [keyof typeof BELONGS, 'master' | 'responds' | 'weight'][])
+function reportMisplacedOptions(resolver: StepResolver, raw: RawExpectation, path: YamlPath): void {
+  for (const [key, owner] of Object.entries(OPTION_OWNERS) as [
+    keyof typeof OPTION_OWNERS,
+    'master' | 'responds' | 'weight',
+  ][])
     if (raw[key] !== undefined && raw[owner] === undefined)
-      r.wrong([...path, key], `"${key}" applies only to ${owner} and has no effect here`, 'key');
+      resolver.wrong([...path, key], `"${key}" applies only to ${owner} and has no effect here`, 'key');
   if (raw.within !== undefined && raw.run?.within !== undefined)
-    r.wrong([...path, 'within'], '"within" is already set inside run; specify it only once', 'key');
+    resolver.wrong([...path, 'within'], '"within" is already set inside run; specify it only once', 'key');
 }
 
-const LOOK_EVERY = '50ms';
+const DEFAULT_POLL_INTERVAL = '50ms';
 /** Added to the time that VRRP or a health check may take. */
 const MARGIN_MS = 1000;
 /** Time for a service to start or stop responding, or for a table to match. */
-const ANSWER_MS = 3000;
+const DEFAULT_TIMEOUT_MS = 3000;
 
 /** Resolves an expectation. Returns undefined if it has errors or applies to another driver. */
-export function expectation(
-  r: StepResolver,
-  known: StepResolveContext,
+export function resolveExpectation(
+  resolver: StepResolver,
+  context: StepResolveContext,
   raw: RawExpectation,
   path: YamlPath,
 ): Expectation | undefined {
-  const times = (standard: number) => ({
-    within: raw.within === undefined ? standard : ms(raw.within),
-    every: ms(raw.interval ?? LOOK_EVERY),
-    lasts: raw.for === undefined ? 0 : ms(raw.for),
+  const resolveTiming = (defaultTimeoutMs: number) => ({
+    within: raw.within === undefined ? defaultTimeoutMs : durationToMs(raw.within),
+    every: durationToMs(raw.interval ?? DEFAULT_POLL_INTERVAL),
+    lasts: raw.for === undefined ? 0 : durationToMs(raw.for),
   });
-  reportStrays(r, raw, path);
-  if (raw.master !== undefined) return mastersExpected(r, known, raw, path, times);
+  reportMisplacedOptions(resolver, raw, path);
+  if (raw.master !== undefined) return resolveMasterExpectation(resolver, context, raw, path, resolveTiming);
   if (raw.responds !== undefined) {
     const by = [raw.by ?? []].flat();
-    for (const name of by) r.lookup(known.nodes, name, undefined, [...path, 'by']);
-    const service = serviceNamed(r, known, raw.responds, [...path, 'responds']);
+    for (const name of by) resolver.lookup(context.nodes, name, undefined, [...path, 'by']);
+    const service = resolveServiceName(resolver, context, raw.responds, [...path, 'responds']);
     const { from } = raw;
     if (service && from === 'one-port' && service.protocol !== 'udp')
-      r.wrong(
+      resolver.wrong(
         [...path, 'from'],
         `"${service.name}" is not a UDP service; a client cannot immediately reuse a TCP or SCTP port`,
       );
-    if (service && typeof from === 'number') needsClients(r, known, service, from, [...path, 'from']);
+    if (service && typeof from === 'number')
+      validateClientAddressCount(resolver, context, service, from, [...path, 'from']);
     return (
       service && {
         kind: 'responds',
         service: service.name,
         by,
         ...(from === undefined ? {} : { from }),
-        ...times(ANSWER_MS),
+        ...resolveTiming(DEFAULT_TIMEOUT_MS),
       }
     );
   }
   if (raw.unreachable !== undefined) {
-    const service = serviceNamed(r, known, raw.unreachable, [...path, 'unreachable']);
-    return service && { kind: 'unreachable', service: service.name, ...times(ANSWER_MS) };
+    const service = resolveServiceName(resolver, context, raw.unreachable, [...path, 'unreachable']);
+    return service && { kind: 'unreachable', service: service.name, ...resolveTiming(DEFAULT_TIMEOUT_MS) };
   }
   if (raw.weight !== undefined) {
-    const name = raw.service ?? known.services[0]?.name ?? '';
-    const service = serviceNamed(r, known, name, [...path, 'service']);
-    if (raw.real === undefined) r.wrong(path, 'the real server is missing; add real: REALSERVER', 'key');
-    else if (service && !service.reals.some((s) => [realName(s), s.node].includes(raw.real ?? '')))
-      r.wrong([...path, 'real'], `"${raw.real}" is not a real server of service "${service.name}"`);
+    const name = raw.service ?? context.services[0]?.name ?? '';
+    const service = resolveServiceName(resolver, context, name, [...path, 'service']);
+    if (raw.real === undefined) resolver.wrong(path, 'the real server is missing; add real: REALSERVER', 'key');
+    else if (service && !service.reals.some((s) => [getRealServerName(s), s.node].includes(raw.real ?? '')))
+      resolver.wrong([...path, 'real'], `"${raw.real}" is not a real server of service "${service.name}"`);
     if (!service || raw.real === undefined) return undefined;
     const check = service.health;
-    const budget = check ? check.every + (check.retry + 1) * check.timeout + check.retry * check.pause : 0;
-    return { kind: 'weight', service: service.name, node: raw.real, weight: raw.weight, ...times(budget + MARGIN_MS) };
+    const budgetMs = check ? check.every + (check.retry + 1) * check.timeout + check.retry * check.pause : 0;
+    return {
+      kind: 'weight',
+      service: service.name,
+      node: raw.real,
+      weight: raw.weight,
+      ...resolveTiming(budgetMs + MARGIN_MS),
+    };
   }
   if (raw.output !== undefined) {
-    const shown = shownOutput(r, known, raw.output, [...path, 'output']);
-    return shown && { kind: 'output', shown, ...times(ANSWER_MS) };
+    const documentedOutput = resolveDocumentedOutput(resolver, context, raw.output, [...path, 'output']);
+    return documentedOutput && { kind: 'output', shown: documentedOutput, ...resolveTiming(DEFAULT_TIMEOUT_MS) };
   }
   if (raw.run === undefined) return undefined;
   const { on, command, title, exit_code: exits, matches: prints, within } = raw.run;
-  r.lookup(known.nodes, on, undefined, [...path, 'run', 'on']);
+  resolver.lookup(context.nodes, on, undefined, [...path, 'run', 'on']);
   return {
     kind: 'run',
     run: {
@@ -157,45 +189,49 @@ export function expectation(
       exits: exits ?? 0,
       ...(prints === undefined ? {} : { prints }),
     },
-    ...times(within === undefined ? 0 : ms(within)),
+    ...resolveTiming(within === undefined ? 0 : durationToMs(within)),
   };
 }
 
 /**
  * Returns the worst-case time for a change of master, including track script detection and the slowest member's timers.
  */
-function changeOf(vrrp: VrrpInstance): number {
-  const seen = Math.max(0, ...vrrp.track.map((t) => ('script' in t ? t.every * Math.max(t.rise, t.fall) : 0)));
-  const election = Math.max(...vrrp.members.map((m) => masterDownInterval(vrrp, m.priority)));
-  return seen + vrrp.startupDelay + vrrp.preemptDelay + election + soleAfter(vrrp);
+function maxMasterChangeMs(vrrp: VrrpInstance): number {
+  const detectionMs = Math.max(0, ...vrrp.track.map((t) => ('script' in t ? t.every * Math.max(t.rise, t.fall) : 0)));
+  const electionMs = Math.max(...vrrp.members.map((m) => masterDownIntervalMs(vrrp, m.priority)));
+  return detectionMs + vrrp.startupDelay + vrrp.preemptDelay + electionMs + soleMasterConfirmationMs(vrrp);
 }
 
-function mastersExpected(
-  r: StepResolver,
-  known: StepResolveContext,
+function resolveMasterExpectation(
+  resolver: StepResolver,
+  context: StepResolveContext,
   raw: RawExpectation,
   path: YamlPath,
-  times: (standard: number) => Pick<Expectation, 'within' | 'every' | 'lasts'>,
+  resolveTiming: (defaultTimeoutMs: number) => Pick<Expectation, 'within' | 'every' | 'lasts'>,
 ): Expectation | undefined {
   const nodes = [raw.master ?? []].flat();
-  const names = known.vrrp.map((v) => v.name);
-  if (raw.instance !== undefined && !names.includes(raw.instance) && !r.isDropped(`vrrp.${raw.instance}`)) {
-    r.wrong([...path, 'instance'], `there is no VRRP instance "${raw.instance}"${didYouMean(raw.instance, names)}`);
+  const names = context.vrrp.map((v) => v.name);
+  if (raw.instance !== undefined && !names.includes(raw.instance) && !resolver.isDropped(`vrrp.${raw.instance}`)) {
+    resolver.wrong(
+      [...path, 'instance'],
+      `there is no VRRP instance "${raw.instance}"${didYouMean(raw.instance, names)}`,
+    );
     return undefined;
   }
-  const instances = known.vrrp.filter((v) => raw.instance === undefined || v.name === raw.instance);
-  if (instances.length === 0 && !r.incomplete('vrrp')) r.wrong(path, 'the lab has no VRRP instance', 'key');
+  const instances = context.vrrp.filter((v) => raw.instance === undefined || v.name === raw.instance);
+  if (instances.length === 0 && !resolver.incomplete('vrrp'))
+    resolver.wrong(path, 'the lab has no VRRP instance', 'key');
   for (const name of nodes) {
-    const director = r.lookup(known.nodes, name, 'director', [...path, 'master']);
+    const director = resolver.lookup(context.nodes, name, 'director', [...path, 'master']);
     if (director && instances.some((v) => !v.members.some((m) => m.node === name)))
-      r.wrong([...path, 'master'], `"${name}" is not a member of ${instances.map((v) => v.name).join(' and ')}`);
+      resolver.wrong([...path, 'master'], `"${name}" is not a member of ${instances.map((v) => v.name).join(' and ')}`);
   }
-  const longest = Math.max(0, ...instances.map(changeOf));
+  const longestMs = Math.max(0, ...instances.map(maxMasterChangeMs));
   return {
     kind: 'master',
     nodes,
     ...(raw.instance === undefined ? {} : { instance: raw.instance }),
-    ...times(longest + MARGIN_MS),
+    ...resolveTiming(longestMs + MARGIN_MS),
   };
 }
 

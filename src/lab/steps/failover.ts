@@ -1,20 +1,20 @@
 import * as z from 'zod';
-import { bestOf } from '../../model/lookup.ts';
+import { getPreferredMasters } from '../../model/lookup.ts';
 import type { Step } from '../../model/step.ts';
-import { mapping, nodeName } from '../schema-words.ts';
+import { expecting, nodeNameSchema } from '../schema-words.ts';
 import type { YamlPath } from '../source.ts';
 import { resolve as resolveFault } from './fault.ts';
 import type { StepResolver } from './step-resolver.ts';
-import { type StepResolveContext, serviceName, serviceNamed } from './step-word.ts';
+import { resolveServiceName, type StepResolveContext, serviceNameSchema } from './step-word.ts';
 
 export const shape = z
   .strictObject(
     {
-      service: serviceName('The service that is probed'),
-      kill: nodeName('The director that is killed and started again'),
-      to: nodeName('The director that must take over'),
+      service: serviceNameSchema('The service that is probed'),
+      kill: nodeNameSchema('The director that is killed and started again'),
+      to: nodeNameSchema('The director that must take over'),
     },
-    mapping('{ service: ..., kill: DIRECTOR, to: DIRECTOR }'),
+    expecting('{ service: ..., kill: DIRECTOR, to: DIRECTOR }'),
   )
   .meta({
     description: 'Kills the master, checks the outage against the VRRP budget, then checks its return and preemption',
@@ -22,39 +22,42 @@ export const shape = z
 
 /** A failover is a fault that kills the master. */
 export function resolve(
-  r: StepResolver,
-  known: StepResolveContext,
+  resolver: StepResolver,
+  context: StepResolveContext,
   raw: z.infer<typeof shape>,
   path: YamlPath,
 ): Step | undefined {
   const { service, kill, to } = raw;
-  const moved = serviceNamed(r, known, service, [...path, 'service']);
-  let named = moved !== undefined;
-  const vrrp = known.vrrp.find((v) => v.services.includes(service));
+  const resolvedService = resolveServiceName(resolver, context, service, [...path, 'service']);
+  let namesAreValid = resolvedService !== undefined;
+  const vrrp = context.vrrp.find((v) => v.services.includes(service));
   for (const [key, name] of [
     ['kill', kill],
     ['to', to],
   ] as const) {
-    const director = r.lookup(known.nodes, name, 'director', [...path, key]);
-    if (!director) named = false;
-    else if (!r.incomplete('vrrp') && !vrrp?.members.some((m) => m.node === name)) {
-      r.wrong([...path, key], `"${name}" is not a member of a vrrp instance for service "${service}"`);
-      named = false;
+    const director = resolver.lookup(context.nodes, name, 'director', [...path, key]);
+    if (!director) namesAreValid = false;
+    else if (!resolver.incomplete('vrrp') && !vrrp?.members.some((m) => m.node === name)) {
+      resolver.wrong([...path, key], `"${name}" is not a member of a vrrp instance for service "${service}"`);
+      namesAreValid = false;
     }
   }
-  if (!named) return undefined;
-  const best = vrrp ? bestOf(vrrp) : [];
+  if (!namesAreValid) return undefined;
+  const preferredMasters = vrrp ? getPreferredMasters(vrrp) : [];
   const [successor, ...rest] = (vrrp?.members ?? []).filter((m) => m.node !== kill);
-  const equal = successor && rest.find((m) => m.priority === successor.priority);
-  if (kill === to) r.wrong([...path, 'to'], `"${to}" cannot take over: it is the director being killed`);
-  else if (best[0] && !best.some((m) => m.node === kill))
-    r.wrong([...path, 'kill'], `"${kill}" is not the master: "${best[0].node}" has the highest priority`);
-  else if (successor && equal)
-    r.wrong(
+  const tiedMember = successor && rest.find((m) => m.priority === successor.priority);
+  if (kill === to) resolver.wrong([...path, 'to'], `"${to}" cannot take over: it is the director being killed`);
+  else if (preferredMasters[0] && !preferredMasters.some((m) => m.node === kill))
+    resolver.wrong(
+      [...path, 'kill'],
+      `"${kill}" is not the master: "${preferredMasters[0].node}" has the highest priority`,
+    );
+  else if (successor && tiedMember)
+    resolver.wrong(
       [...path, 'to'],
-      `"${successor.node}" and "${equal.node}" have the same priority, so either may take over; use fault: kill:${kill}`,
+      `"${successor.node}" and "${tiedMember.node}" have the same priority, so either may take over; use fault: kill:${kill}`,
     );
   else if (successor && successor.node !== to)
-    r.wrong([...path, 'to'], `"${to}" will not take over: "${successor.node}" has the next highest priority`);
-  return resolveFault(r, known, { inject: `kill:${kill}`, service }, path);
+    resolver.wrong([...path, 'to'], `"${to}" will not take over: "${successor.node}" has the next highest priority`);
+  return resolveFault(resolver, context, { inject: `kill:${kill}`, service }, path);
 }

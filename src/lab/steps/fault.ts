@@ -1,56 +1,66 @@
 import * as z from 'zod';
 import { parseFault } from '../../faults/parse.ts';
-import { takesLast } from '../../faults/server-effects.ts';
-import { clientsOf, found, moverOf } from '../../model/lookup.ts';
+import { disablesLastServer } from '../../faults/server-effects.ts';
+import { findVrrpInstanceByAddress, getServiceClients, requireDefined } from '../../model/lookup.ts';
 import type { Service } from '../../model/service.ts';
-import { type AllowedOutage, MOST_FLOWS, type Step } from '../../model/step.ts';
-import { FLOW_FATES, MODES } from '../../model/words.ts';
+import { type AllowedOutage, MAX_FLOWS, type Step } from '../../model/step.ts';
+import { FLOW_OUTCOMES, MODES } from '../../model/words.ts';
 import { modes } from '../../modes/index.ts';
 import { parseAddress } from '../../net/cidr.ts';
-import { ms } from '../../net/duration.ts';
+import { durationToMs } from '../../net/duration.ts';
 import {
-  address,
-  duration,
-  path as filePath,
-  mapping,
-  nodeName,
-  oneOf,
+  addressSchema,
+  booleanSchema,
+  describeDurationRange,
+  durationSchema,
+  enumSchema,
+  expecting,
+  pathSchema as filePath,
+  integerSchema,
+  nodeNameSchema,
   oneOrMore,
-  text,
-  whole,
-  within,
-  yes,
+  stringSchema,
 } from '../schema-words.ts';
 import type { YamlPath } from '../source.ts';
-import { expectation, expectationShape } from './expectation.ts';
+import { expectationSchema, resolveExpectation } from './expectation.ts';
 import type { StepResolver } from './step-resolver.ts';
-import { needsClients, type StepResolveContext, serviceName, serviceNamed, WAIT } from './step-word.ts';
+import {
+  resolveServiceName,
+  type StepResolveContext,
+  serviceNameSchema,
+  validateClientAddressCount,
+  WAIT_RANGE,
+} from './step-word.ts';
 
-const faultText = text('a fault such as kill:lb1', 'The fault; `lab fault` lists every kind', (v) => v !== '');
+const faultSchema = stringSchema(
+  'a fault such as kill:lb1',
+  'The fault; `lab fault` lists every kind',
+  (v) => v !== '',
+);
 
 /** The mode that delivers packets unmodified, which also describes a director that responds itself. */
-const AS_SENT = found(
+const PASS_THROUGH_MODE = requireDefined(
   MODES.find((mode) => modes[mode].wire.target === 'vip' && modes[mode].wire.outer === 'none'),
   'mode that leaves packets unmodified',
 );
 
 /** Minimum number of clients needed to verify that clients stay on their real servers. */
-const LEAST_CLIENTS = 4;
+const MIN_AFFINITY_CLIENTS = 4;
 
 export const shape = z
   .union(
     [
-      faultText,
+      faultSchema,
       z.strictObject({
-        inject: faultText,
+        inject: faultSchema,
         with: filePath('The new configuration for a reload fault (default: the current one)').optional(),
-        service: serviceName('The service that is probed (default: the first)').optional(),
-        vip: address(
+        service: serviceNameSchema('The service that is probed (default: the first)').optional(),
+        vip: addressSchema(
           'A VRRP address to probe instead of a service. The directors respond on it themselves (`serve`), as a proxy or router would',
         ).optional(),
         outage: z
-          .union([z.literal('until-healed'), duration('Maximum outage', ...WAIT)], {
-            error: `expected ${within(...WAIT)}, or until-healed`,
+          .union([z.literal('until-healed'), durationSchema('Maximum outage', ...WAIT_RANGE)], {
+            error: `expected ${describeDurationRange(...WAIT_RANGE)}, or until-healed`,
           })
           .meta({
             description:
@@ -58,22 +68,25 @@ export const shape = z
           })
           .optional(),
         clients: oneOrMore(
-          nodeName('A client'),
+          nodeNameSchema('A client'),
           'a client',
           'The clients that probe the service (default: the first)',
         ).optional(),
-        flows: whole('Connections that each client holds open (default 1)', 1, MOST_FLOWS).optional(),
-        flow: oneOf('Expected effect on established connections: all survive, or some break', FLOW_FATES).optional(),
-        sticky: yes('Clients must stay on the same real servers while the fault is active').optional(),
+        flows: integerSchema('Connections that each client holds open (default 1)', 1, MAX_FLOWS).optional(),
+        flow: enumSchema(
+          'Expected effect on established connections: all survive, or some break',
+          FLOW_OUTCOMES,
+        ).optional(),
+        sticky: booleanSchema('Clients must stay on the same real servers while the fault is active').optional(),
         during: z
-          .array(expectationShape, mapping('a list of expectations'))
+          .array(expectationSchema, expecting('a list of expectations'))
           .meta({ description: 'Expectations while the fault is active, in this order' })
           .optional(),
         healed: z
-          .array(expectationShape, mapping('a list of expectations'))
+          .array(expectationSchema, expecting('a list of expectations'))
           .meta({ description: 'Expectations after the fault is healed, in this order' })
           .optional(),
-        repeat: whole('Number of repetitions (default 1)', 1, 1000).optional(),
+        repeat: integerSchema('Number of repetitions (default 1)', 1, 1000).optional(),
       }),
     ],
     { error: 'expected a fault such as kill:lb1, or { inject: kill:lb1, during: [...], healed: [...] }' },
@@ -81,64 +94,69 @@ export const shape = z
   .meta({ description: 'Injects a fault, measures its impact on clients, heals it: a fault, or `{ inject, ... }`' });
 
 export function resolve(
-  r: StepResolver,
-  known: StepResolveContext,
+  resolver: StepResolver,
+  context: StepResolveContext,
   raw: z.infer<typeof shape>,
   path: YamlPath,
 ): Step | undefined {
-  const whole = typeof raw === 'string' ? { inject: raw } : raw;
-  const at = typeof raw === 'string' ? path : [...path, 'inject'];
-  const parsed = parseFault(whole.inject, known);
-  if (!parsed.ok && !r.incomplete('nodes')) r.wrong(at, parsed.error);
-  const held = whole.vip === undefined ? undefined : heldAt(r, known, whole.vip, [...path, 'vip']);
-  if (whole.vip !== undefined && whole.service !== undefined)
-    r.wrong([...path, 'vip'], 'vip and service are mutually exclusive; remove one of them', 'key');
-  const name = whole.vip === undefined ? (whole.service ?? known.services[0]?.name) : undefined;
-  const service = name === undefined ? held : serviceNamed(r, known, name, [...path, 'service']);
-  if (name === undefined && whole.vip === undefined && !r.incomplete('services'))
-    r.wrong(
-      at,
+  const options = typeof raw === 'string' ? { inject: raw } : raw;
+  const faultPath = typeof raw === 'string' ? path : [...path, 'inject'];
+  const parsed = parseFault(options.inject, context);
+  if (!parsed.ok && !resolver.incomplete('nodes')) resolver.wrong(faultPath, parsed.error);
+  const addressService =
+    options.vip === undefined ? undefined : resolveAddressService(resolver, context, options.vip, [...path, 'vip']);
+  if (options.vip !== undefined && options.service !== undefined)
+    resolver.wrong([...path, 'vip'], 'vip and service are mutually exclusive; remove one of them', 'key');
+  const name = options.vip === undefined ? (options.service ?? context.services[0]?.name) : undefined;
+  const service =
+    name === undefined ? addressService : resolveServiceName(resolver, context, name, [...path, 'service']);
+  if (name === undefined && options.vip === undefined && !resolver.incomplete('services'))
+    resolver.wrong(
+      faultPath,
       'the lab has no service to measure the impact on; specify a VRRP address: { inject: ..., vip: ADDRESS }',
     );
-  const clients = whole.clients === undefined ? undefined : [whole.clients].flat();
-  for (const client of clients ?? []) r.lookup(known.nodes, client, 'client', [...path, 'clients']);
-  const keeps = service && (service.persistence !== undefined || ['sh', 'mh'].includes(service.scheduler));
-  if (whole.sticky && service && !keeps)
-    r.wrong(
+  const clients = options.clients === undefined ? undefined : [options.clients].flat();
+  for (const client of clients ?? []) resolver.lookup(context.nodes, client, 'client', [...path, 'clients']);
+  const hasAffinity = service && (service.persistence !== undefined || ['sh', 'mh'].includes(service.scheduler));
+  if (options.sticky && service && !hasAffinity)
+    resolver.wrong(
       [...path, 'sticky'],
       `service "${service.name}" has neither persistence nor a hashing scheduler, so clients do not stay on the same real server`,
     );
-  if (whole.sticky && service) needsClients(r, known, service, LEAST_CLIENTS, [...path, 'sticky']);
+  if (options.sticky && service)
+    validateClientAddressCount(resolver, context, service, MIN_AFFINITY_CLIENTS, [...path, 'sticky']);
   if (!parsed.ok || !service) return undefined;
-  const outage = allowed(whole.outage ?? (takesLast(service, parsed.value) ? 'until-healed' : 'budget'));
-  if (whole.flow !== undefined && outage === 'lasts')
-    r.wrong(
+  const outage = parseAllowedOutage(
+    options.outage ?? (disablesLastServer(service, parsed.value) ? 'until-healed' : 'budget'),
+  );
+  if (options.flow !== undefined && outage === 'lasts')
+    resolver.wrong(
       [...path, 'flow'],
       'established connections are not checked when the outage lasts until the fault is healed; remove flow',
       'key',
     );
-  const brings = whole.with === undefined ? undefined : r.file(whole.with, [...path, 'with']);
-  if (whole.with !== undefined && parsed.value.kind !== 'reload')
-    r.wrong([...path, 'with'], `${parsed.value.kind} takes no file; only reload does`, 'key');
-  const list = (key: 'during' | 'healed') =>
-    (whole[key] ?? []).flatMap((e, i) => expectation(r, known, e, [...path, key, i]) ?? []);
+  const configFile = options.with === undefined ? undefined : resolver.file(options.with, [...path, 'with']);
+  if (options.with !== undefined && parsed.value.kind !== 'reload')
+    resolver.wrong([...path, 'with'], `${parsed.value.kind} takes no file; only reload does`, 'key');
+  const resolveExpectations = (key: 'during' | 'healed') =>
+    (options[key] ?? []).flatMap((e, i) => resolveExpectation(resolver, context, e, [...path, key, i]) ?? []);
   return {
     kind: 'fault',
-    fault: { ...parsed.value, ...(brings ? { brings } : {}) },
+    fault: { ...parsed.value, ...(configFile ? { brings: configFile } : {}) },
     service: service.name,
-    ...(held ? { held } : {}),
+    ...(addressService ? { held: addressService } : {}),
     clients:
       clients ??
-      clientsOf(known, service)
+      getServiceClients(context, service)
         .slice(0, 1)
         .map((n) => n.name),
-    flows: whole.flows ?? 1,
-    sticks: whole.sticky ?? false,
+    flows: options.flows ?? 1,
+    sticks: options.sticky ?? false,
     outage,
-    during: list('during'),
-    healed: list('healed'),
-    repeat: whole.repeat ?? 1,
-    ...(whole.flow === undefined ? {} : { flow: whole.flow }),
+    during: resolveExpectations('during'),
+    healed: resolveExpectations('healed'),
+    repeat: options.repeat ?? 1,
+    ...(options.flow === undefined ? {} : { flow: options.flow }),
   };
 }
 
@@ -146,30 +164,35 @@ export function resolve(
  * Builds a pseudo-service for a VRRP address, on a TCP port that all of its directors serve. Reports an error if there
  * is none.
  */
-function heldAt(r: StepResolver, known: StepResolveContext, text: string, path: YamlPath): Service | undefined {
+function resolveAddressService(
+  resolver: StepResolver,
+  context: StepResolveContext,
+  text: string,
+  path: YamlPath,
+): Service | undefined {
   const vip = parseAddress(text)?.text ?? text;
-  const vrrp = moverOf(known, vip);
+  const vrrp = findVrrpInstanceByAddress(context, vip);
   if (!vrrp) {
-    const moved = known.vrrp.flatMap((v) => v.addresses.map((a) => a.address));
-    if (!r.incomplete('vrrp'))
-      r.wrong(
+    const virtualAddresses = context.vrrp.flatMap((v) => v.addresses.map((a) => a.address));
+    if (!resolver.incomplete('vrrp'))
+      resolver.wrong(
         path,
-        `no VRRP instance manages ${vip}${moved.length > 0 ? `; the VRRP addresses are ${moved.join(', ')}` : ''}`,
+        `no VRRP instance manages ${vip}${virtualAddresses.length > 0 ? `; the VRRP addresses are ${virtualAddresses.join(', ')}` : ''}`,
       );
     return undefined;
   }
-  const members = known.nodes.filter((n) => vrrp.members.some((m) => m.node === n.name));
+  const members = context.nodes.filter((n) => vrrp.members.some((m) => m.node === n.name));
   if (members.length === 0) return undefined;
-  const balanced = known.services.filter((s) => s.vip === vip);
+  const vipServices = context.services.filter((s) => s.vip === vip);
   const port = (members[0]?.serve ?? [])
     .filter(({ protocol }) => protocol === 'tcp')
     .map((served) => served.port)
     .filter((port) => members.every((n) => n.serve.some((s) => s.port === port && s.protocol === 'tcp')))
-    .find((port) => balanced.every((s) => s.entry === undefined && s.port !== port));
+    .find((port) => vipServices.every((s) => s.entry === undefined && s.port !== port));
   if (port === undefined) {
     const names = members.map((n) => n.name).join(' and ');
-    const [service] = balanced.map((s) => s.name);
-    r.wrong(
+    const [service] = vipServices.map((s) => s.name);
+    resolver.wrong(
       path,
       service === undefined
         ? `${names} serve no common TCP port, so nothing responds on ${vip}; add serve: [80/tcp] to each`
@@ -182,7 +205,7 @@ function heldAt(r: StepResolver, known: StepResolveContext, text: string, path: 
     vip,
     port,
     protocol: 'tcp',
-    mode: AS_SENT,
+    mode: PASS_THROUGH_MODE,
     scheduler: 'rr',
     hashesPort: false,
     reals: [],
@@ -191,7 +214,7 @@ function heldAt(r: StepResolver, known: StepResolveContext, text: string, path: 
   };
 }
 
-function allowed(outage: string): AllowedOutage {
+function parseAllowedOutage(outage: string): AllowedOutage {
   if (outage === 'until-healed') return 'lasts';
-  return outage === 'budget' ? outage : ms(outage);
+  return outage === 'budget' ? outage : durationToMs(outage);
 }

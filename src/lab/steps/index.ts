@@ -12,6 +12,6 @@ import * as run from './run.ts';
 import type { StepDefinition } from './step-word.ts';
 
 /** All step definitions by keyword, in the order of the reference documentation. */
-export const stepWords = { contract, health, failover, fault, check, persistence, run, arp, cut } satisfies {
+export const stepDefinitions = { contract, health, failover, fault, check, persistence, run, arp, cut } satisfies {
   readonly [K in StepKeyword]: StepDefinition<z.ZodType>;
 };

@@ -1,19 +1,19 @@
 import type { z } from 'zod';
 import type { Step } from '../../model/step.ts';
 import type { YamlPath } from '../source.ts';
-import { expectation, runShape } from './expectation.ts';
+import { resolveExpectation, runCommandSchema } from './expectation.ts';
 import type { StepResolver } from './step-resolver.ts';
 import type { StepResolveContext } from './step-word.ts';
 
-export const shape = runShape;
+export const shape = runCommandSchema;
 
 /** A `run` step is shorthand for a `check` step with a `run` expectation. */
 export function resolve(
-  r: StepResolver,
-  known: StepResolveContext,
+  resolver: StepResolver,
+  context: StepResolveContext,
   raw: z.infer<typeof shape>,
   path: YamlPath,
 ): Step | undefined {
-  const expect = expectation(r, known, { run: raw }, path.slice(0, -1));
+  const expect = resolveExpectation(resolver, context, { run: raw }, path.slice(0, -1));
   return expect && { kind: 'check', expect };
 }

@@ -1,11 +1,11 @@
 import type { z } from 'zod';
 import type { LabNode, UserFile } from '../../model/node.ts';
-import type { timeouts } from '../schema-service.ts';
+import type { timeoutsSchema } from '../schema-service.ts';
 import type { YamlPath } from '../source.ts';
 
 /** What a scenario step needs from the resolver. It omits the type of the full lab file, which is derived from the steps. */
 export interface StepResolver {
-  readonly raw: { readonly timeouts?: z.infer<typeof timeouts> | undefined };
+  readonly raw: { readonly timeouts?: z.infer<typeof timeoutsSchema> | undefined };
   /** Returns whether any entry of a section was dropped because it is invalid. */
   incomplete(section: string): boolean;
   /** Returns whether an entry, such as `nodes.rs1`, was dropped because it is invalid. */
